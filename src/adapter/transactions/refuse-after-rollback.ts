@@ -77,7 +77,7 @@ function checkStatements(transaction: DriverTransaction, executor: Executor): vo
   }
   executor.executeQuery = (query, ...rest) => {
     // Entities that were loaded in a savepoint load their relations through it, also after its rollback.
-    const isLateRead = isRolledBack(transaction) && !isRolledBack(rootOf(transaction)) && select.test(query.sql);
+    const isLateRead = transaction.savepointName !== undefined && isRolledBack(transaction) && select.test(query.sql);
     return isLateRead ? unchecked(query, ...rest) : checked.executeQuery(query, ...rest);
   };
 }

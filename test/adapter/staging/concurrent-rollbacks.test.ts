@@ -141,6 +141,14 @@ forEachDriver(driver => {
       expect(await orderIds(host)).toEqual(['outer']);
     });
 
+    test("a savepoint's EntityManager, which loads relations lazily, can read after the outer rollback", async () => {
+      let inner!: Em;
+      await rolledBack((outer, asked) => asked.push(outer.transactional(em => decline((inner = em)))));
+
+      expect(await inner.execute('select id from order_')).toEqual([]);
+      await expect(insertOrder(inner, 'late')).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
+    });
+
     describe.each(['rollback', 'commit'])('after the outer %s', end => {
       test.each([
         ['writes', insertOrders],
