@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { jobEntities } from '../src/entities/index.ts';
 import { spawnNode } from './support/child.ts';
-import { createOrm, dbNameOf, dropOrm, forEachDriver, postgresUrl } from './support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, forEachDriver, serverUrl } from './support/orm.ts';
 
 // Next to the packages, since SQLite's can't be bundled.
 const folder = 'node_modules/.cache/minified';
@@ -19,7 +19,7 @@ afterAll(() => fs.rmSync(folder, { recursive: true }));
 forEachDriver(driver => {
   test('an application works in a minified bundle, where all classes have other names', async () => {
     const orm = await createOrm(driver, jobEntities, { createSchema: false });
-    const clientUrl = driver === 'postgresql' ? postgresUrl() : '';
+    const clientUrl = driver === 'sqlite' ? '' : serverUrl(driver);
 
     const child = spawnNode(path.join(folder, 'application.js'), [driver, clientUrl, dbNameOf(orm)]);
 

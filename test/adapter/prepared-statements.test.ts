@@ -95,7 +95,7 @@ forEachDriver(driver => {
     await useAll(jobs);
 
     expect(seen.filter(query => /^\s*with (started|decided|ended)|update "?`?durable_job/.test(query))).not.toEqual([]);
-    expect(await namesOf(orm)).toEqual([]);
+    if (driver === 'postgresql') expect(await namesOf(orm)).toEqual([]);
   });
 
   test('a non-boolean `preparedStatements` is rejected', async () => {

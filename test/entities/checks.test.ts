@@ -227,8 +227,8 @@ forEachDriver(driver => {
 
   test('a unique key is held by one active job at a time', async () => {
     await orm.em.execute('delete from durable_job');
-    await insert(orm, 'durable_job', aJob({ id: 'first', unique_hash: hash }));
-    const second = aJob({ id: 'second', unique_hash: hash });
+    await insert(orm, 'durable_job', aJob({ id: 'first', unique_key: 'key', unique_hash: hash }));
+    const second = aJob({ id: 'second', unique_key: 'key', unique_hash: hash });
     await expect(insert(orm, 'durable_job', second)).rejects.toThrow(/unique|duplicate entry/i);
 
     await orm.em.execute(`update durable_job set state = 'cancelled', finished_at = 1, unique_hash = null`);

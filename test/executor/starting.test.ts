@@ -72,10 +72,8 @@ forEachDriver(driver => {
     await executor.start();
     await executor.stop();
 
-    const states = await world.orm.em.execute(
-      'select state, cast(count(*) as integer) as jobs from durable_job group by state order by state',
-    );
-    expect(states).toEqual([{ state: 'interrupted', jobs: 250 }]);
+    const states = await world.orm.em.execute('select state from durable_job');
+    expect(states).toEqual(Array.from({ length: 250 }, () => ({ state: 'interrupted' })));
     expect(Math.max(...pages)).toBe(100);
   });
 

@@ -34,8 +34,8 @@ forEachDriver(driver => {
   };
   const allEnded = async (count: number) => {
     await until(async () => (await world.jobs.admin.counts({ names: ['work'] })).total === count);
-    await until(async () => (await world.jobs.admin.count({ states: ['running'] })).count === 0);
     await until(async () => (await world.jobs.admin.list()).jobs.every(({ attemptCount }) => attemptCount === 1));
+    await until(async () => (await world.jobs.admin.count({ states: ['running'] })).count === 0);
   };
 
   test("a stop writes the executor's counts for every kind of outcome", async () => {

@@ -13,7 +13,8 @@ const daily = { cron: '0 9 * * *', job: member.create(1) };
 
 // The servers' default is REPEATABLE READ: a plain read doesn't see what was committed after the transaction's first.
 forEachDatabase(world => {
-  if (!isMysql(world.driver!)) return;
+  // Jest rejects the hooks of a block without tests.
+  if (!isMysql(world.driver!)) return test.skip('needs an old snapshot by default', () => {});
 
   /** Runs `work` in a transaction whose snapshot is older than `change`. */
   async function after<T>(change: () => Promise<unknown>, work: (em: Em) => Promise<T>): Promise<T> {

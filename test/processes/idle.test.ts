@@ -5,7 +5,7 @@ import { resolveExecutorOptions, type ExecutorOptions } from '../../src/core/att
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
-import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { eventually } from './support/wait.ts';
 
 const step = defineJob<object>()({ name: 'step' });
@@ -13,7 +13,10 @@ const step = defineJob<object>()({ name: 'step' });
 const twentyQueues = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue-${n}`, 1]));
 
 forEachDriver(driver => {
-  test('an idle executor sends at most one statement per three seconds with the default intervals', () => {
+  // Without notifications, it also polls twice a second.
+  const perThreeSeconds = isMysql(driver) ? 7 : 1;
+
+  test(`an idle executor sends at most ${perThreeSeconds} statement(s) per three seconds by default`, () => {
     return expectFewStatements({ concurrency: 4 });
   });
 
@@ -40,11 +43,11 @@ forEachDriver(driver => {
     });
     await executor.start();
     const kinds = (pattern: RegExp) => statements.filter(text => pattern.test(text)).length;
-    await eventually(() => kinds(/with recursive\s+queues/) >= 5);
+    await eventually(() => kinds(/with recursive\s+(queues|lanes)/) >= 5);
     statements.length = 0;
     const began = performance.now();
 
-    await eventually(() => kinds(/with recursive\s+queues/) >= 60);
+    await eventually(() => kinds(/with recursive\s+(queues|lanes)/) >= 60);
 
     const simulatedSeconds = ((performance.now() - began) / 1000) * 100;
     const sent = statements.filter(text => !/begin|commit|pragma|savepoint/i.test(text.slice(0, 40)));
@@ -52,7 +55,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
     // The loops began before the window and end after it: each may be in it once more than its share, and
     // one turn of all loops is ten statements.
-    expect(sent.length).toBeLessThanOrEqual(simulatedSeconds / 3 + 10);
+    expect(sent.length).toBeLessThanOrEqual((simulatedSeconds / 3) * perThreeSeconds + 10);
     expect(sent.length).toBeGreaterThan(60);
   }
 });

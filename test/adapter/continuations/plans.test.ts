@@ -3,13 +3,16 @@ import { IsolationLevel } from '@mikro-orm/core';
 import { isParent } from '../../../src/adapter/sql/dependencies/is-parent.ts';
 import { tablesOf } from '../../../src/adapter/sql/tables.ts';
 import { aSubmission, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
-import { dropOrm, forEachDriver } from '../../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aRunningJob, keyOf, succeeded } from '../store/given.ts';
 import { StatementLog } from '../store/statement-log.ts';
 
 const count = 400;
 
 forEachDriver(driver => {
+  // The plans of MySQL and MariaDB are tested in test/plans.
+  if (isMysql(driver)) return;
+
   const log = new StatementLog();
   let on: TestJobs;
   beforeAll(async () => void (on = await createJobs(driver, log.options)));

@@ -55,7 +55,7 @@ forEachDriver(driver => {
         });
       });
 
-      expect(sent.filter(statement => statement.includes('durable_job'))).toEqual([]);
+      expect(sent.filter(statement => /(?<!@)durable_job/.test(statement))).toEqual([]);
     });
 
     test('holds jobs of one id in several scopes', async () => {

@@ -50,7 +50,7 @@ forEachDriver(driver => {
 
       expect(sent).toEqual(
         isMysql(driver)
-          ? [expect.stringMatching(/^\[query\]\s+select/)]
+          ? [expect.stringMatching(/^\[query\]\s+select/), expect.stringMatching(/^\[query\]\s+select/)]
           : [expect.stringContaining('insert into'), expect.stringMatching(/with wanted.*\s+select/)],
       );
     });

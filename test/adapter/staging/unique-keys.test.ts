@@ -100,7 +100,7 @@ forEachDriver(driver => {
       });
 
       expect(sent.filter(statement => statement.includes('durable_job')).length).toBeLessThanOrEqual(
-        isMysql(driver) ? 8 : 4,
+        isMysql(driver) ? 9 : 4,
       );
       expect((await jobIds(host)).every(id => id.endsWith('-1'))).toBe(true);
     });

@@ -4,7 +4,7 @@ import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/postgresql
 import { sqliteSearch } from '../../../src/adapter/sql/sqlite/sqlite-search.ts';
 import { sql, values, runnerOf, type Statement } from '../../../src/adapter/sql/statement.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
-import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver, isMysql, type TestOrm } from '../../support/orm.ts';
 import { randomNumbers } from '../../support/random.ts';
 
 const signs = '!%-./09:AZ_acdghsz~';
@@ -13,6 +13,9 @@ const randomSign = () => signs[Math.floor(random() * signs.length)]!;
 const ids = Array.from({ length: 300 }, () => Array.from({ length: 3 + random() * 5 }, randomSign).join(''));
 
 forEachDriver(driver => {
+  // MySQL shares SQLite's range, and compares bytes too.
+  if (isMysql(driver)) return;
+
   let orm: TestOrm;
   beforeAll(async () => void (orm = await createOrm(driver, jobEntities, { createSchema: false })));
   afterAll(() => dropOrm(orm));

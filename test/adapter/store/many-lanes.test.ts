@@ -74,7 +74,7 @@ forEachDriver(driver => {
       for (let claims = 0; claims < 20; claims++) await claim4();
     });
 
-    expect(statements.filter(statement => statement.startsWith('with recursive'))).toEqual([]);
+    expect(statements.filter(statement => statement.includes('with recursive'))).toEqual([]);
     expect(queuesIn(statements)).toBe(4);
   });
 
@@ -132,7 +132,8 @@ forEachDriver(driver => {
     const ids = await drain({ definitions, queues, limit: 10 });
 
     const inQueues = queues === null ? '' : `and queue in ('${queues.join(`', '`)}')`;
-    expect(ids).toEqual(await idsWhere(`name || '@' || version in ('${served.join(`', '`)}') ${inQueues}`));
+    const isServed = definitions.map(each => `name = '${each.name}' and version = '${each.version}'`).join(' or ');
+    expect(ids).toEqual(await idsWhere(`(${isServed}) ${inQueues}`));
     expect(ids).not.toEqual([]);
   });
 

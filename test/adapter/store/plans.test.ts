@@ -4,7 +4,7 @@ import type { AuditFilter } from '../../../src/core/contracts/audit-queries.ts';
 import type { JobFilter } from '../../../src/core/contracts/queries/job-filter.ts';
 import type { JobOrder } from '../../../src/core/contracts/queries/operator-queries.ts';
 import { aClaim, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
-import { dropOrm, forEachDriver } from '../../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aDueJob, aRunningJob, dueJobs, someRunningJobs, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
 
@@ -86,6 +86,9 @@ const cases: Case[] = [
 ];
 
 forEachDriver(driver => {
+  // The plans of MySQL and MariaDB are tested in test/plans.
+  if (isMysql(driver)) return;
+
   const log = new StatementLog();
   let on: TestJobs;
   beforeAll(async () => {

@@ -30,7 +30,7 @@ forEachDriver(driver => {
       result = { ids: attempts.map(({ id }) => id), nextDueAt };
     });
 
-    return { ...result, hasPolled: statements.some(statement => statement.startsWith('with recursive')) };
+    return { ...result, hasPolled: statements.some(statement => statement.includes('with recursive')) };
   }
 
   test('the claims of all queues share one poll for 50 ms, and keep the order within each queue', async () => {

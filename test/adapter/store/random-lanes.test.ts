@@ -69,13 +69,20 @@ forEachDriver(driver => {
 
   async function store(jobs: readonly Job[], paused: string | null): Promise<void> {
     await insertMany(on.orm, 'job', jobs.length);
-    await execute(
-      `with new(id, queue, name, version, priority, due_at) as (values ${jobs.map(() => '(?, ?, ?, ?, ?, ?)').join()})
-       update durable_job
-       set queue = new.queue, name = new.name, version = new.version, priority = new.priority, next_run_at = new.due_at
-       from new where new.id = durable_job.id`,
-      jobs.flatMap(Object.values),
-    );
+    const columns = {
+      queue: 'queue',
+      name: 'name',
+      version: 'version',
+      priority: 'priority',
+      next_run_at: 'dueAt',
+    } as const;
+    const byId = `case id ${'when ? then ? '.repeat(jobs.length)} end`;
+    for (const [column, field] of Object.entries(columns)) {
+      await execute(
+        `update durable_job set ${column} = ${byId}`,
+        jobs.flatMap(job => [job.id, job[field]]),
+      );
+    }
     await execute('delete from durable_job_queue');
     if (paused !== null) {
       await on.jobs.queues.pause('paused');

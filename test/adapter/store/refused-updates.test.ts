@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { aSubmission, createJobs, openJobs, type TestJobs } from '../../support/builders.ts';
-import { closeOrm, dropOrm, forEachDriver, type Driver } from '../../support/orm.ts';
+import { closeOrm, dropOrm, forEachDriver, isMysql, type Driver } from '../../support/orm.ts';
 
 /** An application's trigger that skips updates of jobs. */
 const skipping: Partial<Record<Driver, string[]>> = {
@@ -13,6 +13,9 @@ const skipping: Partial<Record<Driver, string[]>> = {
 };
 
 forEachDriver(driver => {
+  // A MySQL trigger can't skip a row.
+  if (isMysql(driver)) return;
+
   let on: TestJobs;
   beforeAll(async () => {
     on = await createJobs(driver);

@@ -1,12 +1,15 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { useJobs } from '../../support/builders.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { aRunningJob, keyOf, succeeded } from './given.ts';
 
 const plain = (attempt: Attempt) => succeeded(attempt, { resultRef: null });
 
 forEachDriver(driver => {
+  // MySQL has no row ids.
+  if (isMysql(driver)) return;
+
   const on = useJobs(driver);
 
   describe.each(['everything', 'job', 'nothing'] as const)('keeping %s', keep => {

@@ -116,6 +116,9 @@ forEachDriver(driver => {
   });
 
   test('the number of statements does not grow with the batch size', async () => {
+    // MySQL's session settings are sent or not, depending on whether the previous call's connection is still held.
+    const sent = async (call: () => Promise<unknown>) =>
+      (await log.of(call)).filter(each => !each.startsWith('set @')).length;
     const count = async (size: number) => {
       const attempts: Attempt[] = [];
       for (let index = 0; index < size; index++) attempts.push(await aRunningJob(on));
@@ -124,12 +127,12 @@ forEachDriver(driver => {
       const otherHalf = attempts.slice(0, size / 2);
 
       return [
-        (await log.of(() => on.store.progress(reports))).length,
-        (await log.of(() => on.store.status(attempts))).length,
-        (await log.of(() => on.store.settle(half.map(attempt => succeeded(attempt))))).length,
-        (await log.of(() => on.store.recover(otherHalf, { requeue: 'never', reason: 'shutdown' }))).length,
-        (await log.of(() => on.store.resurrectAll!(otherHalf.map(keyOf), {}))).length,
-        (await log.of(() => on.store.cancelAll!(otherHalf.map(keyOf), {}))).length,
+        await sent(() => on.store.progress(reports)),
+        await sent(() => on.store.status(attempts)),
+        await sent(() => on.store.settle(half.map(attempt => succeeded(attempt)))),
+        await sent(() => on.store.recover(otherHalf, { requeue: 'never', reason: 'shutdown' })),
+        await sent(() => on.store.resurrectAll!(otherHalf.map(keyOf), {})),
+        await sent(() => on.store.cancelAll!(otherHalf.map(keyOf), {})),
       ];
     };
 

@@ -3,9 +3,13 @@ import { defineJob, Job, jobEntities, Jobs } from '../../../src/index.ts';
 
 // Uses every feature briefly on an empty database and prints the results. It is bundled with its dependencies.
 const [driver, clientUrl, dbName] = process.argv.slice(2) as [string, string, string];
-const { MikroORM: Orm } = (await (driver === 'sqlite'
-  ? import('@mikro-orm/sqlite')
-  : import('@mikro-orm/postgresql'))) as { MikroORM: { init(options: Options): Promise<MikroORM> } };
+const packages: Record<string, () => Promise<unknown>> = {
+  sqlite: () => import('@mikro-orm/sqlite'),
+  postgresql: () => import('@mikro-orm/postgresql'),
+  mysql: () => import('@mikro-orm/mysql'),
+  mariadb: () => import('@mikro-orm/mariadb'),
+};
+const { MikroORM: Orm } = (await packages[driver]!()) as { MikroORM: { init(options: Options): Promise<MikroORM> } };
 const orm = await Orm.init({ entities: [...jobEntities], dbName, ...(driver === 'sqlite' ? {} : { clientUrl }) });
 // MikroORM 6 calls it `createSchema()`, and runs this nowhere.
 await (orm.schema as unknown as { create(): Promise<void> }).create();
