@@ -77,6 +77,26 @@ const voteSchema = new EntitySchema<Vote>({
   },
 });
 
+class Link {
+  pin?: Pin;
+}
+
+class Card {
+  id!: string;
+  link!: Link;
+}
+
+const linkSchema = new EntitySchema<Link>({
+  class: Link,
+  embeddable: true,
+  properties: { pin: { kind: 'm:1', entity: () => Pin, nullable: true, deleteRule: 'set null' } },
+});
+
+const cardSchema = new EntitySchema<Card>({
+  class: Card,
+  properties: { id: { type: 'string', primary: true }, link: { kind: 'embedded', entity: () => Link } },
+});
+
 type Transact = (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>;
 
 const stepKinds: Array<[string, Transact]> = [
@@ -300,6 +320,56 @@ forEachDatabase(
       });
 
       expect([error, await setup.count(Pin, { id })]).toEqual([undefined, 0]);
+    });
+
+    describe('`job.transactional()`', () => {
+      test('deletes an entity that an embeddable refers to', async () => {
+        const setup = world.orm.em.fork();
+        const id = 'linked';
+        setup.create(Card, { id, link: { pin: setup.create(Pin, { id }) } });
+        await setup.flush();
+
+        const error = await errorOf(world, job => {
+          return job.transactional(async em => {
+            await em.findOneOrFail(Card, id);
+            em.remove(await em.findOneOrFail(Pin, id));
+          });
+        });
+
+        expect([error, await setup.count(Pin, { id })]).toEqual([undefined, 0]);
+      });
+
+      test('leaves the references to a deleted entity to its callback', async () => {
+        const setup = world.orm.em.fork();
+        const parent = setup.create(Circle, { id: 'former' });
+        await setup.flush();
+        setup.create(Circle, { id: 'child', parent });
+        await setup.flush();
+
+        const error = await errorOf(world, job => {
+          return job.transactional(async em => {
+            const shape = await em.findOneOrFail(Shape, 'child', { populate: ['parent'] });
+            await em.remove(shape.parent!).flush();
+            write(em, shape.parent!.id);
+            shape.parent = undefined;
+          });
+        });
+
+        expect([error, await world.notes()]).toEqual([undefined, ['former']]);
+      });
+
+      test('writes what a hook persists during its flush', async () => {
+        await errorOf(world, job => {
+          return job.transactional(async em => {
+            em.getEventManager().registerSubscriber({
+              afterCreate: ({ entity }) => (entity instanceof Pin ? write(em, 'audit') : undefined),
+            });
+            em.create(Pin, { id: 'audited' });
+          });
+        });
+
+        expect(await world.notes()).toEqual(['audit']);
+      });
     });
 
     describe('with a stored note', () => {
@@ -717,5 +787,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema],
+  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema, linkSchema, cardSchema],
 );

@@ -7,10 +7,7 @@ import { isStored } from './has-unflushed.ts';
  * the next flush of `em` would insert each one that it can reach.
  */
 export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
-  const deletions = flushed
-    .getChangeSets()
-    .filter(({ type }) => type === ChangeSetType.DELETE || type === ChangeSetType.DELETE_EARLY);
-  const deleted = new Set<object>(deletions.map(({ entity }) => entity));
+  const deleted = new Set(deletedBy(flushed));
   const unitOfWork = em.getUnitOfWork(false);
   const entities = deleted.size === 0 ? [] : reachableFrom(unitOfWork.getIdentityMap().values());
   const own = new Set(entities.filter(entity => isDeleted(entity, deleted)));
@@ -33,6 +30,13 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
     const snapshot = helper(entity).__originalEntityData;
     if (snapshot && Reflect.get(entity, name) === undefined) Reflect.deleteProperty(snapshot, name);
   }
+}
+
+export function deletedBy(flushed: UnitOfWork): object[] {
+  return flushed
+    .getChangeSets()
+    .filter(({ type }) => type === ChangeSetType.DELETE || type === ChangeSetType.DELETE_EARLY)
+    .map(({ entity }): object => entity);
 }
 
 /** A reference that is part of a primary key can't be cleared, so its owner counts as deleted too. */

@@ -1,8 +1,8 @@
-import type { EntityManager } from '@mikro-orm/core';
+import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from './cancel-client-errors.ts';
-import { detachDeleted } from './detach-deleted.ts';
+import { deletedBy, detachDeleted } from './detach-deleted.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
@@ -25,11 +25,9 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);
     const result = await new OwnTransaction(transaction).work(async () => {
-      // `em.transactional()` flushes once more, which would insert a deleted entity that is still referenced.
-      transaction.getEventManager().registerSubscriber({
-        afterFlush: flush => [flush.em, em].forEach(each => detachDeleted(each, flush.uow)),
-      });
       const returned = await work(transaction as Em);
+      // Registered only now, because `work` may read the references to what it has deleted.
+      transaction.getEventManager().registerSubscriber(keepDeleted(em));
       // Flush before the outcome is stored, so that a flush error occurs while the attempt is still running.
       await transaction.flush();
 
@@ -39,4 +37,22 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
 
     return result;
   }, options);
+}
+
+/**
+ * `em.transactional()` flushes once more, which writes the changes of hooks, but would also insert a deleted entity
+ * that is still referenced. So would a later flush of `parent`.
+ */
+function keepDeleted(parent: EntityManager): EventSubscriber {
+  let deleted: object[] = [];
+
+  return {
+    // An embeddable's reference can't be cleared, but a flush ignores an entity that another one is processing.
+    beforeFlush: () => deleted.forEach(entity => (helper(entity).__processing = true)),
+    onFlush: () => deleted.forEach(entity => (helper(entity).__processing = false)),
+    afterFlush: ({ em, uow }) => {
+      deleted = deletedBy(uow);
+      [em, parent].forEach(each => detachDeleted(each, uow));
+    },
+  };
 }
