@@ -20,6 +20,7 @@ const rest = [
   'test/dedupe/sweep.test.ts',
   'test/limits/hidden-jobs.test.ts',
   'test/limits/random-sequences.test.ts',
+  'test/steps/random-entities.test.ts',
   'test/steps/random-sequences.test.ts',
   'test/combinations/',
   'test/steps/store-contract.test.ts',
@@ -119,7 +120,7 @@ const ofMajor = [
   'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
-  'test/steps/{control-in-transaction,replay,store-contract,transactions}.test.ts',
+  'test/steps/{control-in-transaction,random-entities,replay,store-contract,transactions}.test.ts',
   'test/testing/{drain,rolled-back}.test.ts',
   'test/unit-of-work/!(crash).test.ts',
 ];

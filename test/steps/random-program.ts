@@ -1,0 +1,92 @@
+import type { EntityClass } from '@mikro-orm/core';
+import { randomNumbers } from '../support/random.ts';
+import { ignore } from './flow.ts';
+import { Cart, Company, Coupon, Customer, Line, Remark, Tag, type Row } from './shop-model.ts';
+import type { Em } from './support.ts';
+
+const relations = new Map<EntityClass<Row>, string[]>([
+  [Cart, ['customer', 'coupon', 'lines', 'tags']],
+  [Customer, ['carts', 'carts.lines']],
+  [Coupon, ['cart']],
+  [Line, ['cart', 'cart.lines']],
+  [Tag, ['carts']],
+  [Remark, ['cart']],
+]);
+
+export type Program = ReturnType<typeof randomProgram>;
+
+/**
+ * Seeded operations on the shop: `load` runs before a transaction, and `work` in it.
+ *
+ * @param isShared whether `work` changes the entities that `load` has loaded, which a page may not
+ */
+export function randomProgram(seed: number, isShared: boolean) {
+  const random = randomNumbers(seed);
+  const pick = <T>(...choices: T[]) => choices[Math.floor(random() * choices.length)]!;
+  const held = new Map<string, Row>();
+  const removed = new Set<string>();
+  const log: string[] = [];
+  let nextId = 10;
+  const fresh = () => ({ id: nextId++, amount: 0 });
+  const anyType = () => pick(Cart, ...relations.keys());
+
+  async function get<T extends Row>(em: Em, type: EntityClass<T>, id = pick(1, 1, 2)): Promise<T> {
+    const key = `${type.name} ${id}`;
+    const populate = relations.get(type)!.filter(() => random() < 0.4);
+    const known = pick(held.get(key), undefined);
+    log.push(known ? key : `find ${key} [${populate.join()}]`);
+    const found = removed.has(key) ? null : (known ?? (await em.findOne<Row>(type, { id }, { populate } as object)));
+    if (found === null) throw new Gone();
+    held.set(key, found);
+
+    return found as T;
+  }
+
+  const operations: Record<string, (em: Em) => Promise<unknown>> = {
+    load: em => get(em, anyType()),
+    populate: async em => em.populate(await get(em, Cart), ['customer', 'coupon', 'lines', 'tags']),
+    change: async em => (await get(em, anyType())).amount++,
+    changeLines: async em => (await (await get(em, Cart)).lines.loadItems()).forEach(line => line.amount++),
+    createLine: async em => em.create(Line, { ...fresh(), cart: await get(em, Cart) }),
+    createRemark: async em => em.create(Remark, { ...fresh(), cart: await get(em, Cart) }),
+    createCart: async em => em.create(Cart, { ...fresh(), customer: await get(em, Customer) }),
+    newCustomer: async em => ((await get(em, Cart)).customer = em.create(Company, fresh())),
+    newCoupon: async em => ((await get(em, Cart)).coupon = em.create(Coupon, fresh())),
+    newTag: async em => (await get(em, Cart)).tags.add(em.create(Tag, fresh())),
+    addTag: async em => (await (await get(em, Cart)).tags.load()).add(await get(em, Tag)),
+    dropTag: async em => (await (await get(em, Cart)).tags.load()).remove(await get(em, Tag)),
+    dropTagged: async em => (await (await get(em, Tag)).carts.load()).remove(await get(em, Cart)),
+    dropLine: async em => (await (await get(em, Cart)).lines.load()).remove(line => line.id === 3),
+    dropCarts: async em => (await (await get(em, Customer)).carts.load()).removeAll(),
+    dropCoupon: async em => ((await get(em, Cart)).coupon = null),
+    moveLine: async em => ((await get(em, Line)).cart = await get(em, Cart)),
+    moveCart: async em => ((await get(em, Cart)).customer = await get(em, Customer)),
+    remove: async em => {
+      const type = anyType();
+      const entity = await get(em, type);
+      removed.add(`${type.name} ${entity.id}`);
+      em.remove(entity);
+    },
+    savepoint: em =>
+      em.transactional(nested => operations[pick('change', 'createLine', 'dropLine', 'remove')]!(nested)),
+    flush: em => em.flush(),
+  };
+
+  return {
+    log,
+    async load(em: Em): Promise<void> {
+      for (let left = pick(0, 1, 2, 3); left > 0; left--) await get(em, anyType());
+      if (!isShared) held.clear();
+    },
+    async work(em: Em): Promise<undefined> {
+      for (let left = pick(1, 2, 3, 5, 8); left > 0; left--) {
+        const name = pick(...Object.keys(operations), 'remove', 'remove', 'flush');
+        log.push(`${name}:`);
+        await operations[name]!(em).catch(error => (error instanceof Gone ? ignore() : Promise.reject(error)));
+      }
+    },
+  };
+}
+
+/** Skips an operation whose entity has been removed. */
+class Gone extends Error {}

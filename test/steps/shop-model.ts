@@ -1,0 +1,116 @@
+import { Collection, EntitySchema } from '@mikro-orm/core';
+import type { Em } from './support.ts';
+
+export interface Row {
+  id: number;
+  amount: number;
+}
+
+export class Customer {
+  id!: number;
+  amount = 0;
+  carts = new Collection<Cart>(this);
+}
+
+export class Company extends Customer {}
+
+export class Cart {
+  id!: number;
+  amount = 0;
+  customer?: Customer | null;
+  coupon?: Coupon | null;
+  lines = new Collection<Line>(this);
+  tags = new Collection<Tag>(this);
+}
+
+export class Coupon {
+  id!: number;
+  amount = 0;
+  cart?: Cart;
+}
+
+export class Line {
+  id!: number;
+  amount = 0;
+  cart!: Cart;
+}
+
+export class Tag {
+  id!: number;
+  amount = 0;
+  carts = new Collection<Cart>(this);
+}
+
+/** Its primary key includes its cart. */
+export class Remark {
+  id!: number;
+  amount = 0;
+  cart!: Cart;
+}
+
+const row = () =>
+  ({ id: { type: 'integer', primary: true, autoincrement: false }, amount: { type: 'integer' } }) as const;
+const optional = { nullable: true, deleteRule: 'set null' } as const;
+
+const customerSchema = new EntitySchema<Customer>({
+  class: Customer,
+  abstract: true,
+  discriminatorColumn: 'type',
+  properties: { ...row(), carts: { kind: '1:m', entity: () => Cart, mappedBy: 'customer' } },
+});
+
+export const shopSchemas = [
+  customerSchema,
+  new EntitySchema<Company, Customer>({ class: Company, extends: customerSchema }),
+  new EntitySchema<Cart>({
+    class: Cart,
+    properties: {
+      ...row(),
+      customer: { kind: 'm:1', entity: () => Customer, ...optional },
+      coupon: { kind: '1:1', entity: () => Coupon, owner: true, inversedBy: 'cart', orphanRemoval: true, ...optional },
+      lines: { kind: '1:m', entity: () => Line, mappedBy: 'cart', orphanRemoval: true },
+      tags: { kind: 'm:n', entity: () => Tag, owner: true, inversedBy: 'carts' },
+    },
+  }),
+  new EntitySchema<Coupon>({
+    class: Coupon,
+    properties: { ...row(), cart: { kind: '1:1', entity: () => Cart, mappedBy: 'coupon', nullable: true } },
+  }),
+  new EntitySchema<Line>({
+    class: Line,
+    properties: { ...row(), cart: { kind: 'm:1', entity: () => Cart, deleteRule: 'cascade' } },
+  }),
+  new EntitySchema<Tag>({
+    class: Tag,
+    properties: { ...row(), carts: { kind: 'm:n', entity: () => Cart, mappedBy: 'tags' } },
+  }),
+  new EntitySchema<Remark>({
+    class: Remark,
+    properties: { ...row(), cart: { kind: 'm:1', entity: () => Cart, primary: true, deleteRule: 'cascade' } },
+  }),
+];
+
+const initialRows = {
+  customer: "(id, amount, type) values (1, 0, 'company'), (2, 0, 'company')",
+  coupon: '(id, amount) values (1, 0), (2, 0)',
+  tag: '(id, amount) values (1, 0), (2, 0)',
+  cart: '(id, amount, customer_id, coupon_id) values (1, 0, 1, 1), (2, 0, 2, 2)',
+  cart_tags: '(cart_id, tag_id) values (1, 1), (1, 2), (2, 1)',
+  line: '(id, amount, cart_id) values (1, 0, 1), (2, 0, 2), (3, 0, 1)',
+  remark: '(id, amount, cart_id) values (1, 0, 1), (2, 0, 2)',
+};
+
+export async function resetShop(em: Em): Promise<void> {
+  for (const table of Object.keys(initialRows).reverse()) await em.execute(`delete from ${table}`);
+  for (const [table, rows] of Object.entries(initialRows)) await em.execute(`insert into ${table} ${rows}`);
+}
+
+export async function shopRows(em: Em): Promise<string[]> {
+  const found: string[] = [];
+  for (const table of Object.keys(initialRows)) {
+    const rows: object[] = await em.execute(`select * from ${table}`);
+    found.push(...rows.map(each => `${table} ${Object.values(each).join()}`));
+  }
+
+  return found.sort();
+}
