@@ -322,6 +322,27 @@ forEachDatabase(
       expect([error, await setup.count(Pin, { id })]).toEqual([undefined, 0]);
     });
 
+    test.each<[string, Transact]>([...stepKinds, ['transaction', (job, work) => job.transactional(work)]])(
+      'a %s keeps the foreign keys that it has moved away from an entity that it deletes',
+      async (kind, transact) => {
+        const setup = world.orm.em.fork();
+        const id = `${kind} merged`;
+        const target = setup.create(Board, { id: `${id} into` });
+        setup.create(Pin, { id, board: setup.create(Board, { id }) });
+        await setup.flush();
+
+        const error = await errorOf(world, job => {
+          return transact(job, async em => {
+            const { board } = await em.findOneOrFail(Pin, id, { populate: ['board'] });
+            await em.nativeUpdate(Pin, { board: id }, { board: target.id });
+            em.remove(board!);
+          });
+        });
+
+        expect([error, await setup.count(Pin, { board: target.id })]).toEqual([undefined, 1]);
+      },
+    );
+
     describe('`job.transactional()`', () => {
       test('deletes an entity that an embeddable refers to', async () => {
         const setup = world.orm.em.fork();

@@ -11,11 +11,13 @@ export function detachDeleted(em: EntityManager, flushed: UnitOfWork): void {
   const unitOfWork = em.getUnitOfWork(false);
   const entities = deleted.size === 0 ? [] : reachableFrom(unitOfWork.getIdentityMap().values());
   const own = new Set(entities.filter(entity => isDeleted(entity, deleted)));
-  if (own.size === 0) {
+  if (own.size === 0 && unitOfWork !== flushed) {
     return;
   }
 
-  const assigned = entities.flatMap(relationsOf).filter(({ value }) => value !== undefined);
+  const assigned = entities.flatMap(relationsOf).filter(({ entity, name, value }) => {
+    return value !== undefined || (unitOfWork === flushed && isUnset(entity, name));
+  });
   const cleanCollections = entities.flatMap(collectionsOf).filter(collection => !collection.isDirty());
   for (const entity of own) {
     // The flush has updated its own identity map, where a new entity may now have the same key.
@@ -44,4 +46,13 @@ function isDeleted(entity: object, deleted: ReadonlySet<object>): boolean {
   const parents = helper(entity).__meta.primaryKeys.flatMap(name => targetsOf(Reflect.get(entity, name)));
 
   return deleted.has(entity) || parents.some(parent => isDeleted(parent, deleted));
+}
+
+/**
+ * A flush deletes its own entities' references to what it has deleted, but leaves them in the snapshots. An embeddable's
+ * reference is never in `__data`.
+ */
+function isUnset(entity: object, name: string): boolean {
+  const { __data: data, __meta: meta } = helper(entity);
+  return !(name in data) && !meta.relations.some(relation => relation.name === name && relation.embedded);
 }
