@@ -7,15 +7,14 @@ import { countLockWaits } from '../support/lock-waits.ts';
 import { isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail, flow, given, hour, ignore, member } from '../steps/flow.ts';
-import { forEachDatabase, type Em } from '../steps/support.ts';
+import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
 
 const daily = { cron: '0 9 * * *', job: member.create(1) };
 
 // The servers' default is REPEATABLE READ: a plain read doesn't see what was committed after the transaction's first.
-forEachDatabase(world => {
-  // Jest rejects the hooks of a block without tests.
-  if (!isMysql(world.driver!)) return test.skip('needs an old snapshot by default', () => {});
+forEachDatabase(defineTests, {}, [], isMysql);
 
+function defineTests(world: StepWorld): void {
   /** Runs `work` in a transaction whose snapshot is older than `change`. */
   async function after<T>(change: () => Promise<unknown>, work: (em: Em) => Promise<T>): Promise<T> {
     const em = world.orm.em.fork();
@@ -245,4 +244,4 @@ forEachDatabase(world => {
       expect((await next()) - before).toBe(hours * hour);
     });
   });
-});
+}

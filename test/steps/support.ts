@@ -116,8 +116,11 @@ export function forEachDatabase(
   define: (world: StepWorld) => void,
   options: CreateOptions = {},
   entities: EntitySchema[] = [],
+  isWanted: (driver: Driver) => boolean = () => true,
 ): void {
   forEachDriver(driver => {
+    if (!isWanted(driver)) return;
+
     const world = new StepWorld(driver);
     beforeAll(
       async () => void (world.orm = await createOrm(driver, [...jobEntities, noteSchema, ...entities], options)),
