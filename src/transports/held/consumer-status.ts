@@ -3,6 +3,9 @@ import { guardedLogger } from '../../core/basics/guarded-logger.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { ProblemReporter } from '../../core/events/messaging-problems.ts';
 
+/** A flaky database can pause and resume a consumer several times a second. */
+const pauseLogIntervalMs = 30_000;
+
 /**
  * Logs what happens to a broker consumer, and keeps `health()` degraded while it is paused, stalled, full or
  * disconnected.
@@ -14,6 +17,8 @@ export class ConsumerStatus {
   readonly #problems: ProblemReporter;
   readonly #fullReasons = new Map<'consumer' | 'broker', string>();
   #connectError: string | null = null;
+  #unloggedPause: Record<string, unknown> | null = null;
+  #pauseLoggedAt = -Infinity;
 
   constructor(source: { broker: string; queue: string; logger: Logger }, problems: ProblemReporter) {
     this.#broker = source.broker;
@@ -47,7 +52,8 @@ export class ConsumerStatus {
   }
 
   paused(messageId: string | undefined, error: unknown): void {
-    this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', { messageId, error });
+    this.#unloggedPause = { messageId, error };
+    this.#logPause();
   }
 
   /**
@@ -55,11 +61,14 @@ export class ConsumerStatus {
    * executors' rows.
    */
   stillPaused(): void {
+    this.#logPause();
     this.#report('consumer_paused', 'is paused, because the inbox is unreachable');
   }
 
   resumed(): void {
-    this.#logger.info({ event: 'consumer_resumed', queue: this.#queue }, 'the inbox is reachable again');
+    if (this.#unloggedPause === null) {
+      this.#logger.info({ event: 'consumer_resumed', queue: this.#queue }, 'the inbox is reachable again');
+    }
     this.#problems.clear('consumer_paused');
   }
 
@@ -126,6 +135,14 @@ export class ConsumerStatus {
 
   close(): void {
     this.#problems.close();
+  }
+
+  #logPause(): void {
+    if (this.#unloggedPause !== null && performance.now() - this.#pauseLoggedAt >= pauseLogIntervalMs) {
+      this.#warn('message_not_handled', 'the inbox is unreachable; the consumer is paused', this.#unloggedPause);
+      this.#unloggedPause = null;
+      this.#pauseLoggedAt = performance.now();
+    }
   }
 
   #warn(event: string, text: string, fields: object): void {
