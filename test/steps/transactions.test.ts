@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { Collection, EntitySchema } from '@mikro-orm/core';
+import { Collection, EntitySchema, raw } from '@mikro-orm/core';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
@@ -95,6 +95,33 @@ const linkSchema = new EntitySchema<Link>({
 const cardSchema = new EntitySchema<Card>({
   class: Card,
   properties: { id: { type: 'string', primary: true }, link: { kind: 'embedded', entity: () => Link } },
+});
+
+class Money {
+  cents!: number;
+}
+
+class Account {
+  id!: string;
+  balance!: Money;
+  paidAt?: Date;
+  version?: number;
+}
+
+const moneySchema = new EntitySchema<Money>({
+  class: Money,
+  embeddable: true,
+  properties: { cents: { type: 'number' } },
+});
+
+const accountSchema = new EntitySchema<Account>({
+  class: Account,
+  properties: {
+    id: { type: 'string', primary: true },
+    balance: { kind: 'embedded', entity: () => Money },
+    paidAt: { type: 'Date', nullable: true },
+    version: { type: 'number', version: true },
+  },
 });
 
 type Transact = (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>;
@@ -340,6 +367,31 @@ forEachDatabase(
         });
 
         expect([error, await setup.count(Pin, { board: target.id })]).toEqual([undefined, 1]);
+      },
+    );
+
+    describe.each<[string, Transact]>([...stepKinds, ['transaction', (job, work) => job.transactional(work)]])(
+      'a %s writes a `raw()` value once',
+      (kind, transact) => {
+        test.each<[string, (account: Account) => unknown, Record<string, unknown>]>([
+          ['in an embeddable', ({ balance }) => (balance.cents = raw('balance_cents + 1')), { balance: { cents: 1 } }],
+          ['in a date', account => (account.paidAt = raw('current_timestamp')), { paidAt: expect.anything() }],
+        ])('%s', async (place, change, expected) => {
+          const setup = world.orm.em.fork();
+          const id = `${kind} ${place}`;
+          setup.create(Account, { id, balance: { cents: 0 } });
+          await setup.flush();
+
+          let held: Account | undefined;
+          const error = await errorOf(world, async job => {
+            await transact(job, async em => void change((held = await em.findOneOrFail(Account, id))));
+            await job.em.flush();
+          });
+
+          const stored = await setup.fork().findOneOrFail(Account, id);
+          expect([error, stored]).toMatchObject([undefined, { ...expected, version: 2 }]);
+          expect([held?.balance, held?.paidAt]).toEqual([stored.balance, stored.paidAt]);
+        });
       },
     );
 
@@ -808,5 +860,5 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema, linkSchema, cardSchema],
+  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema, linkSchema, cardSchema, moneySchema, accountSchema],
 );

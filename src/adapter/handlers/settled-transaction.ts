@@ -3,6 +3,7 @@ import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from './cancel-client-errors.ts';
 import { deletedBy, detachDeleted } from './detach-deleted.ts';
+import { reloadRawValues } from './reload-raw-values.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
@@ -24,6 +25,7 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
 ): Promise<T> {
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);
+    transaction.getEventManager().registerSubscriber({ afterFlush: reloadRawValues });
     const result = await new OwnTransaction(transaction).work(async () => {
       const returned = await work(transaction as Em);
       // Registered only now, because `work` may read the references to what it has deleted.
