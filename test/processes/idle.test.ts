@@ -13,10 +13,10 @@ const step = defineJob<object>()({ name: 'step' });
 const twentyQueues = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`queue-${n}`, 1]));
 
 forEachDriver(driver => {
-  // Without notifications, it also polls twice a second.
+  // MySQL has no notifications, so two polls a second come on top.
   const perThreeSeconds = isMysql(driver) ? 7 : 1;
 
-  test(`an idle executor sends at most ${perThreeSeconds} statement(s) per three seconds by default`, () => {
+  test('an idle executor sends at most one statement per three seconds with the default intervals', () => {
     return expectFewStatements({ concurrency: 4 });
   });
 
