@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { Collection, EntitySchema, raw } from '@mikro-orm/core';
+import { Collection, EntitySchema, raw, ScalarReference } from '@mikro-orm/core';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import { jobEntities, OutboxMessage } from '../../src/index.ts';
@@ -105,6 +105,7 @@ class Account {
   id!: string;
   balance!: Money;
   paidAt?: Date;
+  closedAt?: ScalarReference<Date>;
   version?: number;
 }
 
@@ -120,7 +121,31 @@ const accountSchema = new EntitySchema<Account>({
     id: { type: 'string', primary: true },
     balance: { kind: 'embedded', entity: () => Money },
     paidAt: { type: 'Date', nullable: true },
+    closedAt: { type: 'Date', nullable: true, ref: true },
     version: { type: 'number', version: true },
+  },
+});
+
+class Invoice {
+  year!: number;
+  serial!: number;
+}
+
+class Payment {
+  invoice!: Invoice;
+  amount!: Money;
+}
+
+const invoiceSchema = new EntitySchema<Invoice>({
+  class: Invoice,
+  properties: { year: { type: 'number', primary: true }, serial: { type: 'number', primary: true } },
+});
+
+const paymentSchema = new EntitySchema<Payment>({
+  class: Payment,
+  properties: {
+    invoice: { kind: '1:1', entity: () => Invoice, owner: true, primary: true },
+    amount: { kind: 'embedded', entity: () => Money },
   },
 });
 
@@ -396,6 +421,52 @@ forEachDatabase(
     );
 
     describe('`job.transactional()`', () => {
+      test.each<[string, boolean, string, number[]]>([
+        ['new', false, '2 + 3', [5, 5]],
+        ['stored', true, 'balance_cents + 1', [101, 201]],
+      ])('writes a `raw()` value once in an embeddable that %s entities share', async (kind, isStored, sql, sums) => {
+        const ids = [`${kind} 1`, `${kind} 2`];
+
+        const error = await errorOf(world, job =>
+          job.transactional(async em => {
+            const accounts = ids.map((id, index) => em.create(Account, { id, balance: { cents: 100 * (index + 1) } }));
+            if (isStored) await em.flush();
+            const balance = new Money();
+            balance.cents = raw(sql);
+            accounts.forEach(account => (account.balance = balance));
+          }),
+        );
+
+        expect(error).toBeUndefined();
+        expect(await world.orm.em.fork().find(Account, ids, { orderBy: { id: 'asc' } })).toMatchObject(
+          sums.map(cents => ({ balance: { cents }, version: isStored ? 2 : 1 })),
+        );
+      });
+
+      test('writes a `raw()` value in a scalar reference once', async () => {
+        const error = await errorOf(world, job =>
+          job.transactional(async em => {
+            const account = em.create(Account, { id: 'closed', balance: { cents: 0 } });
+            await em.flush();
+            account.closedAt = new ScalarReference<Date>(raw('current_timestamp'));
+          }),
+        );
+
+        const { closedAt, version } = await world.orm.em.fork().findOneOrFail(Account, 'closed');
+        expect([error, closedAt?.unwrap(), version]).toEqual([undefined, expect.anything(), 2]);
+      });
+
+      test('writes a `raw()` value in an entity whose primary key refers to a composite key', async () => {
+        const error = await errorOf(world, job =>
+          job.transactional(async em => {
+            const invoice = em.create(Invoice, { year: 2026, serial: 7 });
+            em.create(Payment, { invoice, amount: { cents: 0 } }).amount.cents = raw('2 + 3');
+          }),
+        );
+
+        expect([error, await world.orm.em.fork().count(Payment, { amount: { cents: 5 } })]).toEqual([undefined, 1]);
+      });
+
       test('deletes an entity that an embeddable refers to', async () => {
         const setup = world.orm.em.fork();
         const id = 'linked';
@@ -860,5 +931,17 @@ forEachDatabase(
     });
   },
   { file: true },
-  [pinSchema, boardSchema, shapeSchema, circleSchema, voteSchema, linkSchema, cardSchema, moneySchema, accountSchema],
+  [
+    pinSchema,
+    boardSchema,
+    shapeSchema,
+    circleSchema,
+    voteSchema,
+    linkSchema,
+    cardSchema,
+    moneySchema,
+    accountSchema,
+    invoiceSchema,
+    paymentSchema,
+  ],
 );

@@ -1,8 +1,8 @@
 import {
   helper,
   RawQueryFragment,
+  ScalarReference,
   Utils,
-  type ChangeSet,
   type EntityManager,
   type EntityProperty,
   type FlushEventArgs,
@@ -15,9 +15,17 @@ type Values = Record<string, unknown>;
  * versioned entities, where the next flush would apply them again, or throw when it compares them.
  */
 export async function reloadRawValues({ em, uow }: FlushEventArgs): Promise<void> {
-  for (const changeSet of uow.getChangeSets()) {
-    const properties = changeSet.meta.props.filter(property => holdsWrittenFragment(changeSet.entity, property));
-    if (properties.length > 0) await reload(em, changeSet, properties);
+  const stale = uow.getChangeSets().flatMap(({ entity, meta }) => {
+    const properties = meta.props.filter(property => holdsWrittenFragment(entity, property));
+
+    return properties.length > 0 ? [{ entity, properties }] : [];
+  });
+  for (const { entity, properties } of stale) await reload(em, entity, properties);
+
+  // Snapshots come last: entities may share an embeddable, and the next flush would copy one's result to the others.
+  for (const { entity, properties } of stale) {
+    const current = em.getComparator().prepareEntity(entity) as Values;
+    for (const { name } of properties) (helper(entity).__originalEntityData as Values)[name] = current[name];
   }
 }
 
@@ -29,9 +37,10 @@ function holdsWrittenFragment(entity: object, property: EntityProperty): boolean
 }
 
 /** Reads through the driver, because `em.refresh()` would run load hooks and discard the changes of other hooks. */
-async function reload(em: EntityManager, changeSet: ChangeSet<object>, properties: EntityProperty[]): Promise<void> {
-  const { entity, meta } = changeSet;
-  const where = changeSet.getPrimaryKey(true);
+async function reload(em: EntityManager, entity: object, properties: EntityProperty[]): Promise<void> {
+  const meta = helper(entity).__meta;
+  const current = em.getComparator().prepareEntity(entity) as Values;
+  const where = Object.fromEntries(meta.primaryKeys.map(key => [key, current[key]]));
   const row: Values | null = await em.getDriver().findOne<object>(meta.class as never, where as never, {
     fields: properties.map(({ name }) => name) as never,
     schema: helper(entity).getSchema(),
@@ -47,13 +56,17 @@ async function reload(em: EntityManager, changeSet: ChangeSet<object>, propertie
     const stored = row[name];
     const value: unknown =
       customType && stored !== null ? customType.convertToJSValue(stored, em.getPlatform()) : stored;
-    holderOf(entity, property)![keyOf(property)] = value;
-    (helper(entity).__originalEntityData as Values)[name] = (em.getComparator().prepareEntity(entity) as Values)[name];
+    const holder = holderOf(entity, property)!;
+    const held = holder[keyOf(property)];
+    if (held instanceof ScalarReference) held.set(value);
+    else holder[keyOf(property)] = value;
   }
 }
 
 function valueOf(entity: object, property: EntityProperty): unknown {
-  return holderOf(entity, property)?.[keyOf(property)];
+  const held = holderOf(entity, property)?.[keyOf(property)];
+
+  return held instanceof ScalarReference ? held.unwrap() : held;
 }
 
 function holderOf(entity: object, { embedded }: EntityProperty): Values | undefined {
