@@ -36,7 +36,7 @@ const allowances: readonly Allowance[] = [
   // Setting jobs aside reads the first 1,000 of their lane, and each of them again to update it.
   { statement: /: with head as materialized/, rows: () => 2000 },
   // No index has the newest jobs of a state: they are searched 10,000 at a time, after a count of up to 5,000.
-  { statement: /^bulk calls: select .*(created_at <= \? and created_at >= \?| as few\b)/, rows: () => 10_000 },
+  { statement: /^bulk calls: select .*(created_at <= \? and created_at >=? \?| as few\b)/, rows: () => 10_000 },
   // No index has the unfinished receipts, so about the last 20,000 are read. A test of its own checks that bound.
   { statement: /: select consumer from \( ?select \* from durable_inbox_message where/, rows: () => 20_000 },
 ];
