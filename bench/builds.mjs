@@ -23,7 +23,8 @@ export function buildOf(commit) {
 
   const checkout = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-build-'));
   try {
-    const input = git('archive', sha, 'src', 'migrations', 'package.json', 'tsconfig.json', 'tsdown.config.ts');
+    const paths = ['src', 'migrations', 'scripts', 'package.json', 'tsconfig.json', 'tsdown.config.ts'];
+    const input = git('archive', sha, ...paths);
     execFileSync('tar', ['-x', '-C', checkout], { input });
     fs.symlinkSync(path.join(root, 'node_modules'), path.join(checkout, 'node_modules'));
     const args = ['--log-level', 'error', '--no-dts', '--format', 'esm', '--out-dir', build];
