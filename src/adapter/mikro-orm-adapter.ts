@@ -43,7 +43,7 @@ import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts
 import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits/submitter.ts';
 import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
-import { guardTransactions } from './transactions/guard-transactions.ts';
+import { guardTransactions } from './patches/guard-transactions.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { SqliteDriver } from '@mikro-orm/sqlite';
 import { randomUUID } from 'node:crypto';
-import { nativeClientOf } from '../../src/adapter/connection/native-client.ts';
+import { nativeClientOf } from '../../src/adapter/patches/native-client.ts';
 import { defineJob, jobEntities, Jobs, SchemaMissingError } from '../../src/index.ts';
 import { nodeSqlite } from '../support/node-sqlite.ts';
 import { latch, turns } from '../executor/support/latch.ts';

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import net from 'node:net';
-import { nativeClientOf } from '../../src/adapter/connection/native-client.ts';
+import { nativeClientOf } from '../../src/adapter/patches/native-client.ts';
 import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
 import { OwnSession } from '../../src/adapter/connection/own-session.ts';
 import { PostgresqlPreparedStatements } from '../../src/adapter/connection/postgresql-prepared-statements.ts';

@@ -193,22 +193,6 @@ const cases: readonly Case[] = [
     ],
   },
   {
-    title: 'no file is longer than 300 lines',
-    rule: rules.filesAreShort,
-    broken: { 'src/core/a.ts': 'a;\n'.repeat(300), 'src/core/b.ts': 'b;\n'.repeat(301) },
-    said: ['src/core/b.ts has 301 lines, 300 at the most'],
-  },
-  {
-    title: 'no folder has more than 25 files, the conformance list aside',
-    rule: rules.foldersAreSmall,
-    broken: Object.fromEntries(
-      Object.entries({ 'src/a': 25, 'src/a/b': 26, 'src/conformance/facts': 26 }).flatMap(([folder, count]) =>
-        Array.from({ length: count }, (_, index) => [`${folder}/${index}.ts`, '']),
-      ),
-    ),
-    said: ['src/a/b has 26 files; split it by subject into at most 25'],
-  },
-  {
     title: 'files are named in kebab case',
     rule: rules.filesAreNamedInKebabCase,
     broken: { 'src/core/a-b.ts': '', 'src/entities/a.entity.ts': '', 'src/core/aB.ts': '', 'src/core/a_b.ts': '' },

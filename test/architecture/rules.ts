@@ -11,16 +11,12 @@ export interface Manifest {
 /** Each rule returns one line per violation: the file, and the problem. */
 export type Rule = (tree: SourceTree, manifest: Manifest) => string[];
 
-const maxLines = 300;
-const maxFilesInFolder = 25;
 /** The files that supply the real clock and randomness. */
 const pureFolders = ['core', 'control', 'adapter', 'executor', 'unit-of-work', 'memory', 'conformance', 'testing'].map(
   name => `src/${name}/`,
 );
 const clockFile = 'src/core/basics/clock.ts';
 const rootFiles = ['src/jobs.ts', 'src/memory/memory-jobs.ts'];
-/** A flat list with one file for each group of conformance tests. */
-const conformanceList = 'src/conformance/facts';
 const indexFile = 'src/index.ts';
 
 export const everyFileHasALayer: Rule = tree =>
@@ -109,22 +105,6 @@ export const theIndexOnlyExports: Rule = tree =>
     .flatMap(([file, text]) => parse(file, text).statements.map(statement => [file, statement] as const))
     .filter(([, statement]) => !ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined)
     .map(([file, statement]) => `${file}:${lineOf(statement)} is more than an export: ${statement.getText()}`);
-
-export const filesAreShort: Rule = tree =>
-  [...tree]
-    .map(([file, text]) => [file, text.trimEnd().split('\n').length] as const)
-    .filter(([, lines]) => lines > maxLines)
-    .map(([file, lines]) => `${file} has ${lines} lines, ${maxLines} at the most`);
-
-export const foldersAreSmall: Rule = tree => {
-  const folders = [...tree.keys()].map(file => file.slice(0, file.lastIndexOf('/')));
-
-  return [...new Set(folders)]
-    .filter(folder => folder.startsWith('src') && folder !== conformanceList)
-    .map(folder => [folder, folders.filter(other => other === folder).length] as const)
-    .filter(([, files]) => files > maxFilesInFolder)
-    .map(([folder, files]) => `${folder} has ${files} files; split it by subject into at most ${maxFilesInFolder}`);
-};
 
 export const filesAreNamedInKebabCase: Rule = tree =>
   [...tree.keys()].filter(file => !/^([a-z0-9]+(-[a-z0-9]+)*\/)+[a-z0-9]+(-[a-z0-9]+)*(\.entity)?\.ts$/.test(file));

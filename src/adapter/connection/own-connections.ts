@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
-import { freeLostConnections } from './free-lost-connections.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { SessionTransactions } from './pools/session-transaction.ts';

@@ -3,7 +3,7 @@ import { withAcquireTimeout, type AcquireTimeout } from './acquire-timeout.ts';
 import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 import { isPoolTimeout } from '../sql/database-errors.ts';
 import { batchSenderOf } from './statement-batches.ts';
-import { freeLostConnections } from './free-lost-connections.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import type { OwnConnections } from './own-connections.ts';
 import { assertOrmOpen } from './closed-orm.ts';
 import { retryTransient } from './retry-transient.ts';

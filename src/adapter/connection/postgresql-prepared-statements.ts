@@ -3,15 +3,13 @@ import { createHash } from 'node:crypto';
 import type { Clock } from '../../core/basics/clock.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import { isPreparedStatementRejected } from '../sql/database-errors.ts';
-import { nativeClientOf } from './native-client.ts';
+import { nativeClientOf, type Kysely, type RawConnection } from '../patches/native-client.ts';
 import {
   isUnchangedByOnQuery,
   kyselyConnectionOf,
-  type Kysely,
   onConnection,
   type KyselyConnection,
   type PreparedStatements,
-  type RawConnection,
   type SendOptions,
 } from './prepared-statements.ts';
 import type { Row } from '../sql/session.ts';

@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { Kysely, RawConnection } from '../patches/native-client.ts';
 import type { Row } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';
 
@@ -37,19 +38,6 @@ export interface KyselyConnection {
   getNativeClient?(): Promise<unknown>;
   /** Runs `work` and logs it like one of the ORM's own queries. */
   executeQuery<T>(query: string, work: () => Promise<T>, context: object): Promise<T>;
-}
-
-/** A Kysely instance or a MikroORM 7 transaction. */
-export interface Kysely {
-  getExecutor(): { provideConnection<T>(work: (connection: RawConnection) => Promise<T>): Promise<T> };
-}
-
-/** Kysely's wrapper of one database connection. It stays the same object, so it can key per-connection state. */
-export interface RawConnection {
-  executeQuery(
-    query: { readonly sql: unknown; readonly parameters: readonly unknown[] },
-    options?: object,
-  ): Promise<{ readonly rows: Row[] }>;
 }
 
 /** Null unless the connection has `getNativeClient` (MikroORM 7.2 and later). */

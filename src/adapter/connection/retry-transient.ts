@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { mayBeOldServer } from './close-when-read-only.ts';
+import { mayBeOldServer } from '../patches/pg-clients.ts';
 import { isPreparedStatementRejected, isTransient } from '../sql/database-errors.ts';
 
 const maxTries = 40;

@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
-import type { Kysely, PreparedStatements, SendOptions } from './prepared-statements.ts';
+import type { Kysely } from '../patches/native-client.ts';
+import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/database-setup.ts';
 import { withConnection } from './pools/with-connection.ts';

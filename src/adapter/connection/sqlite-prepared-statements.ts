@@ -1,10 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { nativeClientOf } from './native-client.ts';
+import { nativeClientOf, type Kysely } from '../patches/native-client.ts';
 import {
   isUnchangedByOnQuery,
   kyselyConnectionOf,
   onConnection,
-  type Kysely,
   type KyselyConnection,
   type PreparedStatements,
   type SendOptions,

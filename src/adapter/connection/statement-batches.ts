@@ -1,11 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { nativeClientOf } from './native-client.ts';
-import {
-  kyselyConnectionOf,
-  onConnection,
-  type PreparedStatements,
-  type RawConnection,
-} from './prepared-statements.ts';
+import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
+import { kyselyConnectionOf, onConnection, type PreparedStatements } from './prepared-statements.ts';
 import { runOn, withErrorMapping } from './run.ts';
 import type { Row, RunBatch } from '../sql/session.ts';
 import type { Statement } from '../sql/statement.ts';

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { assertNotAborted } from '../transactions/aborted-transaction.ts';
-import { guardOf } from '../transactions/guard-transactions.ts';
+import { guardOf } from '../patches/guard-transactions.ts';
 import { readAside } from './pools/side-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { hasHiddenPool } from './hidden-pool.ts';
+import { hasHiddenPool } from '../patches/native-client.ts';
 
 /** Warns of the faults of MikroORM 7.0 and 7.1 that the library can't work around. */
 export function warnIfOrmOutdated(em: EntityManager, dialect: SqlDialect, logger: Logger): void {

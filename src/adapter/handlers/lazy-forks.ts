@@ -6,7 +6,7 @@ import {
   type EventSubscriber,
 } from '@mikro-orm/core';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import { hasReplicas, OrmOverrides } from './orm-overrides.ts';
+import { hasReplicas, OrmOverrides } from '../patches/orm-overrides.ts';
 
 /** A MikroORM context class. Versions 6 and 7 keep the context in an AsyncLocalStorage and have no API to exit it. */
 interface Context {

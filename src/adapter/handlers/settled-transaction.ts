@@ -1,7 +1,7 @@
 import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { handleCancelClientErrors } from './cancel-client-errors.ts';
+import { handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
 import { deletedBy, detachDeleted } from './detach-deleted.ts';
 import { reloadRawValues } from './reload-raw-values.ts';
 

@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } from '../connection/client-pool.ts';
+import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } from '../patches/client-pool.ts';
 
 /** The TCP keepalive delay. Firewalls and load balancers silently drop a connection after some idle minutes. */
 const keepAliveMs = 60_000;

@@ -6,7 +6,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { runDetached } from '../../core/loops/run-detached.ts';
 import { Notifications } from './notifications.ts';
 import { connectListener } from './connect-listener.ts';
-import { nativeClientOf } from '../connection/native-client.ts';
+import { nativeClientOf } from '../patches/native-client.ts';
 import { isConnected } from '../connection/closed-orm.ts';
 import type { Row, Run } from '../sql/session.ts';
 import { runnerOf } from '../sql/statement.ts';

@@ -4,7 +4,7 @@ import { Backoff } from '../../core/loops/backoff.ts';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { sleep } from '../../core/loops/sleep.ts';
 import { WakeUp } from '../../core/loops/wake-up.ts';
-import type { PostgresqlClient } from '../connection/client-pool.ts';
+import type { PostgresqlClient } from '../patches/client-pool.ts';
 import { disconnect } from './connect-listener.ts';
 
 interface ListenerDeps {

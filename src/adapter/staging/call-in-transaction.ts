@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { CallerDeps } from './caller-transaction.ts';
+import { watchSavepoint } from '../patches/watch-savepoint.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { enclosingTransaction } from '../transactions/staging-transaction.ts';
 import { trackCall } from '../transactions/unhandled-rejections.ts';
@@ -19,5 +20,8 @@ export function callInTransaction<T>(
   }
 
   commits.watch(em);
-  return trackCall(em.getTransactionContext<DriverTransaction>()!, call());
+  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  watchSavepoint(transaction);
+
+  return trackCall(transaction, call());
 }

@@ -1,9 +1,8 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
-import { orderStatements } from '../transactions/order-statements.ts';
-import { refuseAfterRollback } from '../transactions/refuse-after-rollback.ts';
+import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
-import { watchSavepoint } from '../transactions/watch-savepoint.ts';
+import { watchSavepoint } from '../patches/watch-savepoint.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { freeLostConnections } from '../connection/free-lost-connections.ts';
-import { guardCall } from '../transactions/guard-transactions.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { guardCall } from '../patches/guard-transactions.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { serialize } from '../transactions/serialize.ts';
 import type { CallerDeps } from './caller-transaction.ts';

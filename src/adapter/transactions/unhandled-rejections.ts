@@ -1,6 +1,5 @@
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { isRolledBack, rootOf, type DriverTransaction } from './open-transaction.ts';
-import { watchSavepoint } from './watch-savepoint.ts';
 
 interface Rejection {
   readonly promise: TrackedPromise<unknown>;
@@ -26,7 +25,6 @@ const callsOf = new WeakMap<DriverTransaction, Calls>();
  * rest of the transaction commits, so `throwUnhandled` throws it before the commit instead.
  */
 export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
-  watchSavepoint(transaction);
   const promise = new TrackedPromise<T>(resolve => resolve(call));
   const calls = callsOf.get(rootOf(transaction)) ?? { settled: Promise.resolve(), rejections: [], isCommitting: false };
   const settled = promise.recordRejection(transaction, calls);

@@ -1,5 +1,5 @@
 import type pg from 'pg';
-import { nativeClientOf } from '../../../src/adapter/connection/native-client.ts';
+import { nativeClientOf } from '../../../src/adapter/patches/native-client.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { createOrm } from '../../support/orm.ts';
 import type { Database, Reading } from '../database.ts';

@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
 import fs from 'node:fs';
-import { nativeClientOf } from '../../../src/adapter/connection/native-client.ts';
+import { nativeClientOf } from '../../../src/adapter/patches/native-client.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { createOrm } from '../../support/orm.ts';
 import type { Database } from '../database.ts';

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf } from './native-client.ts';
-import { isThreadPool } from './pools/thread-clients.ts';
+import { isThreadPool } from './mysql-clients.ts';
 
 /** The part of a `pg` client that the library uses. */
 export interface PostgresqlClient {

@@ -1,5 +1,5 @@
-import { markRolledBack, type DriverTransaction } from './open-transaction.ts';
-import { pendingCalls } from './serialize.ts';
+import { markRolledBack, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { pendingCalls } from '../transactions/serialize.ts';
 
 const watched = new WeakSet<DriverTransaction>();
 

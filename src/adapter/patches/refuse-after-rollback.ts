@@ -1,5 +1,11 @@
 import { TransactionEndedError } from '../../core/basics/errors.ts';
-import { isRolledBack, markRolledBack, parentOf, rootOf, type DriverTransaction } from './open-transaction.ts';
+import {
+  isRolledBack,
+  markRolledBack,
+  parentOf,
+  rootOf,
+  type DriverTransaction,
+} from '../transactions/open-transaction.ts';
 
 type Command = (savepointName?: string) => { execute(): Promise<unknown> };
 
@@ -119,5 +125,23 @@ function assertNotCommitted(transaction: DriverTransaction): void {
 function assertNotRolledBack(transaction: DriverTransaction): void {
   if (isRolledBack(transaction)) {
     throw new TransactionEndedError('It was rolled back, so the statement was not executed.');
+  }
+}
+
+interface KnexTransaction extends DriverTransaction {
+  readonly client?: {
+    acquireConnection(): Promise<{ serialize(): void; readonly parallelize?: unknown }>;
+  };
+}
+
+/**
+ * Makes MikroORM 6's `sqlite3` driver run the connection's statements in the order they were sent. By default it runs
+ * them on several threads, so a rollback can overtake an insert, which then autocommits.
+ */
+export async function orderStatements({ client }: KnexTransaction): Promise<void> {
+  const connection = await client?.acquireConnection();
+  // In other SQLite drivers, `serialize()` copies the whole database.
+  if (connection?.parallelize !== undefined) {
+    connection.serialize();
   }
 }

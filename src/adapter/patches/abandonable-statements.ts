@@ -1,16 +1,16 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorText } from '../../core/basics/error-text.ts';
-import { clientPoolOf } from '../connection/client-pool.ts';
-import { nativeClientOf } from '../connection/native-client.ts';
-import { killQueries } from '../connection/pools/kill-queries.ts';
+import { clientPoolOf } from './client-pool.ts';
+import { nativeClientOf } from './native-client.ts';
 import {
+  killQueries,
   busyMsOf,
   isThreadClient,
   isThreadPool,
   type ThreadClient,
   type ThreadPool,
-} from '../connection/pools/thread-clients.ts';
+} from './mysql-clients.ts';
 
 /**
  * How long a statement of an abandoned job handler (one still running after its timeout and the executor's `abortGrace`

@@ -1,9 +1,6 @@
 import type { EntityManager, EventSubscriber } from '@mikro-orm/core';
-import { hasHiddenPool } from '../connection/hidden-pool.ts';
-import { nativeClientOf } from '../connection/native-client.ts';
-import { baseClassOf } from '../connection/pools/kill-queries.ts';
-import { isThreadPool, type ThreadPool } from '../connection/pools/thread-clients.ts';
-import type { Kysely, RawConnection } from '../connection/prepared-statements.ts';
+import { hasHiddenPool, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+import { baseClassOf, isThreadPool, type ThreadPool } from './mysql-clients.ts';
 
 interface Pool {
   readonly Client?: { readonly prototype: Client };

@@ -1,7 +1,31 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Kysely } from './prepared-statements.ts';
+import type { Row } from '../sql/session.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
+
+/** A Kysely instance or a MikroORM 7 transaction. */
+export interface Kysely {
+  getExecutor(): { provideConnection<T>(work: (connection: RawConnection) => Promise<T>): Promise<T> };
+}
+
+/** Kysely's wrapper of one database connection. It stays the same object, so it can key per-connection state. */
+export interface RawConnection {
+  executeQuery(
+    query: { readonly sql: unknown; readonly parameters: readonly unknown[] },
+    options?: object,
+  ): Promise<{ readonly rows: Row[] }>;
+}
+
+/**
+ * The native client under MikroORM 7: a `pg` pool or, from 7.2 on, a `mysql2` pool or a better-sqlite3 database.
+ * Undefined if the driver exposes none (MikroORM 6, an application-supplied Kysely) or can't provide it at the moment.
+ */
+export async function nativeClientOf(em: EntityManager): Promise<object | undefined> {
+  const connection = em.getConnection('write') as unknown as { getNativeClient?(): Promise<object> };
+  const client = hasHiddenPool(em) ? hiddenPoolOf(em) : connection.getNativeClient?.();
+
+  return client?.catch(() => undefined);
+}
 
 /** The PostgreSQL connection of MikroORM 7.0 and 7.1. */
 interface Connection {
@@ -43,7 +67,7 @@ export function hasHiddenPool(em: EntityManager): boolean {
  * Finds the pool that MikroORM 7.0 and 7.1 keep in a private field of Kysely. Uses no connection, so it also works when
  * the pool is exhausted.
  */
-export async function hiddenPoolOf(em: EntityManager): Promise<object | undefined> {
+async function hiddenPoolOf(em: EntityManager): Promise<object | undefined> {
   const connection = em.getConnection('write') as unknown as Connection;
   await connection.ensureConnection();
   const client = connection.getClient();

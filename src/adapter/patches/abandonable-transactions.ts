@@ -1,5 +1,5 @@
 import type { EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
-import { busyMsOf, isThreadClient } from '../connection/pools/thread-clients.ts';
+import { busyMsOf, isThreadClient } from './mysql-clients.ts';
 import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
 
 interface Command {
