@@ -1,7 +1,7 @@
 // Compares job libraries side by side. The options are described in README.md.
-import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
+import { installMikroOrm } from '../scripts/install-mikro-orm.mjs';
 import { mysqlVersions } from './database/mysql.mjs';
 import { environmentOf } from './measure/environment.mjs';
 import { planOf } from './plan.mjs';
@@ -70,7 +70,7 @@ function withoutCompleteCells(measurements) {
 
 async function measure(measurements) {
   if (measurements.some(({ variant }) => variant.mikroOrm === 6)) {
-    execFileSync(process.execPath, [path.join(import.meta.dirname, '../scripts/install-mikro-orm-6.mjs')]);
+    installMikroOrm('6');
   }
   const server = await startCountingServer();
 

@@ -22,6 +22,7 @@ const steps = {
   test: suite('quick'),
   rest: suite('rest'),
   v6: suite('v6'),
+  oldest: suite('oldest'),
   mysql: suite('mysql'),
   browser: suite('browser'),
   package: [...node, 'scripts/check-package.mjs'],

@@ -1,8 +1,9 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|mysql|mysql-all|browser|matrix] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
+import { installMikroOrm } from './install-mikro-orm.mjs';
 import { root } from './run.mjs';
 
 const jest = 'node_modules/jest/bin/jest.js';
@@ -10,20 +11,20 @@ const suites = {
   quick: args => runProgram(jest, args),
   rest: args => runProgram(jest, ['-c', 'jest.rest.config.mjs', ...args]),
   v6: async args => {
-    await import('./install-mikro-orm-6.mjs');
+    installMikroOrm('6');
     await runProgram(jest, ['-c', 'jest.v6.config.mjs', ...args]);
   },
   'v6-all': args => {
     process.env.TEST_V6_ALL = '1';
     return suites.v6(args);
   },
-  mysql: async args => {
-    await import('./install-mikro-orm-6.mjs');
-    const command = [...process.execArgv, jest, '-c', 'jest.mysql.config.mjs', ...args];
-    for (const major of process.env.MIKRO_ORM_MAJOR ? [process.env.MIKRO_ORM_MAJOR] : ['7', '6']) {
-      const env = { ...process.env, MIKRO_ORM_MAJOR: major };
-      if (spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit', env }).status !== 0) process.exitCode = 1;
-    }
+  oldest: args => {
+    ['6.6.0', '7.0.0'].forEach(installMikroOrm);
+    runWithEachMajor('jest.oldest.config.mjs', args);
+  },
+  mysql: args => {
+    installMikroOrm('6');
+    runWithEachMajor('jest.mysql.config.mjs', args);
   },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
   'mysql-all': args => {
@@ -43,3 +44,11 @@ if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suit
 
 writeAssets();
 await suites[suite](args);
+
+function runWithEachMajor(config, args) {
+  const command = [...process.execArgv, jest, '-c', config, ...args];
+  for (const major of process.env.MIKRO_ORM_MAJOR ? [process.env.MIKRO_ORM_MAJOR] : ['7', '6']) {
+    const env = { ...process.env, MIKRO_ORM_MAJOR: major };
+    if (spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit', env }).status !== 0) process.exitCode = 1;
+  }
+}

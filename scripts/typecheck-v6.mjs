@@ -2,7 +2,9 @@
 // so this also checks which files the compiler read.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
-import './install-mikro-orm-6.mjs';
+import { installMikroOrm } from './install-mikro-orm.mjs';
+
+installMikroOrm('6');
 
 const root = path.join(import.meta.dirname, '..');
 const { status, stdout } = spawnSync('tsc', ['--noEmit', '-p', 'tsconfig.v6.json', '--listFiles'], {

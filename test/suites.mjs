@@ -125,6 +125,15 @@ const ofMajor = [
   'test/unit-of-work/!(crash).test.ts',
 ];
 
+/** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
+const oldest = [
+  'test/adapter/{handler-context,patches}.test.ts',
+  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,refused-transactions}.test.ts',
+  'test/adapter/staging/{unhandled-rejections,with-the-transaction}.test.ts',
+  'test/executor/{aborted-transactions,transactional}.test.ts',
+  'test/steps/{replay,transactions}.test.ts',
+];
+
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
 const onMysql = {
   7: {
@@ -184,6 +193,7 @@ const suites = {
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
   },
+  oldest: { ...everything, testMatch: oldest.map(matcherOf) },
   mysql7: onServers(onMysql[7]),
   mysql6: onServers(onMysql[6]),
   ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf) },

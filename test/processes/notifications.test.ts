@@ -531,7 +531,7 @@ class Submitter {
     const root = fileURLToPath(new URL('../..', import.meta.url));
     const hooks =
       process.env.MIKRO_ORM_MAJOR === '6'
-        ? ['--import', pathToFileURL(`${root}test/support/mikro-orm-6-hooks.mjs`).href]
+        ? ['--import', pathToFileURL(`${root}test/support/mikro-orm-hooks.mjs`).href]
         : [];
     this.#process = spawn(
       process.execPath,

@@ -80,7 +80,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 
 function nodeFlags(): string[] {
   const hooks = ['die-with-parent.mjs', 'cache-modules.mjs'];
-  if (process.env.MIKRO_ORM_MAJOR === '6') hooks.push('mikro-orm-6-hooks.mjs');
+  if (process.env.TEST_COMPAT || process.env.MIKRO_ORM_MAJOR === '6') hooks.push('mikro-orm-hooks.mjs');
 
   return [
     '--disable-warning=ExperimentalWarning',

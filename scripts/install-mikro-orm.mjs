@@ -1,0 +1,42 @@
+import { spawnSync } from 'node:child_process';
+import fs from 'node:fs';
+import path from 'node:path';
+
+/** Installs test/compat/mikro-orm-<version>, unless the installation already matches its lock file. */
+export function installMikroOrm(version) {
+  const folder = folderOf(version);
+  if (!isInstalled(folder)) {
+    const { status } = spawnSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
+      cwd: folder,
+      stdio: 'inherit',
+    });
+    if (status !== 0) process.exit(status ?? 1);
+  }
+
+  // Both installations of MikroORM 6 use the same `sqlite3`, which takes minutes to compile.
+  const binary = 'node_modules/sqlite3/build/Release/node_sqlite3.node';
+  if (version === '6.6.0' && !fs.existsSync(path.join(folder, binary))) {
+    installMikroOrm('6');
+    fs.cpSync(path.join(folderOf('6'), binary), path.join(folder, binary));
+  }
+}
+
+function folderOf(version) {
+  return path.join(import.meta.dirname, `../test/compat/mikro-orm-${version}`);
+}
+
+function isInstalled(folder) {
+  const installed = packages(folder, 'node_modules/.package-lock.json');
+  const wanted = Object.entries(packages(folder, 'package-lock.json') ?? {});
+
+  return (
+    installed !== undefined &&
+    wanted.every(([name, { version, optional }]) => !name || optional || installed[name]?.version === version)
+  );
+}
+
+function packages(folder, lockFile) {
+  const file = path.join(folder, lockFile);
+
+  return fs.existsSync(file) ? JSON.parse(fs.readFileSync(file, 'utf8')).packages : undefined;
+}
