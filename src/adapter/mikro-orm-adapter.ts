@@ -17,7 +17,7 @@ import { OwnConnections } from './connection/own-connections.ts';
 import { OwnSession } from './connection/own-session.ts';
 import { preparedStatementsOf } from './connection/prepared-statements-of.ts';
 import { withStatementTimeout } from './connection/statement-timeout.ts';
-import { assertOrmOpen } from './connection/closed-orm.ts';
+import { assertOrmOpen, isClosed } from './connection/closed-orm.ts';
 import { warnIfOrmOutdated } from './connection/warn-if-orm-outdated.ts';
 import { connectionBudgetOf } from './handlers/connection-budget-of.ts';
 import { MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
@@ -44,6 +44,8 @@ import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits/submitter.ts';
 import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
 import { guardTransactions } from './patches/guard-transactions.ts';
+import { missingPatches } from './patches/missing-patches.ts';
+import { refuseLostCommits } from './patches/refuse-after-rollback.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
@@ -80,12 +82,24 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   readonly #schema: SchemaCheck;
   readonly #submitter: Submitter;
   readonly #sharedKeys: SharedKeyWarning;
+  /** What the `start()` of an executor or a relay checks. */
+  readonly #startCheck: Pick<SchemaCheck, 'beforeStart'> = {
+    beforeStart: async (...args) => {
+      await this.#schema.beforeStart(...args);
+      // Looking for the patches' targets would reconnect an ORM that was closed meanwhile.
+      const { em, logger } = this.#options;
+      for (const { patch, problem, remedy } of isClosed(em) ? [] : await missingPatches(em)) {
+        logger.warn({ event: 'orm_patch_missing', patch }, `${problem} ${remedy}`);
+      }
+    },
+  };
 
   constructor(options: AdapterOptions<Em>) {
     const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
     const dialect = sqlDialectOf(em);
     assertSameOrmCopy(em);
     warnIfOrmOutdated(em, dialect, logger);
+    refuseLostCommits(em);
     if (dialect.mayEndTransaction !== undefined) {
       guardTransactions(em, dialect.mayEndTransaction);
     }
@@ -170,7 +184,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** Creates an outbox store. Each relay needs its own, because the store keeps that relay's read position. */
   makeOutbox(): OutboxStore {
-    return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#schema });
+    return new MikroOrmOutboxStore({ ...this.#parts, schema: this.#startCheck });
   }
 
   /** `jobs.submit()`: enqueues jobs and commits them, independently of the application's transactions. */
@@ -209,7 +223,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       em as Em,
       this.#sessionWithTimeout(operation),
       this.dialect,
-      this.#schema,
+      this.#startCheck,
       storeIn,
       this.#options.context,
     );

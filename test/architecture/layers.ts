@@ -195,7 +195,7 @@ export const layers: readonly Layer[] = [
   // The CLI: a separate program, which nothing imports.
   room(
     'cli',
-    ['index.ts', 'core/input', 'dashboard', 'entities'],
+    ['index.ts', 'core/input', 'dashboard', 'entities', 'adapter/patches'],
     [
       '@mikro-orm/core',
       'node:fs',

@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { assertNotAborted } from '../transactions/aborted-transaction.ts';
 import { guardOf } from '../patches/guard-transactions.ts';
+import { markJoined } from '../patches/refuse-after-rollback.ts';
 import { readAside } from './pools/side-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';
@@ -44,6 +45,7 @@ export class TransactionSession implements Session {
       throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
     }
 
+    markJoined(this.#transaction);
     try {
       return await this.#run(statement);
     } catch (error) {

@@ -30,7 +30,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   readonly #em: Em;
   readonly #session: OwnSession;
   readonly #dialect: SqlDialect;
-  readonly #schema: SchemaCheck;
+  readonly #schema: Pick<SchemaCheck, 'beforeStart'>;
   readonly #storeIn: StoreIn;
   readonly #context: readonly EntityManager[];
 
@@ -43,7 +43,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     em: Em,
     session: OwnSession,
     dialect: SqlDialect,
-    schema: SchemaCheck,
+    schema: Pick<SchemaCheck, 'beforeStart'>,
     storeIn: StoreIn,
     context: readonly EntityManager[] = [],
   ) {

@@ -43,7 +43,8 @@ const borrowers = new WeakMap<Client, AbandonableStatements>();
 
 /**
  * Cancels the slow statements of an abandoned handler. The executor starts another job in its place, so
- * abandoned handlers that wait for a row lock would otherwise exhaust the pool and block lease renewals.
+ * abandoned handlers that wait for a row lock would otherwise exhaust the pool and block lease renewals. No pool of
+ * MikroORM 6.6 to 7.2.16 tells which caller holds a connection.
  */
 export class AbandonableStatements {
   readonly #em: EntityManager;

@@ -30,8 +30,8 @@ interface KnexConnection {
 
 /**
  * Rolls back the open transactions of a job handler when it is abandoned (still running after its timeout and the
- * executor's `abortGrace` period), and rejects new ones. MikroORM ends a transaction only when its callback does, so a
- * hung handler would keep its locks and its connection, which on SQLite is the only one.
+ * executor's `abortGrace` period), and rejects new ones. MikroORM (6.6 to 7.2.16) ends a transaction only when its
+ * callback does, so a hung handler would keep its locks and its connection, which on SQLite is the only one.
  */
 export class AbandonableTransactions implements EventSubscriber {
   readonly #abandoned: AbortSignal;
@@ -87,16 +87,16 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
   disconnect(transaction, reason);
 
   if (transaction.savepointName === undefined) {
-    // Queue the rollback behind pending statements. Kysely would send it ahead of them, and they would then run outside
-    // the transaction.
+    // Queue the rollback behind pending statements. Before 0.29.10, Kysely would send it ahead of them, and they would
+    // then run outside the transaction.
     await transaction.getExecutor().provideConnection(async () => {});
     await rollback().execute();
   }
 }
 
 /**
- * Makes a transaction or savepoint reject further statements. A Kysely savepoint doesn't know that its transaction has
- * ended, so a handler that resumes would use a connection that the pool has since given to other code.
+ * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.10, a handler that resumes could use a
+ * connection that the pool has since given to other code. On every version, its commit would seem to succeed.
  */
 function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   const fail = () => {

@@ -13,7 +13,7 @@ const listenersOf = new WeakMap<object, Set<Listener>>();
 
 /**
  * Makes the ORM await `listener` before it closes its connections. Patches the driver, because MikroORM has no event
- * for this. A reconnect doesn't call the listener.
+ * for this (6.6 to 7.2.16). A reconnect doesn't call the listener.
  *
  * @returns a function that removes the listener
  */

@@ -29,7 +29,7 @@ const waitBeforeRollback: EventSubscriber = {
 };
 
 /**
- * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (seen with 0.29.6) opens a
+ * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (0.29.2 to 0.29.10) opens a
  * separate client for that without a listener, so losing the server at that moment would crash the process.
  */
 export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {

@@ -2,7 +2,8 @@ import type { EntityManager } from '@mikro-orm/core';
 import { registerDatabase } from '../transactions/aborted-transaction.ts';
 import { closeAfterQueryTimeout, closeWhenReadOnly, type CheckedOutClient } from './pg-clients.ts';
 import { hasHiddenPool, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
-import { isThreadClient, isThreadPool, watchThreadClient } from './mysql-clients.ts';
+import { isThreadClient, isThreadPool, watchThreadClient, type ThreadClient } from './mysql-clients.ts';
+import { kyselyStatusOf } from './probe-kysely.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 
 interface Client extends CheckedOutClient {
@@ -38,16 +39,16 @@ interface SqliteDatabase {
 const watched = new WeakSet<object>();
 
 /**
- * Releases connections that would otherwise leak. MikroORM 7 (seen from 7.0.0 to 7.2.1) never releases the connection
- * of a transaction whose rollback fails. Once the whole pool has leaked, every query waits forever. MikroORM 6 releases
- * such connections itself.
+ * Releases connections that would otherwise leak. Once the whole pool has leaked, every query waits forever.
  *
- * - PostgreSQL: the rollback fails if the connection was lost. The connection is released on its `end` event.
- * - SQLite: the rollback fails if the database has aborted the transaction itself, for example because the disk is
- *   full. That leaks the only connection.
+ * Before 0.29.7, Kysely never releases the connection of a transaction whose rollback fails, or one that is established
+ * while the pool is closing. The corrections for that are skipped from 0.29.10 on, and knex needs none. Two stay on
+ * every version of MikroORM 7:
  *
- * Kysely (seen with 0.29.6) also leaks a connection that is established while the pool is closing, so the pool never
- * finishes closing.
+ * - PostgreSQL: a lost connection is released on its `end` event, even if no rollback follows, as after a failed
+ *   `em.commit()`.
+ * - SQLite: a rollback succeeds after the database has aborted the transaction, for example because the disk is full.
+ *   Kysely 0.29.10 detects such an abort, but not in the library's prepared statements.
  *
  * On MikroORM 6 and 7, this also evicts connections to a server that has become read-only, and those on which a
  * query has timed out.
@@ -62,28 +63,41 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
   if (client === undefined) {
     await watchApplicationSqlite(em, connection, transaction as Kysely | undefined);
   } else if (!watched.has(client)) {
-    watched.add(client);
-    if (isThreadPool(client)) {
-      client._allConnections.toArray().forEach(watchThreadClient);
-      client.on('connection', watchThreadClient);
-    } else if (isPool(client)) {
-      const watch = destroyWhenLost();
-      client._clients?.forEach(watch);
-      client.on('acquire', watch);
+    const leaks = connection.getClient !== undefined && (await kyselyStatusOf(connection.getClient())) !== 'fixed';
+    watchNativeClient(em, client, leaks);
+  }
+}
+
+/** @param leaks whether Kysely keeps a connection after a failed rollback, and while the pool is closing */
+function watchNativeClient(em: EntityManager, client: object, leaks: boolean): void {
+  if (watched.has(client)) {
+    return;
+  }
+
+  watched.add(client);
+  if (isThreadPool(client)) {
+    const watch = (pooled: ThreadClient) => watchThreadClient(pooled, leaks);
+    client._allConnections.toArray().forEach(watch);
+    client.on('connection', watch);
+  } else if (isPool(client)) {
+    const watch = destroyWhenLost(leaks);
+    client._clients?.forEach(watch);
+    client.on('acquire', watch);
+    if (leaks) {
       client.on('connect', created => client.ending && queueMicrotask(() => destroyClient(created)));
-      client.on('acquire', closeWhenReadOnly);
-      client.on('acquireSuccess', (_, acquired) => {
-        if (isThreadClient(acquired)) return watchThreadClient(acquired);
-        closeWhenReadOnly(acquired);
-        closeAfterQueryTimeout(acquired);
-      });
-      if (hasHiddenPool(em)) {
-        listenForErrors(em, client);
-      }
-    } else if (isSqlite(client)) {
-      letRollbacksSucceed(client);
-      registerDatabase(em, client);
     }
+    client.on('acquire', closeWhenReadOnly);
+    client.on('acquireSuccess', (_, acquired) => {
+      if (isThreadClient(acquired)) return watchThreadClient(acquired, leaks);
+      closeWhenReadOnly(acquired);
+      closeAfterQueryTimeout(acquired);
+    });
+    if (hasHiddenPool(em)) {
+      listenForErrors(em, client);
+    }
+  } else if (isSqlite(client)) {
+    letRollbacksSucceed(client);
+    registerDatabase(em, client);
   }
 }
 
@@ -102,14 +116,14 @@ async function watchApplicationSqlite(
   }
 }
 
-function destroyWhenLost(): (client: Client) => void {
+function destroyWhenLost(leaks: boolean): (client: Client) => void {
   const known = new WeakSet<Client>();
 
   return client => {
     if (!known.has(client)) {
       known.add(client);
       client.once('end', () => destroyClient(client));
-      closeAfterQueryTimeout(client, () => destroyClient(client));
+      closeAfterQueryTimeout(client, leaks ? () => destroyClient(client) : undefined);
     }
   };
 }
@@ -152,7 +166,7 @@ function isPool(client: object): client is Pool {
   return typeof (client as Partial<Pool>).on === 'function';
 }
 
-function isSqlite(client: object): client is SqliteDatabase {
+export function isSqlite(client: object): client is SqliteDatabase {
   const { inTransaction, exec, prepare } = client as Partial<SqliteDatabase>;
   return typeof inTransaction === 'boolean' && typeof exec === 'function' && typeof prepare === 'function';
 }
@@ -160,8 +174,10 @@ function isSqlite(client: object): client is SqliteDatabase {
 const ends = /^\s*(commit|end|rollback)\s*;?\s*$/i;
 
 /**
- * Tracks whether SQLite is in a transaction when the driver doesn't expose that, as with an application-supplied
- * dialect. It watches the statements sent and, after an error, which may have aborted the transaction, probes with
+ * Tracks whether SQLite is in a transaction when the driver doesn't expose that, as before MikroORM 7.2, or
+ * with an application-supplied dialect.
+ *
+ * It watches the statements sent and, after an error, which may have aborted the transaction, probes with
  * `begin`. It also turns a rollback outside a transaction into a no-op.
  */
 class WatchedTransactions {

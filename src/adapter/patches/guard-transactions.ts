@@ -50,6 +50,7 @@ const guardedOrms = new WeakSet<OrmConnection>();
 /**
  * Gives each transaction of the ORM a `TransactionGuard` when it begins, because the application may swallow a deadlock
  * before its first call of the library. It intercepts the pooled connection, so it sees Kysely's and knex's queries too.
+ * Neither knex 3 nor Kysely (seen up to 0.29.10) notices that MySQL has rolled a transaction back.
  */
 export function guardTransactions(em: EntityManager, mayEndTransaction: MayEndTransaction): void {
   const connection = em.getConnection('write') as unknown as OrmConnection;
@@ -76,7 +77,10 @@ export function guardTransactions(em: EntityManager, mayEndTransaction: MayEndTr
   awaitCallsBeforeRelease(connection);
 }
 
-/** Does what `CommitWatch` does on other drivers: MikroORM 7's MySQL driver emits no events when it releases a savepoint. */
+/**
+ * Does what `CommitWatch` does on other drivers: MikroORM 7's MySQL driver (seen up to 7.2.16) emits no events when it
+ * releases a savepoint.
+ */
 function awaitCallsBeforeRelease(connection: OrmConnection): void {
   const commit = connection.commit.bind(connection);
 

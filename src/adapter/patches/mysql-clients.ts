@@ -36,7 +36,7 @@ interface ClientState {
 const states = new WeakMap<ThreadClient, ClientState>();
 
 export function isThreadPool(pool: object | undefined): pool is ThreadPool {
-  return pool !== undefined && 'getConnection' in pool;
+  return pool !== undefined && 'getConnection' in pool && '_allConnections' in pool;
 }
 
 export function isThreadClient(client: object): client is ThreadClient {
@@ -46,9 +46,11 @@ export function isThreadClient(client: object): client is ThreadClient {
 /**
  * Observes a connection's statements, because the drivers have no events for them. The connection is discarded if the
  * server has become read-only, as an old primary does after a failover, or if a rollback has failed. knex's pool calls
- * this for each checkout.
+ * this for each checkout. No version of `mysql2` 3, knex 3 or Kysely (seen up to 0.29.10) discards it.
+ *
+ * @param leaks whether Kysely keeps the connection after a failed rollback
  */
-export function watchThreadClient(client: ThreadClient): void {
+export function watchThreadClient(client: ThreadClient, leaks: boolean): void {
   if (states.has(client)) {
     states.get(client)!.isReused = true;
     return;
@@ -80,8 +82,7 @@ export function watchThreadClient(client: ThreadClient): void {
       if (error && (end === 'rollback' || isReadOnly(error))) {
         state.mustClose = true;
         client.__knex__disposed = end === 'rollback' ? 'a rollback has failed' : 'the server is read-only';
-        // MikroORM 7 doesn't release it after a failed rollback.
-        if (end === 'rollback') client.release?.();
+        if (end === 'rollback' && leaks) client.release?.();
       }
       if (error && isReadOnly(error)) {
         Object.assign(error, { mayBeOldServer: state.isReused });

@@ -59,8 +59,12 @@ export function hasHiddenPool(em: EntityManager): boolean {
     return false;
   }
 
-  const given = (connection.options?.driverOptions ?? em.config.get('driverOptions')) as object;
-  return typeof given === 'object' && !('createDriver' in given) && !('getExecutor' in given);
+  return isPlainOptions(connection.options?.driverOptions ?? em.config.get('driverOptions'));
+}
+
+/** Whether `driverOptions` leaves the pool to the ORM: it is no Kysely instance, dialect or function. */
+export function isPlainOptions(given: unknown): boolean {
+  return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
 }
 
 /**

@@ -8,8 +8,8 @@ type Choose = (configured: EntityManager | undefined) => EntityManager | undefin
 
 /**
  * Overrides two options of one ORM within an async context: `context`, which finds the current EntityManager, and
- * `preferReadReplicas`, which becomes false. MikroORM has neither option on a fork. Outside of `run()` both keep the
- * application's values.
+ * `preferReadReplicas`, which becomes false. MikroORM has neither option on a fork (6.6 to 7.2.16). Outside of `run()`
+ * both keep the application's values.
  */
 export class OrmOverrides {
   /** The application's `context` option. */

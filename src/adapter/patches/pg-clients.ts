@@ -19,6 +19,7 @@ const checkoutCounts = new WeakMap<CheckedOutClient, number>();
 /**
  * Discards a connection on release if the server rejected a write on it as read-only, so that the pool reconnects.
  * After a failover, the old primary may keep its connections open as read-only, and a busy pool never closes them.
+ * This holds for `pg` 8 with MikroORM 6 and 7.
  */
 export function closeWhenReadOnly(client: CheckedOutClient): void {
   const checkouts = checkoutCounts.get(client) ?? 0;
@@ -60,9 +61,10 @@ const watched = new WeakSet<object>();
 /**
  * Discards a connection on which `pg`'s `query_timeout` has expired. `pg` only stops waiting: the statement still
  * occupies the connection, and a `rollback` that is queued behind it times out too and is never sent. The pool would
- * hand out that connection again, with its transaction open or its server unreachable.
+ * hand out that connection again, with its transaction open or its server unreachable. From 0.29.8 on, Kysely discards
+ * it after a failed rollback, but not after a timeout outside a transaction. knex 3 does neither.
  *
- * @param onRollbackTimeout must release the connection, because MikroORM 7 doesn't after a failed rollback
+ * @param onRollbackTimeout releases the connection, for the versions of Kysely that don't after a failed rollback
  */
 export function closeAfterQueryTimeout(client: QueryingClient, onRollbackTimeout?: () => void): void {
   if (!client.connectionParameters?.query_timeout || watched.has(client)) {

@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import {
   isRolledBack,
@@ -6,6 +7,7 @@ import {
   rootOf,
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
+import { derivingMethods, kyselyStatusOf } from './probe-kysely.ts';
 
 type Command = (savepointName?: string) => { execute(): Promise<unknown> };
 
@@ -19,33 +21,45 @@ interface KyselyTransaction extends Omit<DriverTransaction, 'commit' | 'rollback
   rollback: Command;
 }
 
+type End = (transaction: DriverTransaction, ...rest: unknown[]) => Promise<void>;
+
 interface ConnectionProvider {
   provideConnection(use: (connection: unknown) => Promise<unknown>): Promise<unknown>;
 }
 
-interface Executor extends ConnectionProvider, Record<(typeof delegated)[number], (...args: unknown[]) => unknown> {
+interface Executor
+  extends ConnectionProvider, Record<(typeof derivingMethods)[number], (...args: unknown[]) => unknown> {
   executeQuery: (query: { readonly sql: string }, ...rest: unknown[]) => Promise<unknown>;
   withConnectionProvider(provider: ConnectionProvider): Executor;
 }
 
-const delegated = ['stream', 'withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins'] as const;
 /** These change only types, but return a copy of the transaction that has none of the patches. */
 const casts = ['withTables', '$extendTables', '$omitTables', '$pickTables'] as const;
 const select = /^(\s|\/\*((?!\*\/).)*\*\/)*select\b/is;
-const patched = new WeakSet<DriverTransaction>();
+const patched = new WeakSet<object>();
+/** The outermost transactions in which the library has sent statements. */
+const joined = new WeakSet<DriverTransaction>();
 /** Transactions whose commit has begun, and savepoints whose release has. */
 const committed = new WeakSet<DriverTransaction>();
 
 /**
- * Makes a transaction or savepoint of MikroORM 7 refuse statements once its rollback has begun, as knex does. Kysely
- * accepts them until the rollback has returned, and on a savepoint forever. The other branches of a failed
- * `Promise.all()` would then autocommit their writes, or send them into the connection's next transaction. So would a
- * savepoint that is still open at the commit.
+ * Makes a transaction or savepoint of MikroORM 7 refuse statements once its rollback has begun, as knex does.
+ *
+ * - Before 0.29.10, Kysely accepts them until the rollback has returned. The other branches of a failed `Promise.all()`
+ *   would autocommit their writes, or send them into the connection's next transaction. So would a savepoint that is
+ *   still open at the commit. From 0.29.10 on, the outermost transaction is not patched.
+ * - Every version (seen up to 0.29.10) accepts statements on a savepoint that was rolled back, and the outer
+ *   transaction would commit them.
  */
-export function refuseAfterRollback(given: DriverTransaction): void {
+export async function refuseAfterRollback(given: DriverTransaction): Promise<void> {
   const transaction = given as KyselyTransaction;
   const executor = transaction.getExecutor?.();
-  if (executor === undefined || patched.has(given)) {
+  if (executor === undefined) {
+    return;
+  }
+
+  const status = await kyselyStatusOf(given);
+  if (status === 'unknown' || (status === 'fixed' && given.savepointName === undefined) || patched.has(given)) {
     return;
   }
 
@@ -78,13 +92,16 @@ function checkStatements(transaction: DriverTransaction, executor: Executor): vo
       }),
   });
 
-  for (const method of delegated) {
+  for (const method of derivingMethods) {
     executor[method] = checked[method].bind(checked);
   }
   executor.executeQuery = (query, ...rest) => {
+    if (transaction.savepointName === undefined || !isRolledBack(transaction)) {
+      return checked.executeQuery(query, ...rest);
+    }
+
     // Entities that were loaded in a savepoint load their relations through it, also after its rollback.
-    const isLateRead = transaction.savepointName !== undefined && isRolledBack(transaction) && select.test(query.sql);
-    return isLateRead ? unchecked(query, ...rest) : checked.executeQuery(query, ...rest);
+    return select.test(query.sql) ? unchecked(query, ...rest) : Promise.reject(rolledBackError());
   };
 }
 
@@ -124,7 +141,60 @@ function assertNotCommitted(transaction: DriverTransaction): void {
 
 function assertNotRolledBack(transaction: DriverTransaction): void {
   if (isRolledBack(transaction)) {
-    throw new TransactionEndedError('It was rolled back, so the statement was not executed.');
+    throw rolledBackError();
+  }
+}
+
+function rolledBackError(): TransactionEndedError {
+  return new TransactionEndedError('It was rolled back, so the statement was not executed.');
+}
+
+/**
+ * Makes a commit fail if its writes are lost. MikroORM 7 (seen up to 7.2.16) reports success if Kysely's `isRolledBack`
+ * is set, so that a callback can roll back and return. But Kysely 0.29.10 also sets it on the savepoints of a transaction
+ * that was rolled back, and on a transaction that SQLite has aborted. Both commits fail by themselves with 0.29.6.
+ */
+export function refuseLostCommits(em: EntityManager): void {
+  const connection = em.getConnection('write') as unknown as { commit: End; rollback: End };
+  if ('getKnex' in connection || patched.has(connection)) {
+    return;
+  }
+
+  const [commit, rollback] = [connection.commit.bind(connection), connection.rollback.bind(connection)];
+  const requested = new WeakSet<DriverTransaction>();
+  patched.add(connection);
+  connection.rollback = (transaction, ...rest) => {
+    requested.add(transaction);
+    return rollback(transaction, ...rest);
+  };
+  connection.commit = async (transaction, ...rest) => {
+    if (transaction.isRolledBack && !requested.has(transaction)) {
+      await assertNotLost(transaction);
+    }
+    return commit(transaction, ...rest);
+  };
+}
+
+/** Includes an outermost transaction in `refuseLostCommits`, which leaves the application's other ones alone. */
+export function markJoined(transaction: DriverTransaction): void {
+  joined.add(rootOf(transaction));
+}
+
+async function assertNotLost(transaction: DriverTransaction): Promise<void> {
+  if (transaction.savepointName !== undefined) {
+    throw new TransactionEndedError('The outer transaction was rolled back, so nothing was committed.');
+  }
+
+  try {
+    // Only this call's error tells an abort from a rollback that the application sent through Kysely.
+    await (transaction as KyselyTransaction).getExecutor!().provideConnection(async () => {});
+  } catch (cause) {
+    if (joined.has(transaction) && (cause as Error).name === 'AbortedTransactionError') {
+      throw new TransactionEndedError(
+        "The database aborted it, so nothing was committed. Don't catch the failed statement's error.",
+        { cause },
+      );
+    }
   }
 }
 
@@ -136,7 +206,7 @@ interface KnexTransaction extends DriverTransaction {
 
 /**
  * Makes MikroORM 6's `sqlite3` driver run the connection's statements in the order they were sent. By default it runs
- * them on several threads, so a rollback can overtake an insert, which then autocommits.
+ * them on several threads, so a rollback can overtake an insert, which then autocommits (`sqlite3` 5.1.7).
  */
 export async function orderStatements({ client }: KnexTransaction): Promise<void> {
   const connection = await client?.acquireConnection();

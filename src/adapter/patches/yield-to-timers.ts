@@ -16,7 +16,8 @@ const patched = new WeakSet<Connection>();
 
 /**
  * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no executor renews
- * its lease and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms.
+ * its lease and no timeout fires. This makes such a loop wait for one turn of the event loop every 50 ms. No
+ * version of MikroORM (6.6 to 7.2.16) yields by itself.
  *
  * It never waits inside a transaction. That would hold the write lock for longer, and a lease renewal couldn't run
  * anyway: the transaction holds the only connection.

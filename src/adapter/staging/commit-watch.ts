@@ -82,7 +82,7 @@ export class CommitWatch implements EventSubscriber {
     if (parent !== undefined && isSavepoint(transaction)) {
       recordSavepoint(transaction, parent);
     }
-    refuseAfterRollback(transaction as DriverTransaction);
+    await refuseAfterRollback(transaction as DriverTransaction);
     await orderStatements(transaction as DriverTransaction);
   }
 

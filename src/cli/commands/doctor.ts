@@ -2,7 +2,7 @@ import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
 import { staleReceipts } from '../doctor/inbox.ts';
-import { duplicatePackages } from '../doctor/installation.ts';
+import { duplicatePackages, ormPatches } from '../doctor/installation.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
 import { pooler } from '../doctor/pooler.ts';
 import { clock, connections, settings, standby } from '../doctor/server.ts';
@@ -21,7 +21,7 @@ import { rejectExtraArgs } from './positional-args.ts';
 const checks: readonly Check[] = [
   duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,
   standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
-  staleReceipts, journal, integrity,
+  staleReceipts, journal, integrity, ormPatches,
 ]; // prettier-ignore
 
 export const doctor: Command = {

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { missingPatches } from '../../adapter/patches/missing-patches.ts';
 import { resolvePackage } from '../orm/find-configuration.ts';
 import type { Check, Finding } from './check.ts';
 
@@ -8,6 +9,12 @@ import type { Check, Finding } from './check.ts';
 export const duplicatePackages: Check = {
   name: 'one copy of each package',
   run: async () => [...duplicateOf('@mikro-orm/core'), ...duplicateOf('mikro-orm-jobs')],
+};
+
+export const ormPatches: Check = {
+  name: 'ORM patches',
+  run: async ({ orm }) =>
+    (await missingPatches(orm.em)).map(({ problem, remedy }) => ({ level: 'broken', problem, remedy: [remedy] })),
 };
 
 function duplicateOf(name: string): readonly Finding[] {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
+import { jobEntities } from '../../../src/index.ts';
 import { aSubmission, someSubmissions } from '../../support/builders.ts';
-import { dropOrm, forEachDriver, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
 import { gate } from '../../unit-of-work/world.ts';
 import { createHost, jobIds, orderIds, useHost } from './host.ts';
 
@@ -141,11 +142,18 @@ forEachDriver(driver => {
       expect(await orderIds(host)).toEqual(['outer']);
     });
 
-    test("a savepoint's EntityManager, which loads relations lazily, can read after the outer rollback", async () => {
+    // Entities load their relations through it. Kysely allows that with 0.29.6, and refuses it with 0.29.10.
+    test("after the outer rollback, a savepoint's EntityManager reads as it does without the library", async () => {
       let inner!: Em;
-      await rolledBack((outer, asked) => asked.push(outer.transactional(em => decline((inner = em)))));
+      const lateRead = async (orm: TestOrm) => {
+        const transaction = orm.em.fork().transactional(outer => outer.transactional(em => decline((inner = em))));
+        await expect(transaction).rejects.toThrow('declined');
+        return inner.execute('select 1 as one').catch((error: Error) => error.message);
+      };
+      const plain = await createOrm(driver, jobEntities, { createSchema: false });
+      const expected = await lateRead(plain).finally(() => dropOrm(plain));
 
-      expect(await inner.execute('select id from order_')).toEqual([]);
+      expect(await lateRead(host.orm)).toEqual(expected);
       await expect(insertOrder(inner, 'late')).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     });
 

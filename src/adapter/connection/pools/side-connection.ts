@@ -3,6 +3,7 @@ import { uptime } from '../../../core/basics/clock.ts';
 import { msBetween } from '../../../core/basics/time.ts';
 import type { Row, Statement } from '../../sql/statement.ts';
 import { beforeClose } from '../../patches/before-close.ts';
+import { isPlainOptions } from '../../patches/native-client.ts';
 import { runOn } from '../run.ts';
 
 /** The connection API of MikroORM: `getClient` in version 7, `getKnex` in version 6. */
@@ -31,6 +32,7 @@ const sides = new WeakMap<object, SideConnection>();
  */
 export async function readAside(em: EntityManager, statement: Statement): Promise<Row[] | null> {
   const main = em.getConnection('write') as unknown as Connection;
+  // If the application supplies its own Kysely or knex, the ORM's options needn't describe its database.
   if (!isPlainOptions(main.options.driverOptions ?? em.config.get('driverOptions'))) {
     return null;
   }
@@ -40,11 +42,6 @@ export async function readAside(em: EntityManager, statement: Statement): Promis
   sides.set(client, side);
 
   return side.read(statement);
-}
-
-/** If the application supplies its own Kysely or knex, the ORM's options needn't describe its database. */
-function isPlainOptions(given: unknown): boolean {
-  return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
 }
 
 interface Opened {

@@ -31,7 +31,7 @@ const cursorTtl: Micros = 1_000_000;
 export class MikroOrmOutboxStore implements OutboxStore {
   readonly #session: Session;
   readonly #dialect: SqlDialect;
-  readonly #schema: SchemaCheck;
+  readonly #schema: Pick<SchemaCheck, 'beforeStart'>;
   readonly #clock: Clock;
   readonly #hints: Hints;
   /**
@@ -47,7 +47,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
   constructor(deps: {
     readonly session: Session;
     readonly dialect: SqlDialect;
-    readonly schema: SchemaCheck;
+    readonly schema: Pick<SchemaCheck, 'beforeStart'>;
     readonly clock: Clock;
     readonly hints: Hints;
   }) {

@@ -1,0 +1,90 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
+import { isSqlite } from './free-lost-connections.ts';
+import { isPlainOptions, nativeClientOf } from './native-client.ts';
+import { hasMethods, kyselyStatusOf } from './probe-kysely.ts';
+
+const consequences = {
+  transactions: 'a write that races with a rollback can be committed',
+  pool: 'connections that are lost, read-only or held by an abandoned handler are not freed',
+  sqlite: 'a job can be committed although its transaction was rolled back',
+};
+
+type Patch = keyof typeof consequences;
+
+export interface MissingPatch {
+  readonly patch: Patch;
+  readonly problem: string;
+  readonly remedy: string;
+}
+
+interface Connection {
+  readonly options?: { readonly driverOptions?: unknown };
+  ensureConnection(): Promise<void>;
+  getNativeClient?: unknown;
+  /** MikroORM 7 */
+  getClient?(): object;
+  /** MikroORM 6 */
+  getKnex?(): { readonly client: KnexClient };
+}
+
+interface KnexClient {
+  readonly pool?: object;
+  readonly driverName?: string;
+  readonly driver?: { readonly Database?: { readonly prototype: object } };
+}
+
+/**
+ * The patches that a guarantee depends on, and that find no target in this ORM. They recognize their targets by shape,
+ * so an upgrade of a dependency could otherwise disable them unnoticed. The other patches wrap public methods, and
+ * throw if one is missing. Sends no statement.
+ */
+export async function missingPatches(em: EntityManager): Promise<MissingPatch[]> {
+  const connection = em.getConnection('write') as unknown as Connection;
+  await connection.ensureConnection();
+  const knex = connection.getKnex?.().client;
+  const missing = knex === undefined ? await missingInKysely(em, connection) : missingInKnex(em, knex);
+
+  return missing.map(patch => ({
+    patch,
+    problem: `The \`${patch}\` patch can't find its target in this MikroORM driver, so ${consequences[patch]}.`,
+    remedy: 'Upgrade mikro-orm-jobs, or install a version of MikroORM that its docs/supported-versions.md lists.',
+  }));
+}
+
+async function missingInKysely(em: EntityManager, connection: Connection): Promise<Patch[]> {
+  const kysely = connection.getClient?.();
+  const missing: Patch[] = kysely && (await kyselyStatusOf(kysely)) !== 'unknown' ? [] : ['transactions'];
+  const client = await nativeClientOf(em);
+
+  if (sqlDialectOf(em).hasOneWriter) {
+    // Without a native client, the patch watches Kysely's connection instead.
+    return client === undefined || isSqlite(client) ? missing : [...missing, 'sqlite'];
+  }
+  return isPoolMissing(em, connection, client) ? [...missing, 'pool'] : missing;
+}
+
+/** False where no pool is expected: with PGlite, or a Kysely instance or dialect that the application supplies. */
+function isPoolMissing(em: EntityManager, connection: Connection, pool: object | undefined): boolean {
+  const packages = em.getDriver().getDependencies();
+  if (!isPlainOptions(connection.options?.driverOptions ?? em.config.get('driverOptions'))) {
+    return false;
+  }
+  if (packages.includes('pg')) {
+    return !hasMethods(pool, ['on', 'connect', 'Client']) || !('_clients' in pool!);
+  }
+
+  // Before 7.2, MikroORM hides this pool, which `warnIfOrmOutdated` reports.
+  const isExpected = packages.includes('mysql2') && 'getNativeClient' in connection;
+  const connections = (pool as { readonly _allConnections?: unknown } | undefined)?._allConnections;
+  return isExpected && !(hasMethods(pool, ['on', 'getConnection']) && hasMethods(connections, ['toArray']));
+}
+
+function missingInKnex(em: EntityManager, { pool, driverName, driver }: KnexClient): Patch[] {
+  if (!sqlDialectOf(em).hasOneWriter) {
+    return hasMethods(pool, ['on', 'acquire']) ? [] : ['pool'];
+  }
+
+  const isOrdered = driverName !== 'sqlite3' || hasMethods(driver?.Database?.prototype, ['serialize', 'parallelize']);
+  return isOrdered ? [] : ['transactions'];
+}

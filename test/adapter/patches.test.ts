@@ -1,0 +1,127 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { Utils } from '@mikro-orm/core';
+import { missingPatches } from '../../src/adapter/patches/missing-patches.ts';
+import { kyselyStatusOf } from '../../src/adapter/patches/probe-kysely.ts';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { Operator } from '../cli/support/operator.ts';
+import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
+import { nodeSqlite } from '../support/node-sqlite.ts';
+import { createOrm, dropOrm, forEachDriver, mikroOrmMajor } from '../support/orm.ts';
+
+interface Connection {
+  getClient(): object;
+  getNativeClient?(): Promise<object>;
+  getKnex(): { client: { pool: object; driver: object } };
+}
+
+const isKyselyFixed = Utils.getORMVersion().localeCompare('7.2.16', 'en', { numeric: true }) >= 0;
+
+forEachDriver(driver => {
+  let made: TestJobs;
+  beforeEach(async () => void (made = await createJobs(driver)));
+  afterEach(() => dropOrm(made.orm));
+  const connection = () => made.orm.em.getConnection() as unknown as Connection;
+
+  async function patchesWarnedOfBy(worker: 'executor' | 'relay'): Promise<unknown[]> {
+    const warnings: Array<{ event?: string; patch?: string }> = [];
+    const logger = { debug() {}, info() {}, error() {}, warn: (fields: object) => void warnings.push(fields) };
+    const jobs = new Jobs({ orm: made.orm, logger, notifications: false });
+    const started =
+      worker === 'relay'
+        ? jobs.relay({ transport: { send: async () => {} } })
+        : jobs.executor({ handlers: [jobs.handler(buildReport, async () => {})] });
+    await started.start();
+    await started.stop();
+
+    return warnings.filter(({ event }) => event === 'orm_patch_missing').map(({ patch }) => patch);
+  }
+
+  async function expectReported(patch: string): Promise<void> {
+    const { code, out } = await new Operator(whenMade(driver, () => made)).types('doctor');
+
+    expect(code).toBe(1);
+    expect(out).toContain(`✗ The \`${patch}\` patch can't find its target`);
+    expect(await patchesWarnedOfBy('executor')).toEqual([patch]);
+    expect(await patchesWarnedOfBy('relay')).toEqual([patch]);
+  }
+
+  test('every patch finds its target', async () => {
+    expect(await patchesWarnedOfBy('executor')).toEqual([]);
+  });
+
+  if (mikroOrmMajor === 6) {
+    test("start() warns and doctor fails if knex's driver or pool has another shape", async () => {
+      const { client } = connection().getKnex();
+      if (driver === 'sqlite') client.driver = {};
+      else Object.assign(client.pool, { on: undefined });
+
+      await expectReported(driver === 'sqlite' ? 'transactions' : 'pool');
+    });
+    return;
+  }
+
+  test('start() warns and doctor fails if the native client has another shape', async () => {
+    connection().getNativeClient = async () => ({});
+
+    await expectReported(driver === 'sqlite' ? 'sqlite' : 'pool');
+  });
+
+  test("start() warns and doctor fails if Kysely's transactions lack a patched method", async () => {
+    const prototype = await made.orm.em
+      .fork()
+      .transactional(async em => Object.getPrototypeOf(em.getTransactionContext()) as { rollbackToSavepoint: unknown });
+    const { rollbackToSavepoint } = prototype;
+    // The result is cached by class.
+    connection().getClient().constructor = class {};
+    prototype.rollbackToSavepoint = undefined;
+
+    await expectReported('transactions').finally(() => (prototype.rollbackToSavepoint = rollbackToSavepoint));
+  });
+
+  test('an outermost transaction is patched only if Kysely accepts statements during its rollback', async () => {
+    expect(await kyselyStatusOf(connection().getClient())).toBe(isKyselyFixed ? 'fixed' : 'unfixed');
+    await made.orm.em.fork().transactional(async em => {
+      expect(Object.hasOwn(em.getTransactionContext<object>()!, 'rollback')).toBe(!isKyselyFixed);
+    });
+  });
+
+  test('a callback may roll back its own transaction and return', async () => {
+    await made.orm.em.fork().transactional(async em => {
+      await made.jobs.stage(em, aSubmission({ id: 'job' }));
+      await em.rollback();
+    });
+
+    expect(await made.jobs.scope('').get('job')).toBeNull();
+  });
+
+  if (driver === 'sqlite') {
+    test('no patch is reported for a dialect that the application supplies', async () => {
+      const orm = await createOrm(driver, jobEntities, { driverOptions: await nodeSqlite(':memory:') });
+
+      expect(await missingPatches(orm.em).finally(() => dropOrm(orm))).toEqual([]);
+    });
+
+    describe('if SQLite aborts a transaction with a job, and the callback catches the error', () => {
+      async function stageAndAbort(em: TestJobs['orm']['em']): Promise<void> {
+        await made.jobs.stage(em, aSubmission());
+        await em.execute('insert or rollback into durable_job select * from durable_job').catch(() => {});
+      }
+
+      test('the commit fails', async () => {
+        await expect(made.orm.em.fork().transactional(stageAndAbort)).rejects.toThrow(/transaction/i);
+      });
+
+      test("the commit fails although a savepoint's failure is caught too", async () => {
+        const outer = made.orm.em.fork().transactional(em => em.transactional(stageAndAbort).catch(() => {}));
+
+        await expect(outer).rejects.toThrow(/transaction/i);
+      });
+
+      test('the callback may roll back and return', async () => {
+        const ended = made.orm.em.fork().transactional(em => stageAndAbort(em).then(() => em.rollback()));
+
+        await expect(ended).resolves.toBeUndefined();
+      });
+    });
+  }
+});
