@@ -28,7 +28,7 @@ forEachDriver(driver => {
     const jobs = new Jobs({ orm: made.orm, logger, notifications: false });
     const started =
       worker === 'relay'
-        ? jobs.relay({ transport: { send: async () => {} } })
+        ? jobs.relay({ transport: { publish: async () => [] } })
         : jobs.executor({ handlers: [jobs.handler(buildReport, async () => {})] });
     await started.start();
     await started.stop();
