@@ -4,7 +4,8 @@ import vm from 'node:vm';
 
 // A worker with an empty event loop would first free the memory of all its modules. That takes longer than the half second after
 // which Jest kills it and reports a leak. A worker that does leak a handle never gets here.
-process.on('exit', () => process.exit());
+// The main process, which runs the tests in band, must reach Jest's later listener, which sets the exit code.
+if (process.send) process.on('exit', () => process.exit());
 
 /**
  * The storages that the current test file has enabled. Before Node 24, each one slows down every promise of the process until it is
