@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { assertNotAbortedInKysely } from '../transactions/aborted-transaction.ts';
 import {
   isRolledBack,
   markRolledBack,
@@ -169,7 +170,7 @@ export function refuseLostCommits(em: EntityManager): void {
   };
   connection.commit = async (transaction, ...rest) => {
     if (transaction.isRolledBack && !requested.has(transaction)) {
-      await assertNotLost(transaction);
+      assertNotLost(transaction);
     }
     return commit(transaction, ...rest);
   };
@@ -180,21 +181,12 @@ export function markJoined(transaction: DriverTransaction): void {
   joined.add(rootOf(transaction));
 }
 
-async function assertNotLost(transaction: DriverTransaction): Promise<void> {
+function assertNotLost(transaction: DriverTransaction): void {
   if (transaction.savepointName !== undefined) {
     throw new TransactionEndedError('The outer transaction was rolled back, so nothing was committed.');
   }
-
-  try {
-    // Only this call's error tells an abort from a rollback that the application sent through Kysely.
-    await (transaction as KyselyTransaction).getExecutor!().provideConnection(async () => {});
-  } catch (cause) {
-    if (joined.has(transaction) && (cause as Error).name === 'AbortedTransactionError') {
-      throw new TransactionEndedError(
-        "The database aborted it, so nothing was committed. Don't catch the failed statement's error.",
-        { cause },
-      );
-    }
+  if (joined.has(transaction)) {
+    assertNotAbortedInKysely(transaction);
   }
 }
 

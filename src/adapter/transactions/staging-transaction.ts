@@ -1,5 +1,6 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { EntityManagerMismatchError, InvalidOptionError, TransactionRequiredError } from '../../core/basics/errors.ts';
+import { assertNotAbortedInKysely } from './aborted-transaction.ts';
 import { hasOpenTransaction, isWithinOpenTransaction } from './open-transaction.ts';
 
 /** The texts with which the errors of `stagingTransaction` name the public method that was called. */
@@ -49,6 +50,7 @@ export function stagingTransaction(
     );
   }
   if (!hasOpenTransaction(em)) {
+    assertNotAbortedInKysely(em.getTransactionContext());
     throw new TransactionRequiredError(
       operation,
       em.config.get('disableTransactions')
