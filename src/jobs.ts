@@ -147,7 +147,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
       budget: adapter.budget,
       connectionLimit: { ms: adapterOptions.connectionTimeoutMs },
       fork: () => em.fork({ disableContextResolution: true }) as Em,
-      inContext: work => adapter.inContext(work),
+      inContext: (work, transaction) => adapter.inContext(work, transaction),
       refuseAmbientTransaction: operation => this.#refuseTransaction(operation, 'Call it outside your transaction.'),
       stage: (transaction, ...given) => this.stage(transaction, ...(given as [Submission])),
       traced: options => this.#tracing.appliedTo(options),

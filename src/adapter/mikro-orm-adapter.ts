@@ -46,6 +46,7 @@ import { assertSameOrmCopy } from './transactions/assert-same-orm-copy.ts';
 import { guardTransactions } from './patches/guard-transactions.ts';
 import { missingPatches } from './patches/missing-patches.ts';
 import { refuseLostCommits } from './patches/refuse-after-rollback.ts';
+import { warnOfNewContext } from './patches/warn-of-new-context.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
@@ -162,9 +163,11 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return callInTransaction(this.#callers, em, call);
   }
 
-  /** Runs `work` in a request context that includes the application's other ORMs (`AdapterOptions.context`). */
-  inContext<T>(work: () => T): T {
-    return withContext(this.#options.context, work);
+  /** Runs a unit of work's callback in a request context that includes the other ORMs (`AdapterOptions.context`). */
+  inContext<T>(work: () => T, transaction: EntityManager): T {
+    warnOfNewContext(transaction, this.#options.logger);
+
+    return withContext(transaction, this.#options.context, work);
   }
 
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
@@ -225,6 +228,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       this.dialect,
       this.#startCheck,
       storeIn,
+      parts.logger,
       this.#options.context,
     );
   }

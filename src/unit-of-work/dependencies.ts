@@ -20,7 +20,7 @@ export interface UnitOfWorkDependencies<Em> {
   /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
   fork(): Em;
   /** Runs `work` in a request context that includes the application's other ORMs (the `context` option of `Jobs`). */
-  inContext<T>(work: () => T): T;
+  inContext<T>(work: () => T, transaction: Em): T;
   /** @throws AmbientTransactionError when called inside a transaction of the ORM that stores the jobs */
   refuseAmbientTransaction(operation: string): void;
   /** `jobs.stage()`: enqueues one job or several, in the EntityManager's transaction. */

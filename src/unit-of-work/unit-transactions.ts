@@ -70,8 +70,9 @@ export class UnitTransactions<Em extends EntityManager> {
               lastWrite,
             );
             const frame = new Frame(unit, signal, (own, ...given) => this.#dependencies.stage(own, ...given));
+            const inFrame = () => this.#frames.run(frame, () => work(frame.unit));
 
-            return unit.work(() => this.#dependencies.inContext(() => this.#frames.run(frame, () => work(frame.unit))));
+            return unit.work(() => this.#dependencies.inContext(inFrame, em as unknown as Em));
           },
           { ...dialect.transactionOptions },
         );

@@ -20,6 +20,8 @@ import { runStepTransaction } from './step-transaction.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
 
@@ -32,6 +34,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   readonly #dialect: SqlDialect;
   readonly #schema: Pick<SchemaCheck, 'beforeStart'>;
   readonly #storeIn: StoreIn;
+  readonly #logger: Logger;
   readonly #context: readonly EntityManager[];
 
   /**
@@ -45,6 +48,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     dialect: SqlDialect,
     schema: Pick<SchemaCheck, 'beforeStart'>,
     storeIn: StoreIn,
+    logger: Logger,
     context: readonly EntityManager[] = [],
   ) {
     this.#em = em;
@@ -52,6 +56,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     this.#dialect = dialect;
     this.#schema = schema;
     this.#storeIn = storeIn;
+    this.#logger = logger;
     this.#context = context;
   }
 
@@ -143,7 +148,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     const options = { ...this.#dialect.transactionOptions, ...cancelOptions(signal, em) };
     const tables = await this.#session.locatedTables();
     const begin = await this.#session.prepareTransaction();
-    const lockedWork = (transaction: Em) => begin(transaction, signal).then(() => work(transaction));
+    const lockedWork = (transaction: Em) => {
+      warnOfNewContext(transaction, this.#logger);
+      return begin(transaction, signal).then(() => work(transaction));
+    };
 
     return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), lockedWork, settle);
   }

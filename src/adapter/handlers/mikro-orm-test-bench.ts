@@ -74,7 +74,12 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
 
     return placeOf(
       inside,
-      new TransactionEnvironment(em, transaction => new MikroOrmJobStore(partsIn(transaction, tables)), context),
+      new TransactionEnvironment(
+        em,
+        transaction => new MikroOrmJobStore(partsIn(transaction, tables)),
+        this.logger,
+        context,
+      ),
     );
   }
 

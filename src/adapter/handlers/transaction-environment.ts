@@ -11,6 +11,8 @@ import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 import { TransactionSession } from '../connection/transaction-session.ts';
 import { withContext } from './with-context.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 
 type Outcome<T> = { readonly threw: false; readonly value: T } | { readonly threw: true; readonly error: unknown };
 
@@ -23,6 +25,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   readonly hasOneConnection = true;
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore & StoresSteps;
+  readonly #logger: Logger;
   readonly #context: readonly EntityManager[];
   /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the outcome, or a step has committed. */
   readonly #settled = new WeakSet<EntityManager>();
@@ -30,9 +33,15 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   #handlerEm: Em | undefined;
 
   /** @param context additional ORMs that handlers may use */
-  constructor(em: Em, storeIn: (em: EntityManager) => JobStore & StoresSteps, context: readonly EntityManager[] = []) {
+  constructor(
+    em: Em,
+    storeIn: (em: EntityManager) => JobStore & StoresSteps,
+    logger: Logger,
+    context: readonly EntityManager[] = [],
+  ) {
     this.#em = em;
     this.#storeIn = storeIn;
+    this.#logger = logger;
     this.#context = context;
   }
 
@@ -55,7 +64,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     const clean = this.#em.fork({ keepTransactionContext: true });
     const outcome = await clean.transactional(em => {
       this.#handlerEm = em as Em;
-      return inSavepoint(em, () => withContext(this.#context, () => work(em as Em)), this.#settled, abandoned);
+      return inSavepoint(em, () => withContext(em, this.#context, () => work(em as Em)), this.#settled, abandoned);
     });
 
     if (outcome.threw) {
@@ -72,7 +81,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
   ): Promise<T> {
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
-    const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, work, settle);
+    const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, this.#watched(work), settle);
     await this.#keep(em);
 
     return result;
@@ -82,7 +91,7 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
     const result = await runStepTransaction(em, step, (from, work, checkpoint) => {
-      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, work, checkpoint);
+      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, this.#watched(work), checkpoint);
     });
     await this.#keep(em);
 
@@ -95,6 +104,13 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
 
   resolvesTo(given: Em, transaction: Em): boolean {
     return given?.getContext?.(false) === transaction;
+  }
+
+  #watched<T>(work: (em: Em) => Promise<T>): typeof work {
+    return transaction => {
+      warnOfNewContext(transaction, this.#logger);
+      return work(transaction);
+    };
   }
 
   /** An executor would have committed by now. If a later statement fails, `inSavepoint` rolls back only to here. */
