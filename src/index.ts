@@ -95,6 +95,7 @@ export {
   JobIdentityConflictError,
   JobsError,
   ParentNotFoundError,
+  SavepointConflictError,
   SchemaMissingError,
   StaleAttemptError,
   TransactionControlError,

@@ -52,6 +52,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.InvalidSubmissionError('queue', 'be text'), 'INVALID_SUBMISSION', /`queue` must be text/],
   [new coreErrors.InvalidOptionError('lease', 'be false', 5), 'INVALID_OPTION', /`lease` must be false, got 5/],
   [new coreErrors.TransactionEndedError('It was rolled back.'), 'TRANSACTION_ENDED', /This transaction has ended\. It was rolled back/],
+  [new coreErrors.SavepointConflictError('the job "a"', 'undone'), 'SAVEPOINT_CONFLICT', /nested transaction .* also undid the job "a"/],
   [new coreErrors.TransactionControlError('em.commit()'), 'TRANSACTION_CONTROL', /em\.commit\(\) was called inside `job\.transactional\(\)`/],
   [new coreErrors.TransactionRequiredError('stage()', 'use submit()'), 'TRANSACTION_REQUIRED', /stage\(\) must be called in .* use submit\(\)/],
   [new coreErrors.AmbientTransactionError('submit()', 'Use `stage()`.'), 'AMBIENT_TRANSACTION', /submit\(\) .* inside a transaction.* Use `stage\(\)`\./],

@@ -24,10 +24,16 @@ export async function addMessage(
     otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
 
-  return queueCall(callers, em, async () => {
+  const insert = async () => {
     const createdAt = parts.creationClock.next();
     const session = parts.session.inTransaction(em);
-    await writeMessages({ ...session, dialect: parts.dialect }, [{ ...frozen, createdAt }], parts.creationClock.now());
+    const messages = [{ ...frozen, createdAt }];
+    const inserted = await writeMessages({ ...session, dialect: parts.dialect }, messages, parts.creationClock.now());
     commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
-  });
+
+    return inserted > 0;
+  };
+  const subject = `the outbox message "${frozen.id}"`;
+
+  await queueCall(callers, em, insert, isWritten => [{ subject, key: subject, isWritten }]);
 }

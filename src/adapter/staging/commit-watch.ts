@@ -14,6 +14,8 @@ import {
 } from '../transactions/open-transaction.ts';
 import type { PostCommitWork } from '../store/post-commit-work.ts';
 import type { Tables } from '../sql/tables.ts';
+import { logSavepoints } from '../patches/log-savepoints.ts';
+import { assertNoSavepointConflict } from '../transactions/savepoint-log.ts';
 
 /**
  * Does the post-commit work: notifies executors of due jobs and resolves job dependencies. Receives the tables that the
@@ -74,6 +76,7 @@ export class CommitWatch implements EventSubscriber {
   beforeTransactionStart({ em, transaction }: TransactionEventArgs): void {
     if (transaction) {
       this.#parents.set(em, transaction as DriverTransaction);
+      logSavepoints(transaction as DriverTransaction);
     }
   }
 
@@ -83,6 +86,9 @@ export class CommitWatch implements EventSubscriber {
       recordSavepoint(transaction, parent);
     }
     await refuseAfterRollback(transaction as DriverTransaction);
+    if (isSavepoint(transaction)) {
+      logSavepoints(transaction);
+    }
     await orderStatements(transaction as DriverTransaction);
   }
 
@@ -108,6 +114,9 @@ export class CommitWatch implements EventSubscriber {
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
     await pendingCalls(transaction as DriverTransaction);
     await throwUnhandled(transaction as DriverTransaction);
+    if (!isSavepoint(transaction)) {
+      await assertNoSavepointConflict(transaction as DriverTransaction);
+    }
   }
 
   /**

@@ -9,8 +9,23 @@ import { storeInTransaction, transactionParts, type CallerDeps } from './caller-
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { queueCall } from './queue-call.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
+import type { Effect } from '../transactions/savepoint-log.ts';
 
 type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events'>>;
+
+/** The answers with which each operation reports a write. */
+const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
+  'cancel()': ['cancelled', 'requested'],
+  'retry()': ['queued', 'awaiting'],
+  'resurrect()': ['queued', 'awaiting'],
+  'markSucceeded()': ['succeeded'],
+  'repair()': ['repaired'],
+  'reschedule()': ['rescheduled'],
+  'runNow()': ['due'],
+  'signal()': ['sent'],
+  'recurring.upsert()': [undefined],
+  'recurring.remove()': [true],
+};
 
 /**
  * Implements `jobs.scope(…).in(em)`: job operations such as `cancel()` in the application's open transaction. Executors
@@ -31,7 +46,12 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
       emit: (event: Parameters<EventStream['emit']>[0]) => commits.afterCommit(em, () => events.emit(event)),
     };
 
-    return queueCall(callers, em, () => work({ jobs, recurring, events: eventsAfterCommit }));
+    return queueCall(
+      callers,
+      em,
+      () => work({ jobs, recurring, events: eventsAfterCommit }),
+      answer => effectsOf(operation, answer),
+    );
   };
   const withStores: WithTransactionStores = (operation, work) => {
     return callInTransaction(callers, given, () => inTransaction(operation, work));
@@ -41,4 +61,10 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
   const recurring = Object.freeze({ upsert: all.upsert.bind(all), remove: all.remove.bind(all) });
 
   return Object.freeze({ ...control, recurring });
+}
+
+function effectsOf(operation: string, answer: unknown): Effect[] {
+  return writingAnswers[operation]?.includes(answer)
+    ? [{ subject: `the change of \`in(em).${operation}\``, key: Symbol(), isWritten: true }]
+    : [];
 }

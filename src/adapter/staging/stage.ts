@@ -7,6 +7,7 @@ import { queueCall } from './queue-call.ts';
 import { insertOrGet } from '../store/submits/insert-or-get.ts';
 import { postCommitWorkOf } from '../store/post-commit-work.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
+import type { Effect } from '../transactions/savepoint-log.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
@@ -21,8 +22,7 @@ export async function stage(
   const { dialect, creationClock, session } = parts;
   const em = stagingTransaction(given, own);
   const { tables, write } = session.inTransaction(em);
-
-  return queueCall(callers, em, async () => {
+  const insert = async () => {
     const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {
@@ -31,5 +31,11 @@ export async function stage(
     }
 
     return results;
-  });
+  };
+
+  return queueCall(callers, em, insert, results => results.map(effectOf));
+}
+
+function effectOf({ job: { scope, id, name }, created }: StageResult): Effect {
+  return { subject: `the job "${id}" (${name})`, key: `job ${scope.length} ${scope}${id}`, isWritten: created };
 }

@@ -1,6 +1,7 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionControlError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { markOpen, type DriverTransaction } from './open-transaction.ts';
+import { assertNoSavepointConflict } from './savepoint-log.ts';
 
 /**
  * Guards a transaction that the library opened for application code: only the library may end it. If that code
@@ -27,6 +28,8 @@ export class OwnTransaction implements EventSubscriber {
     try {
       const result = await work();
       this.#check();
+      // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
+      await assertNoSavepointConflict(this.#transaction as DriverTransaction);
 
       return result;
     } finally {

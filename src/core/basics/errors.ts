@@ -102,6 +102,25 @@ export class TransactionControlError extends JobsError {
   }
 }
 
+/**
+ * A transaction can't commit, because a nested transaction was rolled back while other work ran in parallel with it. The
+ * rollback undid a job, a message or an `in(em)` call of that work, or failed to undo one of its own.
+ */
+export class SavepointConflictError extends JobsError {
+  readonly code = 'SAVEPOINT_CONFLICT';
+
+  constructor(subject: string, fate: 'undone' | 'kept') {
+    const cause =
+      fate === 'undone'
+        ? `also undid ${subject}, which other work wrote in parallel`
+        : `did not undo ${subject}, because another nested transaction ran in parallel`;
+    super(
+      `The transaction can't commit: the rollback of a nested transaction (savepoint) ${cause}. ` +
+        'Await each nested `transactional()` before you do anything else in the transaction.',
+    );
+  }
+}
+
 /** The EntityManager isn't the one of the open transaction, or belongs to another ORM or another copy of MikroORM. */
 export class EntityManagerMismatchError extends JobsError {
   readonly code = 'ENTITY_MANAGER_MISMATCH';

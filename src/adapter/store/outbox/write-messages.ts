@@ -30,16 +30,24 @@ const maxTries = 3;
 /**
  * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
  *
+ * @returns how many were inserted
  * @throws MessageContractError if the id is already stored with a different message
  */
-export async function writeMessages(session: Sending, messages: readonly PendingMessage[], now: Micros): Promise<void> {
+export async function writeMessages(
+  session: Sending,
+  messages: readonly PendingMessage[],
+  now: Micros,
+): Promise<number> {
   const placed = await orderAfterStored(session, messages, now);
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
+  let inserted = 0;
   for (let start = 0; start < placed.length; start += batchSize) {
-    await write(session, placed.slice(start, start + batchSize));
+    inserted += await write(session, placed.slice(start, start + batchSize));
   }
+
+  return inserted;
 }
 
 /** @throws InvalidMessageError if the message is too large for the database */
@@ -96,9 +104,10 @@ async function orderAfterStored(
  * Where an insert locks the message that it repeats, the relay would wait for the caller's commit, so most duplicates
  * are found by a read beforehand. The others may be newer than the caller's snapshot, and only a locking read sees them.
  */
-async function write(session: Sending, messages: readonly NewMessage[]): Promise<void> {
+async function write(session: Sending, messages: readonly NewMessage[]): Promise<number> {
   const { tables, write, dialect } = session;
   let missing = dialect.locksDuplicates ? await withoutStored(session, messages) : messages;
+  let inserted = 0;
 
   for (let tries = 0; missing.length > 0; tries++) {
     if (tries === maxTries) {
@@ -106,10 +115,13 @@ async function write(session: Sending, messages: readonly NewMessage[]): Promise
     }
 
     const written = new Set((await write(insertOutboxMessages(tables, missing))).map(({ id }) => id));
+    inserted += written.size;
     const skipped = missing.filter(({ id }) => !written.has(id));
     // A message that conflicted but no longer exists was pruned in between, so insert it again.
     missing = await withoutStored(session, skipped, dialect.locksDuplicates && dialect.rowLock);
   }
+
+  return inserted;
 }
 
 /** @throws MessageContractError if an id is stored with a different message */

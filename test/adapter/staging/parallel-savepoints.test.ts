@@ -1,0 +1,251 @@
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import type { EntityManager as Em } from '@mikro-orm/core';
+import { defineJob, Job, SavepointConflictError } from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
+import { Log } from '../../executor/support/log.ts';
+import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
+import { aMessage, gate } from '../../unit-of-work/world.ts';
+import { idsIn, jobIds, orderIds, sentDuring, useHost } from './host.ts';
+import { anOrder, Order } from './order.ts';
+
+type Work = (em: Em) => Promise<unknown>;
+
+const mail = defineJob()({ name: 'mail', signals: { go: true } });
+const flow = defineJob()({ name: 'flow', steps: ['step'], retry: false });
+const declined = new Error('declined');
+const nothing = async () => {};
+
+/** Opens a nested transaction, runs `work` in it, and leaves it open. */
+async function openNested(em: Em, work: Work = nothing) {
+  const [opened, ended] = [gate(), gate()];
+  let fails = false;
+  const nested = em.transactional(async inner => {
+    await work(inner);
+    opened.resolve();
+    await ended.promise;
+    if (fails) throw declined;
+  });
+  await Promise.race([opened.promise, nested]);
+
+  return {
+    commit: () => (ended.resolve(), nested),
+    rollBack: () => ((fails = true), ended.resolve(), expect(nested).rejects.toThrow()),
+  };
+}
+
+async function besideRollback(em: Em, work: Work, inside?: Work): Promise<void> {
+  const nested = await openNested(em, inside);
+  await work(em);
+  await nested.rollBack();
+}
+
+forEachDriver(driver => {
+  const host = useHost(driver, { jobsOptions: { logger: new Log() } });
+  const transaction = (work: Work) => host.orm.em.fork().transactional(work);
+  const stage = (id: string) => (em: Em) => host.jobs.stage(em, mail.create({}, { id }));
+  const add = (id: string) => (em: Em) => host.jobs.outbox.add(em, aMessage({ id }));
+
+  beforeEach(async () => {
+    for (const table of [
+      'durable_outbox_message',
+      'durable_job_step',
+      'durable_job_attempt',
+      'durable_recurring_job',
+    ]) {
+      await host.orm.em.fork().execute(`delete from ${table}`);
+    }
+  });
+
+  describe.each([
+    ['job', stage, 'durable_job'],
+    ['outbox message', add, 'durable_outbox_message'],
+  ])('the %s', (kind, write, table) => {
+    const stored = () => idsIn(host.orm, table);
+
+    test.each<[string, Work]>([
+      ['as the first call', em => besideRollback(em, write('a'))],
+      ['after another call', em => write('b')(em).then(() => besideRollback(em, write('a')))],
+      ['in a savepoint that is released', em => em.transactional(inner => besideRollback(inner, write('a')))],
+      ["as a duplicate of the savepoint's", em => besideRollback(em, write('a'), write('a'))],
+    ])('fails the commit if it was written beside a rollback %s', async (_, work) => {
+      const commit = transaction(em => em.insert(Order, anOrder('order')).then(() => work(em)));
+
+      await expect(commit).rejects.toThrow(SavepointConflictError);
+      await expect(commit).rejects.toThrow(`nested transaction (savepoint) also undid the ${kind} "a"`);
+      expect([await stored(), await orderIds(host)]).toEqual([[], []]);
+    });
+
+    test('commits before and after a savepoint that rolls back its own', async () => {
+      await transaction(async em => {
+        await write('a')(em);
+        await besideRollback(em, nothing, write('b'));
+        await em.transactional<unknown>(write('c'));
+        await besideRollback(em, nothing, inner => inner.transactional<unknown>(write('d')));
+        await besideRollback(em, nothing, inner => besideRollback(inner, write('e')));
+        await write('f')(em);
+      });
+
+      expect(await stored()).toEqual(['a', 'c', 'f']);
+    });
+
+    test('commits beside a savepoint that is released', async () => {
+      await transaction(async em => {
+        const nested = await openNested(em);
+        await write('a')(em);
+        await nested.commit();
+        await besideRollback(em, nothing);
+      });
+
+      expect(await stored()).toEqual(['a']);
+    });
+
+    test('commits if it was stored before, or is written again', async () => {
+      await transaction(write('a'));
+      await transaction(async em => {
+        await write('b')(em);
+        for (const id of ['a', 'b', 'c']) await besideRollback(em, write(id));
+        await write('c')(em);
+      });
+
+      expect(await stored()).toEqual(['a', 'b', 'c']);
+    });
+
+    test('fails the commit exactly if a race with a rollback has undone it', async () => {
+      for (let round = 0; round < 60; round++) {
+        const id = `race-${round}`;
+        let isThere = false;
+        const isCommitted = await transaction(async em => {
+          const nested = em.transactional(async inner => {
+            if (round % 2 === 0) await inner.count(Order);
+            throw declined;
+          });
+          const late = async () => {
+            for (let query = 0; query < round % 3; query++) await em.count(Order);
+            for (let tick = 0; tick < round; tick++) await nothing();
+            await write(id)(em);
+          };
+          await Promise.all([nested.catch(nothing), late()]);
+          isThere = (await (em as typeof host.orm.em).execute(`select id from ${table} where id = ?`, [id])).length > 0;
+        }).then(
+          () => true,
+          error => (expect(error).toBeInstanceOf(SavepointConflictError), false),
+        );
+
+        expect({ id, isCommitted }).toEqual({ id, isCommitted: isThere });
+      }
+    });
+  });
+
+  test('em.commit() fails too', async () => {
+    const em = host.orm.em.fork();
+    await em.begin();
+    await besideRollback(em, stage('a'));
+
+    await expect(em.commit()).rejects.toThrow(SavepointConflictError);
+    await em.rollback();
+  });
+
+  test('a job that the transaction deletes is not missed, and the check sends no statement', async () => {
+    const em = host.orm.em.fork();
+    await em.begin();
+    await besideRollback(em, nothing);
+    await stage('a')(em);
+    await em.nativeDelete(Job, { id: 'a' });
+
+    expect(await sentDuring(host, () => em.commit())).toEqual([expect.stringContaining('commit')]);
+  });
+
+  test('jobs with a dedupe key commit around a rollback, and fail the commit beside one', async () => {
+    const sync = defineJob()({ name: 'sync' });
+    const write: Work = em => host.jobs.stage(em, sync.create({}, { dedupe: { key: 'key', replace: true } }));
+
+    await transaction(em =>
+      write(em)
+        .then(() => besideRollback(em, nothing, write))
+        .then(() => write(em)),
+    );
+    await expect(transaction(em => besideRollback(em, write))).rejects.toThrow(SavepointConflictError);
+  });
+
+  test("parallel siblings commit only the successful one's job, or fail", async () => {
+    const commit = transaction(em =>
+      Promise.allSettled([
+        em.transactional(stage('a')),
+        em.transactional(inner => stage('b')(inner).then(() => Promise.reject(declined))),
+      ]),
+    );
+    const expected = await commit.then(
+      () => ['a'],
+      () => [],
+    );
+
+    expect(await jobIds(host)).toEqual(expected);
+  });
+
+  // knex opens a savepoint only after its sibling has ended.
+  if (mikroOrmMajor === 7) {
+    test.each<[string, Work, Work]>([
+      ['also undid', nothing, stage('a')],
+      ['did not undo', stage('a'), nothing],
+    ])("the commit fails if a rollback to a sibling's savepoint %s a job", async (text, inFirst, inSecond) => {
+      const commit = transaction(async em => {
+        const [first, second] = [await openNested(em, inFirst), await openNested(em, inSecond)];
+        await first.rollBack();
+        await second.commit();
+      });
+
+      await expect(commit).rejects.toThrow(`${text} the job "a"`);
+    });
+  }
+
+  const schedule = { cron: '0 0 * * *', job: mail.create({}) };
+  test.each<[string, Work]>([
+    ['cancel', em => host.jobs.in(em).cancel('a')],
+    ['signal', em => host.jobs.in(em).signal(mail, 'a', 'go', 1)],
+    ['reschedule', em => host.jobs.in(em).reschedule('a', new Date('2100-01-01'))],
+    ['runNow', em => host.jobs.in(em).runNow('a')],
+    ['repair', em => host.jobs.in(em).repair('a', { priority: 3 })],
+    ['retry', em => host.jobs.in(em).retry('cancelled')],
+    ['resurrect', em => host.jobs.in(em).resurrect('cancelled')],
+    ['recurring.upsert', em => host.jobs.in(em).recurring.upsert('new', schedule)],
+    ['recurring.remove', em => host.jobs.in(em).recurring.remove('old')],
+  ])('in(em).%s() beside a rollback fails the commit', async (name, work) => {
+    await transaction(em => stage('a')(em).then(() => stage('cancelled')(em)));
+    await host.jobs.reschedule('a', new Date('2099-01-01'));
+    await host.jobs.cancel('cancelled');
+    await host.jobs.recurring.upsert('old', schedule);
+
+    await expect(transaction(em => besideRollback(em, work))).rejects.toThrow(`undid the change of \`in(em).${name}()`);
+  });
+
+  test('in(em) calls that change nothing commit beside a rollback', async () => {
+    const work: Work = em => Promise.all([host.jobs.in(em).get('a'), host.jobs.in(em).cancel('missing')]);
+    await transaction(em => stage('a')(em).then(() => besideRollback(em, work)));
+
+    expect(await jobIds(host)).toEqual(['a']);
+  });
+
+  test('a unit of work fails', async () => {
+    const unit = host.jobs.unitOfWork.execute(unit => besideRollback(unit.em, () => unit.stage(mail.create({}))));
+
+    await expect(unit).rejects.toThrow(SavepointConflictError);
+  });
+
+  describe.each(['transactional', 'transactionalStep', 'iterate'])('job.%s()', method => {
+    test.each([false, true])("fails its attempt (in a test's transaction: %s)", async isInTest => {
+      const work = (em: Em) => besideRollback(em, stage('a')).then(() => undefined);
+      const handlers = [
+        host.jobs.handler(flow, async job => {
+          if (method === 'transactional') await job.transactional(work);
+          else await (method === 'iterate' ? job.iterate('step', 0, work) : job.transactionalStep('step', work));
+        }),
+      ];
+      const { job } = await host.jobs.submit(flow.create({}));
+      const kit = testJobs(host.jobs);
+      await (isInTest ? transaction(em => kit.drain({ em, handlers })) : kit.drain({ handlers }));
+
+      expect(await host.jobs.get(job.id)).toMatchObject({ state: 'failed' });
+      expect(JSON.stringify(await host.jobs.attempts(job.id))).toContain('SavepointConflictError');
+    });
+  });
+});
