@@ -1,6 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
 import { sql } from '../adapter/sql/statement.ts';
+import type { DriverTransaction } from '../adapter/transactions/open-transaction.ts';
+import { assertNoSavepointConflict, recordFinalWrites } from '../adapter/transactions/savepoint-log.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import { TransactionRequiredError } from '../core/basics/errors.ts';
 import { UnitControlError, UnitRolledBackError } from './errors.ts';
@@ -23,7 +25,7 @@ export class RunningUnit<Em extends EntityManager> {
   readonly #session: Session;
   readonly #messages: PendingMessages;
   readonly #guard: TransactionGuard;
-  readonly #transaction: unknown;
+  readonly #transaction: DriverTransaction;
   readonly #calls = new Set<Promise<unknown>>();
   #failure: { readonly cause: unknown } | null = null;
   #phase: 'working' | 'saving' | 'committing' | 'ended' = 'working';
@@ -42,7 +44,7 @@ export class RunningUnit<Em extends EntityManager> {
     this.#session = session;
     this.#lastWrite = lastWrite;
     this.#messages = messages;
-    this.#transaction = em.getTransactionContext();
+    this.#transaction = em.getTransactionContext<DriverTransaction>()!;
     this.#guard = new TransactionGuard(this);
     // A transaction's EntityManager has its own event manager, so the guard is gone with it.
     em.getEventManager().registerSubscriber(this.#guard);
@@ -120,6 +122,7 @@ export class RunningUnit<Em extends EntityManager> {
     this.#check();
     this.#phase = 'committing';
 
+    recordFinalWrites(this.#transaction, 'the messages of the unit of work');
     this.#hasMessages = await this.#messages.write(this.#session);
     // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
     // statement must succeed after the callback's last one.
@@ -127,6 +130,7 @@ export class RunningUnit<Em extends EntityManager> {
       await this.#session.read(sql`select 1`);
     }
 
+    await assertNoSavepointConflict(this.#transaction);
     this.#check();
     this.#isComplete = true;
   }

@@ -1,7 +1,7 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionControlError, TransactionRequiredError } from '../../core/basics/errors.ts';
-import { markOpen, type DriverTransaction } from './open-transaction.ts';
-import { assertNoSavepointConflict } from './savepoint-log.ts';
+import { markOpen, parentOf, type DriverTransaction } from './open-transaction.ts';
+import { assertNoSavepointConflict, recordFinalWrites } from './savepoint-log.ts';
 
 /**
  * Guards a transaction that the library opened for application code: only the library may end it. If that code
@@ -9,7 +9,7 @@ import { assertNoSavepointConflict } from './savepoint-log.ts';
  */
 export class OwnTransaction implements EventSubscriber {
   readonly #em: EntityManager;
-  readonly #transaction: unknown;
+  readonly #transaction: DriverTransaction;
   #isWorking = true;
   #violation: TransactionControlError | null = null;
 
@@ -19,7 +19,7 @@ export class OwnTransaction implements EventSubscriber {
     }
 
     this.#em = em;
-    this.#transaction = em.getTransactionContext();
+    this.#transaction = em.getTransactionContext<DriverTransaction>()!;
     // No need to unsubscribe: a transaction's EntityManager has its own event manager, which is discarded with it.
     em.getEventManager().registerSubscriber(this);
   }
@@ -29,7 +29,11 @@ export class OwnTransaction implements EventSubscriber {
       const result = await work();
       this.#check();
       // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
-      await assertNoSavepointConflict(this.#transaction as DriverTransaction);
+      await assertNoSavepointConflict(this.#transaction);
+      // Only a root: MikroORM 6 doesn't report the rollback of the testing kit's savepoint.
+      if (parentOf(this.#transaction) === undefined) {
+        recordFinalWrites(this.#transaction, 'the outcome of the job or step');
+      }
 
       return result;
     } finally {

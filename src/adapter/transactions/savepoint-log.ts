@@ -34,13 +34,13 @@ const logs = new WeakMap<DriverTransaction, SavepointLog>();
  * undoes all that the connection has written since the savepoint, including the writes of parallel branches.
  */
 class SavepointLog {
-  hasRollback = false;
   readonly #savepoints: Array<{ readonly name: string; readonly writesBefore: number }> = [];
   readonly #calls: Call[] = [];
   /** The call of each write that hasn't been undone, in the order of execution. */
   readonly #writes: Call[] = [];
   /** knex reports each statement. With Kysely, a call counts as one write, because savepoints wait for its end. */
   readonly #seesStatements: boolean;
+  #hasRollback = false;
   #running: Call | undefined;
 
   constructor(root: KnexTransaction) {
@@ -58,7 +58,7 @@ class SavepointLog {
 
   /** An unknown savepoint is older than the log, and so than all of its writes. */
   rollBackTo(name: string): void {
-    this.hasRollback = true;
+    this.#hasRollback = true;
     this.#savepoints.length = this.#indexOf(name) + 1;
     for (const call of this.#writes.splice(this.#savepoints.at(-1)?.writesBefore ?? 0)) {
       call.undoneAt ??= this.#calls.length;
@@ -82,7 +82,17 @@ class SavepointLog {
     }
   }
 
+  expect(transaction: DriverTransaction, subject: string): void {
+    const call = { transaction, effects: [{ subject, key: Symbol(), isWritten: true }] };
+    this.#calls.push(call);
+    this.#writes.push(call);
+  }
+
   assertNoConflict(within: DriverTransaction): void {
+    if (!this.#hasRollback) {
+      return;
+    }
+
     const writers = new Map<Effect['key'], Call>();
     const lost = new Map<Effect['key'], string>();
 
@@ -140,27 +150,33 @@ export function savepointLogOf(transaction: DriverTransaction): SavepointLog | u
   return logs.get(rootOf(transaction));
 }
 
-/**
- * Runs a call, which must have its turn in `serialize`, and records its effects. With Kysely the log starts at the first
- * savepoint. MikroORM 6 emits no event for that, so with knex it starts at the first call.
- */
+/** Runs a call, which must have its turn in `serialize`, and records its effects. */
 export function recordCall<T>(
   transaction: DriverTransaction,
   work: () => Promise<T>,
   effectsOf: EffectsOf<T>,
 ): Promise<T> {
-  const root: KnexTransaction = rootOf(transaction);
-  const log = root.on === undefined ? logs.get(root) : startSavepointLog(root);
+  return logForWrites(transaction)?.record(transaction, work, effectsOf) ?? work();
+}
 
-  return log === undefined ? work() : log.record(transaction, work, effectsOf);
+/** Records the writes that follow a callback. A nested transaction that the callback didn't await could undo them. */
+export function recordFinalWrites(transaction: DriverTransaction, subject: string): void {
+  logForWrites(transaction)?.expect(transaction, subject);
 }
 
 /** @throws SavepointConflictError if the transaction would commit without a call's write, or with a rolled-back one */
 export async function assertNoSavepointConflict(transaction: DriverTransaction): Promise<void> {
   const log = savepointLogOf(transaction);
-  if (log?.hasRollback) {
+  if (log !== undefined) {
+    // Queued, because a rollback may be in flight.
     await serialize(transaction, async () => log.assertNoConflict(transaction));
   }
+}
+
+/** With Kysely the log starts at the first savepoint. MikroORM 6 emits no event for that, so it starts at the first write. */
+function logForWrites(transaction: DriverTransaction): SavepointLog | undefined {
+  const root: KnexTransaction = rootOf(transaction);
+  return root.on === undefined ? logs.get(root) : startSavepointLog(root);
 }
 
 function isWithin(transaction: DriverTransaction | undefined, ancestor: DriverTransaction): boolean {

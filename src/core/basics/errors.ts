@@ -112,7 +112,7 @@ export class SavepointConflictError extends JobsError {
   constructor(subject: string, fate: 'undone' | 'kept') {
     const cause =
       fate === 'undone'
-        ? `also undid ${subject}, which other work wrote in parallel`
+        ? `also undid ${subject}, written in parallel with it`
         : `did not undo ${subject}, because another nested transaction ran in parallel`;
     super(
       `The transaction can't commit: the rollback of a nested transaction (savepoint) ${cause}. ` +

@@ -40,12 +40,19 @@ async function besideRollback(em: Em, work: Work, inside?: Work): Promise<void> 
 }
 
 forEachDriver(driver => {
-  const host = useHost(driver, { jobsOptions: { logger: new Log() } });
+  let beforeCommit: (() => Promise<unknown>) | undefined;
+  let onMessageInsert: (() => unknown) | undefined;
+  const host = useHost(driver, {
+    subscribers: [{ beforeTransactionCommit: async () => void (await beforeCommit?.()) }],
+    onQuery: sql => (/insert.*durable_outbox/s.test(sql) && onMessageInsert?.(), sql),
+    jobsOptions: { logger: new Log() },
+  });
   const transaction = (work: Work) => host.orm.em.fork().transactional(work);
   const stage = (id: string) => (em: Em) => host.jobs.stage(em, mail.create({}, { id }));
   const add = (id: string) => (em: Em) => host.jobs.outbox.add(em, aMessage({ id }));
 
   beforeEach(async () => {
+    beforeCommit = onMessageInsert = undefined;
     for (const table of [
       'durable_outbox_message',
       'durable_job_step',
@@ -229,6 +236,28 @@ forEachDriver(driver => {
     const unit = host.jobs.unitOfWork.execute(unit => besideRollback(unit.em, () => unit.stage(mail.create({}))));
 
     await expect(unit).rejects.toThrow(SavepointConflictError);
+  });
+
+  test('a unit of work fails if a savepoint that it left open undoes its messages', async () => {
+    const unit = host.jobs.unitOfWork.execute(async ({ em, outbox }) => {
+      onMessageInsert = (await openNested(em)).rollBack;
+      for (let index = 0; index < 201; index++) outbox.add(aMessage({ id: `m-${index}` }));
+    });
+
+    await expect(unit).rejects.toThrow(SavepointConflictError);
+  });
+
+  test('job.transactional() rolls back if a savepoint that it left open undoes its outcome', async () => {
+    const handler = host.jobs.handler(flow, job =>
+      job.transactional(async em => {
+        await em.insert(Order, anOrder('order'));
+        beforeCommit = (await openNested(em)).rollBack;
+      }),
+    );
+    const { job } = await host.jobs.submit(flow.create({}));
+    await testJobs(host.jobs).drain({ handlers: [handler] });
+
+    expect([await host.jobs.get(job.id), await orderIds(host)]).toMatchObject([{ state: 'failed' }, []]);
   });
 
   describe.each(['transactional', 'transactionalStep', 'iterate'])('job.%s()', method => {
