@@ -141,6 +141,7 @@ const onMysql = {
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/',
       'test/combinations/',
+      'test/adapter/staging/parallel-savepoints.test.ts',
       'test/control/paging.test.ts',
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
