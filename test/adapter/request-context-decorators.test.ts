@@ -45,6 +45,8 @@ forEachDriver(driver => {
     logged = [];
     const keep = (fields: object, message: string) => void logged.push({ ...fields, message });
     jobs = new Jobs({ orm: host.orm, logger: { info: () => {}, warn: keep, error: keep } });
+    // Drops the warning about an old MikroORM.
+    logged.length = 0;
   });
 
   async function inJob(method: string, work: Work, em?: EntityManager): Promise<void> {
