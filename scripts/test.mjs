@@ -1,5 +1,5 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix|programs] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
@@ -20,11 +20,11 @@ const suites = {
   },
   oldest: args => {
     ['6.6.0', '7.0.0'].forEach(installMikroOrm);
-    runWithEachMajor('jest.oldest.config.mjs', args);
+    runWithEachMajor(() => [jest, '-c', 'jest.oldest.config.mjs', ...args]);
   },
   mysql: args => {
     installMikroOrm('6');
-    runWithEachMajor('jest.mysql.config.mjs', args);
+    runWithEachMajor(() => [jest, '-c', 'jest.mysql.config.mjs', ...args]);
   },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
   'mysql-all': args => {
@@ -34,6 +34,14 @@ const suites = {
   browser: args => {
     const command = ['--disable-warning=ExperimentalWarning', '--test', ...args, 'test/browser/*.test.mjs'];
     process.exitCode = spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit' }).status ?? 1;
+  },
+  programs: async args => {
+    installMikroOrm('6');
+    process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
+    await (await import('../test/support/global-setup.mjs')).default();
+    const hooks = major => (major === '6' ? ['--import', './test/support/mikro-orm-hooks.mjs'] : []);
+    runWithEachMajor(major => [...hooks(major), 'test/steps/long-run.ts', ...args]);
+    await (await import('../test/support/global-teardown.mjs')).default();
   },
   matrix: args => runProgram('test/matrix/main.ts', args),
 };
@@ -45,9 +53,9 @@ if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suit
 writeAssets();
 await suites[suite](args);
 
-function runWithEachMajor(config, args) {
-  const command = [...process.execArgv, jest, '-c', config, ...args];
+function runWithEachMajor(argumentsFor) {
   for (const major of process.env.MIKRO_ORM_MAJOR ? [process.env.MIKRO_ORM_MAJOR] : ['7', '6']) {
+    const command = [...process.execArgv, ...argumentsFor(major)];
     const env = { ...process.env, MIKRO_ORM_MAJOR: major };
     if (spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit', env }).status !== 0) process.exitCode = 1;
   }

@@ -1,6 +1,6 @@
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
-import type { StepEnvironment, StepTransaction } from '../core/contracts/step-environment.ts';
+import type { StepEntities, StepEnvironment } from '../core/contracts/step-environment.ts';
 import type { MemoryStepStore } from './memory-step-store.ts';
 
 type Store = Pick<JobStore, 'settle'> & { readonly steps?: MemoryStepStore };
@@ -36,11 +36,20 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     return result;
   }
 
-  async stepTransaction<T>(em: undefined, { work, checkpoint }: StepTransaction<undefined, T>): Promise<T> {
-    const result = await work(em);
-    await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);
+  stepEntities(): StepEntities<undefined> {
+    return {
+      duringStep: (_, step) => step(),
+      changes: () => 'none',
+      flush: async () => false,
+      transaction: async ({ work, checkpoint }) => {
+        const result = await work(undefined);
+        await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);
 
-    return result;
+        return result;
+      },
+      completing: (transactional, work) => transactional(work),
+      end: () => false,
+    };
   }
 
   resolvesTo(): boolean {

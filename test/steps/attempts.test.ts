@@ -94,19 +94,22 @@ forEachStore(world => {
       expect(count).toBe(2);
     });
 
-    test('a step that ends after `drainTimeout` is stored, and the job is not interrupted', async () => {
-      const began = latch();
-      const slow = async (job: Flow) => {
-        await job.step('a', () => (began.open(), aborted(job.signal).catch(ignore)));
-        await job.step('b', ignore);
-      };
-      await world.start([await given(world, slow, { onInterrupt: 'hold' })], { drainTimeout: 0, abortGrace: '1m' });
-      await began.opened;
+    test.each(['step', 'transactionalStep'] as const)(
+      'a `%s` that `drainTimeout` cuts short is repeated, and the job is not interrupted',
+      async method => {
+        const began = latch();
+        const slow = async (job: Flow) => {
+          await job[method]('a', () => (began.open(), aborted(job.signal).then(ignore, ignore)));
+          await job.step('b', ignore);
+        };
+        await world.start([await given(world, slow, { onInterrupt: 'hold' })], { drainTimeout: 0, abortGrace: '1m' });
+        await began.opened;
 
-      await world.stop();
+        await world.stop();
 
-      expect([await world.stateOf('j'), await world.history('j')]).toEqual(['queued', ['a done']]);
-    });
+        expect([await world.stateOf('j'), await world.history('j')]).toEqual(['queued', []]);
+      },
+    );
   });
 
   describe('a cancel', () => {
@@ -217,6 +220,22 @@ inMemory(world => {
 
       expect(await world.jobs.get('j')).toMatchObject({ state: 'failed', failureReason: 'timeout' });
       expect(await world.history('j')).toEqual(history);
+    });
+
+    test('makes the retry repeat a step that it may have cut short through `job.signal`', async () => {
+      const sent: number[] = [];
+      const send = async (job: Flow) => {
+        if (job.attempt === 1) await taking(1000)();
+        if (!job.signal.aborted) sent.push(job.attempt);
+      };
+      const options = { timeout: '1s', retry: { timeouts: true } } as const;
+      const handler = await given(world, job => job.step('a', () => send(job)), options);
+
+      await world.drain(handler);
+      world.clock.advance(hour);
+      await world.drain(handler);
+
+      expect([await world.stateOf('j'), sent]).toEqual(['succeeded', [2]]);
     });
 
     test('abandons a step that hangs, whose late value is not stored', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
-import { isStored } from '../../src/adapter/handlers/has-unflushed.ts';
+import { isStored } from '../../src/adapter/transactions/entity-graph.ts';
 import { fail, flow, type Flow } from './flow.ts';
 import { randomProgram, type Program } from './random-program.ts';
-import { Cart, Remark, resetShop, shopRows, shopSchemas } from './shop-model.ts';
+import { Cart, Remark, resetShop, shopRows, shopSchemas, withoutNotices } from './shop-model.ts';
 import { forEachDatabase } from './support.ts';
 
 /** `SEEDS=1000` runs more. In seed 70, a second flush would undo a deletion. */
@@ -17,7 +17,7 @@ const stepKinds: Array<[string, boolean, Transact]> = [
 
 forEachDatabase(
   world => {
-    const storedRows = () => shopRows(world.orm.em.fork());
+    const storedRows = () => shopRows(world.orm.em.fork()).then(withoutNotices);
 
     /** Runs the program's transaction without the library. Some programs fail, and must then fail in a job too. */
     async function plainRows(seed: number, isShared: boolean): Promise<string[]> {

@@ -1,6 +1,5 @@
 import type { EntityClass } from '@mikro-orm/core';
 import { randomNumbers } from '../support/random.ts';
-import { ignore } from './flow.ts';
 import { Cart, Company, Coupon, Customer, Line, Remark, Tag, type Row } from './shop-model.ts';
 import type { Em } from './support.ts';
 
@@ -20,13 +19,13 @@ export type Program = ReturnType<typeof randomProgram>;
  *
  * @param isShared whether `work` changes the entities that `load` has loaded, which a page may not
  */
-export function randomProgram(seed: number, isShared: boolean) {
+export function randomProgram(seed: number, isShared: boolean, firstId = 10, lengths = [1, 2, 3, 5, 8]) {
   const random = randomNumbers(seed);
   const pick = <T>(...choices: T[]) => choices[Math.floor(random() * choices.length)]!;
   const held = new Map<string, Row>();
   const removed = new Set<string>();
   const log: string[] = [];
-  let nextId = 10;
+  let nextId = firstId;
   const fresh = () => ({ id: nextId++, amount: 0 });
   const anyType = () => pick(Cart, ...relations.keys());
 
@@ -46,6 +45,7 @@ export function randomProgram(seed: number, isShared: boolean) {
     load: em => get(em, anyType()),
     populate: async em => em.populate(await get(em, Cart), ['customer', 'coupon', 'lines', 'tags']),
     change: async em => (await get(em, anyType())).amount++,
+    changeShipping: async em => (await get(em, Cart)).shipping!.cents++,
     changeLines: async em => (await (await get(em, Cart)).lines.loadItems()).forEach(line => line.amount++),
     createLine: async em => em.create(Line, { ...fresh(), cart: await get(em, Cart) }),
     createRemark: async em => em.create(Remark, { ...fresh(), cart: await get(em, Cart) }),
@@ -79,10 +79,10 @@ export function randomProgram(seed: number, isShared: boolean) {
       if (!isShared) held.clear();
     },
     async work(em: Em): Promise<undefined> {
-      for (let left = pick(1, 2, 3, 5, 8); left > 0; left--) {
+      for (let left = pick(...lengths); left > 0; left--) {
         const name = pick(...Object.keys(operations), 'remove', 'remove', 'flush');
         log.push(`${name}:`);
-        await operations[name]!(em).catch(error => (error instanceof Gone ? ignore() : Promise.reject(error)));
+        await operations[name]!(em).catch(error => (error instanceof Gone ? undefined : Promise.reject(error)));
       }
     },
   };

@@ -14,9 +14,16 @@ export class Customer {
 
 export class Company extends Customer {}
 
+export class Shipping {
+  cents = 0;
+}
+
 export class Cart {
   id!: number;
   amount = 0;
+  shipping? = new Shipping();
+  /** Counts the updates of `amount`, in a hook. */
+  revision? = 0;
   customer?: Customer | null;
   coupon?: Coupon | null;
   lines = new Collection<Line>(this);
@@ -48,6 +55,12 @@ export class Remark {
   cart!: Cart;
 }
 
+/** Persisted by a hook for each new remark. */
+export class Notice {
+  id!: number;
+  amount = 0;
+}
+
 const row = () =>
   ({ id: { type: 'integer', primary: true, autoincrement: false }, amount: { type: 'integer' } }) as const;
 const optional = { nullable: true, deleteRule: 'set null' } as const;
@@ -61,11 +74,16 @@ const customerSchema = new EntitySchema<Customer>({
 
 export const shopSchemas = [
   customerSchema,
+  new EntitySchema<Shipping>({ class: Shipping, embeddable: true, properties: { cents: { type: 'integer' } } }),
+  new EntitySchema<Notice>({ class: Notice, properties: row() }),
   new EntitySchema<Company, Customer>({ class: Company, extends: customerSchema }),
   new EntitySchema<Cart>({
     class: Cart,
+    hooks: { beforeUpdate: [({ entity, changeSet }) => void ('amount' in changeSet!.payload && entity.revision!++)] },
     properties: {
       ...row(),
+      shipping: { kind: 'embedded', entity: () => Shipping },
+      revision: { type: 'integer' },
       customer: { kind: 'm:1', entity: () => Customer, ...optional },
       coupon: { kind: '1:1', entity: () => Coupon, owner: true, inversedBy: 'cart', orphanRemoval: true, ...optional },
       lines: { kind: '1:m', entity: () => Line, mappedBy: 'cart', orphanRemoval: true },
@@ -86,15 +104,17 @@ export const shopSchemas = [
   }),
   new EntitySchema<Remark>({
     class: Remark,
+    hooks: { afterCreate: [({ entity, em }) => void em.create(Notice, { id: entity.id, amount: 0 })] },
     properties: { ...row(), cart: { kind: 'm:1', entity: () => Cart, primary: true, deleteRule: 'cascade' } },
   }),
 ];
 
 const initialRows = {
+  notice: '(id, amount) values (1, 0), (2, 0)',
   customer: "(id, amount, type) values (1, 0, 'company'), (2, 0, 'company')",
   coupon: '(id, amount) values (1, 0), (2, 0)',
   tag: '(id, amount) values (1, 0), (2, 0)',
-  cart: '(id, amount, customer_id, coupon_id) values (1, 0, 1, 1), (2, 0, 2, 2)',
+  cart: '(id, amount, customer_id, coupon_id, shipping_cents, revision) values (1, 0, 1, 1, 0, 0), (2, 0, 2, 2, 0, 0)',
   cart_tags: '(cart_id, tag_id) values (1, 1), (1, 2), (2, 1)',
   line: '(id, amount, cart_id) values (1, 0, 1), (2, 0, 2), (3, 0, 1)',
   remark: '(id, amount, cart_id) values (1, 0, 1), (2, 0, 2)',
@@ -113,4 +133,9 @@ export async function shopRows(em: Em): Promise<string[]> {
   }
 
   return found.sort();
+}
+
+/** `em.transactional()` doesn't write what a hook persists during its last flush, whereas a job's transaction does. */
+export function withoutNotices(rows: string[]): string[] {
+  return rows.filter(each => !each.startsWith('notice'));
 }

@@ -483,23 +483,21 @@ forEachDatabase(
         expect([error, await setup.count(Pin, { id })]).toEqual([undefined, 0]);
       });
 
-      test('leaves the references to a deleted entity to its callback', async () => {
-        const setup = world.orm.em.fork();
-        const parent = setup.create(Circle, { id: 'former' });
-        await setup.flush();
-        setup.create(Circle, { id: 'child', parent });
-        await setup.flush();
+      test('leaves its callback the references to a deleted entity that `em.transactional()` leaves', async () => {
+        const left: boolean[] = [];
+        const removeParent = (id: string) => async (em: Em) => {
+          await em.insert(Circle, { id: `${id} parent`, type: 'circle' } as Circle);
+          await em.insert(Circle, { id, parent: `${id} parent`, type: 'circle' } as never);
+          const shape = await em.findOneOrFail(Shape, id, { populate: ['parent'] });
+          await em.remove(shape.parent!).flush();
+          left.push(shape.parent !== undefined);
+          shape.parent = undefined;
+        };
 
-        const error = await errorOf(world, job => {
-          return job.transactional(async em => {
-            const shape = await em.findOneOrFail(Shape, 'child', { populate: ['parent'] });
-            await em.remove(shape.parent!).flush();
-            write(em, shape.parent!.id);
-            shape.parent = undefined;
-          });
-        });
+        await world.orm.em.fork().transactional(removeParent('plain'));
+        const error = await errorOf(world, job => job.transactional(removeParent('in job')));
 
-        expect([error, await world.notes()]).toEqual([undefined, ['former']]);
+        expect([error, left]).toEqual([undefined, [left[0], left[0]]]);
       });
 
       test('writes what a hook persists during its flush', async () => {
@@ -798,7 +796,7 @@ forEachDatabase(
     });
 
     test('changes that are not flushed when the job is suspended are logged', async () => {
-      const forgetful = (job: Flow) => job.step('a', () => write(job.em, 'n')).then(() => job.sleep('nap', '1h'));
+      const forgetful = (job: Flow) => (write(job.em, 'n'), job.sleep('nap', '1h'));
 
       await world.start([await given(world, forgetful)]);
       await world.settled('j');

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
+import type { StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
@@ -14,9 +14,9 @@ import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import { AbandonableStatements } from '../patches/abandonable-statements.ts';
 import { AbandonableTransactions } from '../patches/abandonable-transactions.ts';
 import { HandlerForks } from './lazy-forks.ts';
-import { hasUnflushed } from './has-unflushed.ts';
+import { hasUnflushed } from './pending-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { runStepTransaction } from './step-transaction.ts';
+import { MikroOrmStepEntities } from './step-entities.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
@@ -129,10 +129,12 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return this.#transaction(em, work, settle, signal);
   }
 
-  stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
-    return runStepTransaction(em, step, (from, work, checkpoint) =>
-      this.#transaction(from, work, checkpoint, step.signal),
-    );
+  stepEntities(lazy: LazyEm<Em>): StepEntities<Em> {
+    (lazy as HandlerForks<Em>).hasOwnEvents = true;
+
+    return new MikroOrmStepEntities(lazy.em, (from, { work, checkpoint, signal }) => {
+      return this.#transaction(from, work, checkpoint, signal);
+    });
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

@@ -24,6 +24,8 @@ const overridesOf = new WeakMap<Configuration, OrmOverrides>();
  * the handler or by a repository injected into code that the handler calls.
  */
 export class LazyForks extends Map<string, EntityManager> {
+  /** Whether each fork gets its own event manager even without a subscriber. */
+  hasOwnEvents = false;
   readonly #origins: readonly EntityManager[];
   readonly #subscriber: EventSubscriber | undefined;
 
@@ -77,7 +79,7 @@ export class LazyForks extends Map<string, EntityManager> {
     }
 
     const overrides = overridesOf.get(origin.config);
-    const cloneEventManager = this.#subscriber !== undefined;
+    const cloneEventManager = this.hasOwnEvents || this.#subscriber !== undefined;
     const create = () => origin.fork({ useContext: true, disableContextResolution: true, cloneEventManager });
     const fork = without(TransactionContext, () => {
       return without(RequestContext, () => overrides?.run(() => undefined, create) ?? create());

@@ -1,9 +1,11 @@
-import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
+import { TransactionContext, type EntityManager, type EventSubscriber, type FlushEventArgs } from '@mikro-orm/core';
+import { TransactionControlError } from '../../core/basics/errors.ts';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
-import { deletedBy, detachDeleted } from './detach-deleted.ts';
-import { reloadRawValues } from './reload-raw-values.ts';
+import { forgetDeleted, reloadRawValues } from '../patches/entity-state.ts';
+import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
+import { changedIn } from './pending-changes.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
@@ -25,36 +27,63 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
 ): Promise<T> {
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);
-    transaction.getEventManager().registerSubscriber({ afterFlush: reloadRawValues });
-    const result = await new OwnTransaction(transaction).work(async () => {
-      const returned = await work(transaction as Em);
-      // Registered only now, because `work` may read the references to what it has deleted.
-      transaction.getEventManager().registerSubscriber(keepDeleted(em));
-      // Flush before the outcome is stored, so that a flush error occurs while the attempt is still running.
-      await transaction.flush();
-
-      return returned;
-    });
-    await settle(storeIn(transaction), result);
+    transaction.getEventManager().registerSubscriber(rawValues);
+    const result = await new OwnTransaction(transaction).work(() => work(transaction as Em));
+    // Registered last, so that an error of the flush or of the application's subscribers comes before the outcome.
+    transaction
+      .getEventManager()
+      .registerSubscriber(new FinalFlush(transaction, () => settle(storeIn(transaction), result)));
 
     return result;
   }, options);
 }
 
-/**
- * `em.transactional()` flushes once more, which writes the changes of hooks, but would also insert a deleted entity
- * that is still referenced. So would a later flush of `parent`.
- */
-function keepDeleted(parent: EntityManager): EventSubscriber {
-  let deleted: object[] = [];
+export const rawValues: EventSubscriber = { afterFlush: reloadRawValues };
 
-  return {
-    // An embeddable's reference can't be cleared, but a flush ignores an entity that another one is processing.
-    beforeFlush: () => deleted.forEach(entity => (helper(entity).__processing = true)),
-    onFlush: () => deleted.forEach(entity => (helper(entity).__processing = false)),
-    afterFlush: ({ em, uow }) => {
-      deleted = deletedBy(uow);
-      [em, parent].forEach(each => detachDeleted(each, uow));
-    },
-  };
+/** Calls `settle` after the flush with which `em.transactional()` ends, and refuses a commit without it. */
+class FinalFlush implements EventSubscriber {
+  readonly #transaction: EntityManager;
+  readonly #settle: () => Promise<void>;
+  #state: 'waiting' | 'flushing' | 'settling' | 'settled' = 'waiting';
+
+  constructor(transaction: EntityManager, settle: () => Promise<void>) {
+    this.#transaction = transaction;
+    this.#settle = settle;
+  }
+
+  /** A flush that the callback started and didn't await is past this event, so it doesn't count. */
+  beforeFlush({ em }: FlushEventArgs): void {
+    if (em === this.#transaction && this.#state === 'waiting') this.#state = 'flushing';
+  }
+
+  async afterFlush({ em, uow }: FlushEventArgs): Promise<void> {
+    if (em !== this.#transaction || this.#state !== 'flushing') {
+      return;
+    }
+
+    this.#state = 'settling';
+    forgetDeleted(em, deletedBy(uow));
+    await flushHookChanges(em);
+    await this.#settle();
+    this.#state = 'settled';
+  }
+
+  beforeTransactionCommit({ em }: { em: EntityManager }): void {
+    if (em === this.#transaction && this.#state !== 'settled') {
+      throw new TransactionControlError('em.commit()');
+    }
+  }
+}
+
+/** Writes what hooks have assigned or persisted during a flush. It takes a fork, because that flush is still running. */
+async function flushHookChanges(em: EntityManager): Promise<void> {
+  const changed = changedIn(em);
+  if (changed.length === 0) {
+    return;
+  }
+
+  const fork = em.fork({ keepTransactionContext: true });
+  entitiesOf(em).forEach(entity => fork.getUnitOfWork(false).getIdentityMap().store(entity));
+  await TransactionContext.create(fork, () => fork.persist(changed).flush());
+  entitiesOf(fork).forEach(entity => em.getUnitOfWork(false).getIdentityMap().store(entity));
 }

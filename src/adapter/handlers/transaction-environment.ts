@@ -1,12 +1,12 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
-import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
+import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { StepEnvironment, StepTransaction } from '../../core/contracts/step-environment.ts';
+import type { StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
-import { hasUnflushed } from './has-unflushed.ts';
+import { hasUnflushed } from './pending-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { runStepTransaction } from './step-transaction.ts';
+import { MikroOrmStepEntities } from './step-entities.ts';
 import type { Run } from '../sql/session.ts';
 import { sql } from '../sql/statement.ts';
 import { TransactionSession } from '../connection/transaction-session.ts';
@@ -87,15 +87,22 @@ export class TransactionEnvironment<Em extends EntityManager> implements Executo
     return result;
   }
 
-  async stepTransaction<T>(em: Em, step: StepTransaction<Em, T>): Promise<T> {
+  stepEntities({ em }: LazyEm<Em>): StepEntities<Em> {
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
-    const result = await runStepTransaction(em, step, (from, work, checkpoint) => {
-      return settledTransaction(from, cancelOptions(step.signal, em), this.#storeIn, this.#watched(work), checkpoint);
-    });
-    await this.#keep(em);
 
-    return result;
+    return new MikroOrmStepEntities(em, async (from, { work, checkpoint, signal }) => {
+      const result = await settledTransaction(
+        from,
+        cancelOptions(signal, em),
+        this.#storeIn,
+        this.#watched(work),
+        checkpoint,
+      );
+      await this.#keep(em);
+
+      return result;
+    });
   }
 
   keepWrites(): Promise<void> {

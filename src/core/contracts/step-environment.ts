@@ -1,5 +1,6 @@
 import type { StageResult } from '../job/snapshot.ts';
 import type { Submission } from '../job/submission.ts';
+import type { LazyEm } from './executor-environment.ts';
 import type { StoresSteps } from './step-store.ts';
 
 /** What the built-in environments add to `ExecutorEnvironment` for handlers with steps. */
@@ -10,18 +11,47 @@ export interface StepEnvironment<Em> {
   readonly hasOneConnection?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
-  /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
-  stepTransaction<T>(em: Em, transaction: StepTransaction<Em, T>): Promise<T>;
+  /** Call once per attempt, before anything reads `lazy.em`. */
+  stepEntities(lazy: LazyEm<Em>): StepEntities<Em>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
   resolvesTo(given: Em, transaction: Em): boolean;
 }
+
+/** Runs the steps of one attempt on the handler's EntityManager. */
+export interface StepEntities<Em> {
+  /** Runs a `job.step()`, including its checkpoint. */
+  duringStep<T>(name: string, step: () => Promise<T>): Promise<T>;
+  changes(): StepChanges;
+  /** Commits the unflushed changes with `checkpoint`. @returns false if that failed, and a later flush can write them */
+  flush(transaction: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>): Promise<boolean>;
+  /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
+  transaction<T>(transaction: StepTransaction<Em, T>): Promise<T>;
+  /** Calls `transactional` with `work`, for `job.transactional()`. */
+  completing<T>(transactional: (work: (em: Em) => Promise<T>) => Promise<T>, work: (em: Em) => Promise<T>): Promise<T>;
+  /**
+   * @returns whether an entity that has left the identity map has unflushed changes
+   * @throws PermanentError if a stored step or page has lost a change
+   */
+  end(): boolean;
+}
+
+/**
+ * The unflushed changes of a handler's entities:
+ *
+ * - `earlier`: all of them were made before the running steps began.
+ * - `ready`: all of them were made by the running steps.
+ * - `unready`: the steps' changes are mixed with earlier ones, or include an incomplete entity.
+ * - `rolled_back`: they may be left over from a transaction or flush whose error the step has caught.
+ * - `discarded`: a parallel transactional step has dropped them with its own.
+ */
+export type StepChanges = 'none' | 'earlier' | 'ready' | 'unready' | 'rolled_back' | 'discarded';
 
 export interface StepTransaction<Em, T> {
   readonly name: string;
   /** Whether it is one of any number of pages, whose entities must not stay in memory. */
   readonly isPage: boolean;
-  /** Whether a `job.step()` is running, which may be using the handler's EntityManager. */
-  readonly hasParallelStep: () => boolean;
+  /** Called if a page commits although it may have changed an outside entity. */
+  readonly onOutsideChange: () => void;
   /** Aborted when the transaction will not commit. */
   readonly signal: AbortSignal;
   readonly work: (em: Em) => Promise<T>;
@@ -32,5 +62,5 @@ export interface StepTransaction<Em, T> {
 export type Stage = (em: unknown, submissions: readonly Submission[]) => Promise<StageResult[]>;
 
 export function runsSteps(environment: object): environment is StepEnvironment<unknown> {
-  return 'stepTransaction' in environment;
+  return 'stepEntities' in environment;
 }

@@ -108,7 +108,6 @@ export class AttemptRunner<Em> {
         }
         return value;
       } catch (error) {
-        // The next attempt skips the steps that made these changes.
         if (steps?.isSuspended && lazy.isMade) {
           warnOfUnwritten(this.#parts, attempt, lazy.em);
         }

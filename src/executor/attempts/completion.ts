@@ -12,6 +12,9 @@ import type { RunningAttempt } from './running-attempt.ts';
 import { settledEvent } from './attempt-events.ts';
 import type { Ending } from './verdict.ts';
 
+/** Writes with the transaction's store, after the flush. */
+type BeforeSettle = (store: object) => Promise<void>;
+
 /**
  * Implements `job.transactional()`: commits the handler's writes and the attempt's settlement (its stored outcome) in
  * one transaction, at most once per attempt.
@@ -57,8 +60,8 @@ export class Completion<Em> {
   }
 
   /** @throws as a rejection, the errors documented on `RunningJob.transactional` */
-  transactional<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
-    const result = this.#begin(em, work);
+  transactional<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+    const result = this.#begin(em, work, beforeSettle);
     // A handler that doesn't await it must not end the process with an unhandled rejection; its attempt fails visibly.
     result.catch(() => {});
 
@@ -72,7 +75,7 @@ export class Completion<Em> {
     return this.#failure !== null && isSwallowed ? this.#failure : ending;
   }
 
-  async #begin<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
+  async #begin<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
     const { scope, id, attempt } = this.#run.attempt;
     if (this.#run.wasAborted('lost')) {
       throw this.#run.lose();
@@ -84,15 +87,18 @@ export class Completion<Em> {
       });
     }
 
-    this.#committing = this.#commit(em, work);
+    this.#committing = this.#commit(em, work, beforeSettle);
     return (await this.#committing) as T;
   }
 
-  async #commit<T>(em: Em, work: (em: Em) => Promise<T>): Promise<T> {
+  async #commit<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
     const transactionAbort = this.#run.beginCompleting();
 
     try {
-      const settle = (store: Pick<JobStore, 'settle'>, value: T) => this.#settle(store, value, transactionAbort);
+      const settle = async (store: Pick<JobStore, 'settle'>, value: T) => {
+        if (beforeSettle) await beforeSettle(store);
+        await this.#settle(store, value, transactionAbort);
+      };
       const result = await this.#environment.transactional(em, work, settle, transactionAbort);
       this.#isCommitted = true;
       this.#run.complete();

@@ -9,6 +9,8 @@ import { AttemptProgress } from './attempt-progress.ts';
 export class RunningAttempt {
   readonly attempt: Attempt;
   readonly progress = new AttemptProgress();
+  /** Whether the handler or its middleware has read `job.signal`, so that an abort may cut its work short. */
+  isSignalUsed = false;
   readonly #aborts: AttemptAbortedError[] = [];
   /** Created lazily, when the signal is first read or aborted. */
   #lazyController: AbortController | null = null;

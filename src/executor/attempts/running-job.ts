@@ -35,7 +35,9 @@ interface Sourced {
 const signalProperty = {
   enumerable: true,
   get(this: Sourced) {
-    return this[source]().run.signal;
+    const { run } = this[source]();
+    run.isSignalUsed = true;
+    return run.signal;
   },
 };
 const emProperty = {
@@ -57,7 +59,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   if (steps !== null) {
     Object.assign(
       methods,
-      steps.methods(lazy, work => completion.transactional(lazy.em, work)),
+      steps.methods(lazy, (work, beforeSettle) => completion.transactional(lazy.em, work, beforeSettle)),
     );
   }
 

@@ -2,22 +2,26 @@ import { storedValue } from '../../core/attempts/once-options.ts';
 import type { StepMethods } from '../../core/attempts/step-methods.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import type { ArmedSnooze } from '../../core/contracts/step-store.ts';
+import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { parsePayload } from '../../core/job/payload.ts';
 import { checkedStepName, type WithSteps } from '../../core/job/steps/step-definition.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
 import { listedName, type Checkpoint } from '../../core/job/steps/step.ts';
-import { Checkpoints } from './checkpoints.ts';
+import { Checkpoints, Refused } from './checkpoints.ts';
+import { PlainSteps } from './plain-steps.ts';
 import { RetryBudget } from './retry-budget.ts';
 import { StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import { StepSequence, Suspension, type StepCall } from './step-sequence.ts';
-import { StepTransactions } from './step-transactions.ts';
+import { StepTransactions, type AttemptParts } from './step-transactions.ts';
 import { Waits } from './waits.ts';
 import { WorkSteps } from './work-steps.ts';
 
-type Transactional = <T>(work: (em: unknown) => Promise<T>) => Promise<T>;
+type Transactional = <T>(
+  work: (em: unknown) => Promise<T>,
+  beforeSettle?: (store: object) => Promise<void>,
+) => Promise<T>;
 
 /** The steps of one attempt: provides the handler's step methods, and their part in the attempt's outcome. */
 export class AttemptSteps {
@@ -28,6 +32,7 @@ export class AttemptSteps {
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
   readonly #checkpoints: Checkpoints;
+  #plainSteps: PlainSteps | undefined;
 
   constructor(run: SteppedAttempt, definition: AnyDefinition & WithSteps, parts: StepParts) {
     this.#run = run;
@@ -63,15 +68,20 @@ export class AttemptSteps {
       await this.#checkpoints.load();
     }
 
-    const value = await throughMiddleware(() => {
-      return this.#sequence.around(() => {
-        this.#history.refuseUnlisted();
-        return handler();
+    try {
+      const value = await throughMiddleware(() => {
+        return this.#sequence.around(() => {
+          this.#history.refuseUnlisted();
+          return handler();
+        });
       });
-    });
-    this.#sequence.throwUnlessComplete();
+      this.#sequence.throwUnlessComplete();
 
-    return value;
+      return value;
+    } finally {
+      // After the middleware, which may flush.
+      await this.#plainSteps?.end();
+    }
   }
 
   /** Gives the snooze of a suspension its exact time: a `SnoozeError` has only milliseconds. */
@@ -90,7 +100,9 @@ export class AttemptSteps {
     transactional: Transactional,
   ): StepMethods<unknown> & { transactional: Transactional } {
     const own = { sequence: this.#sequence, history: this.#history, checkpoints: this.#checkpoints };
-    const parts = { ...this.#parts, ...own, run: this.#run, lazy };
+    const entities = this.#parts.environment.stepEntities(lazy);
+    const shared = { ...this.#parts, ...own, run: this.#run, lazy, entities };
+    const parts = { ...shared, plainSteps: (this.#plainSteps = new PlainSteps(shared)) };
     const transactions = new StepTransactions(parts);
     const steps = new WorkSteps(parts, transactions);
     const waits = new Waits(parts);
@@ -108,18 +120,28 @@ export class AttemptSteps {
       waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
       stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
       waitForBatch: (name, options) => call('waitForBatch', 'wait', name, () => waits.forBatch(name, options)),
-      transactional: work => this.#complete(transactional, work),
+      transactional: work => this.#complete(parts, transactional, work),
     };
   }
 
-  #complete<T>(transactional: Transactional, work: (em: unknown) => Promise<T>): Promise<T> {
+  #complete<T>(
+    { entities, plainSteps }: AttemptParts,
+    transactional: Transactional,
+    work: (em: unknown) => Promise<T>,
+  ): Promise<T> {
     const checkedWork = async (em: unknown) => {
       const value = await work(em);
       this.#sequence.throwIfFailed();
       return value;
     };
 
-    return this.#sequence.complete(() => transactional(checkedWork));
+    return this.#sequence.complete(() =>
+      plainSteps.aroundTransaction({ flushesHandler: true }, storeDeferred => {
+        // The outcome's own write finds out why the store refuses a step.
+        const beforeSettle = (store: object) => storeDeferred(store as StoresSteps).catch(ignoreRefusal);
+        return entities.completing(inner => transactional(inner, beforeSettle), checkedWork);
+      }),
+    );
   }
 
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
@@ -149,4 +171,8 @@ export class AttemptSteps {
       );
     }
   }
+}
+
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof Refused)) throw error;
 }

@@ -10,6 +10,16 @@ import type { SteppedAttempt, StepParts } from './step-parts.ts';
 
 type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'events' | 'logger'>;
 
+/** Rolls back the transaction of a step that the store refused. The reason is read afterwards. */
+export class Refused extends Error {
+  readonly step: Checkpoint;
+
+  constructor(step: Checkpoint) {
+    super(`The step "${step.name}" could not be stored.`);
+    this.step = step;
+  }
+}
+
 /** Reads and writes the steps of one attempt, and counts its progress. */
 export class Checkpoints {
   readonly #run: SteppedAttempt;

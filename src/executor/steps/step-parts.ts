@@ -28,6 +28,7 @@ export interface SteppedAttempt {
   readonly attempt: Attempt;
   readonly ref: AttemptRef;
   readonly signal: AbortSignal;
+  readonly isSignalUsed: boolean;
   readonly isOver: boolean;
   readonly isCompleting: boolean;
   readonly isAbandoned: boolean;

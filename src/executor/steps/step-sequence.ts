@@ -26,6 +26,8 @@ export class Suspension {
   }
 }
 
+class CutShort extends Error {}
+
 /** SQLite and the memory store never wait for I/O, so a run of steps would keep leases from being renewed. */
 const maxBlockingMs = 10;
 
@@ -64,9 +66,8 @@ export class StepSequence {
     return [...this.#inFlight.values()].slice(0, [...this.#inFlight.keys()].indexOf(this.enclosing!));
   }
 
-  /** Whether a `job.step()` is in flight. */
-  get hasPlainStep(): boolean {
-    return [...this.#inFlight.keys()].some(({ is }) => is === 'work');
+  get hasFailed(): boolean {
+    return this.#failure !== null;
   }
 
   /** Runs the handler until it ends or is suspended, and then waits for the steps in flight. */
@@ -127,7 +128,10 @@ export class StepSequence {
   /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
     const isLate = this.#phase === 'ended' || this.#run.isOver || this.#run.isCompleting;
-    return isLate && this.suspension === null ? transactional() : this.#admitted(null, transactional);
+    const result = isLate && this.suspension === null ? transactional() : this.#admitted(null, transactional);
+    result.catch(() => {});
+
+    return result;
   }
 
   /**
@@ -144,6 +148,23 @@ export class StepSequence {
 
     this.throwIfAborted();
     return this.#parts.stopping?.aborted ? new Suspension(this.#parts.clock.now()) : null;
+  }
+
+  /**
+   * Call when the callback of a step or page has returned. After an abort it may have done only part of its work, as
+   * with `Promise.allSettled()`, so it must run again.
+   */
+  throwIfCutShort(): void {
+    if (this.#run.isSignalUsed && this.#run.signal.aborted) {
+      this.throwIfAborted();
+      throw new CutShort();
+    }
+  }
+
+  /** Turns a step that a shutdown has cut short into a suspension, and rethrows any other error. */
+  suspendIfCutShort(error: unknown): Suspension {
+    if (error instanceof CutShort) return new Suspension(this.#parts.clock.now());
+    throw error;
   }
 
   /** Ignores the abort by a shutdown, after which the job can still be suspended. */

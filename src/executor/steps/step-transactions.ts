@@ -1,9 +1,12 @@
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
+import { attemptFields } from '../../core/events/attempt-fields.ts';
 import { checkedStepName } from '../../core/job/steps/step-definition.ts';
 import type { Checkpoint } from '../../core/job/steps/step.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import type { Checkpoints } from './checkpoints.ts';
+import { Refused, type Checkpoints } from './checkpoints.ts';
+import type { PlainSteps } from './plain-steps.ts';
 import { outsideStepError, StagedMembers } from './staged-members.ts';
 import type { StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
@@ -16,21 +19,14 @@ export interface AttemptParts extends StepParts {
   readonly sequence: StepSequence;
   readonly history: StepHistory;
   readonly checkpoints: Checkpoints;
-}
-
-/** Rolls back the transaction of a step that the store refused. The reason is read afterwards. */
-class Refused extends Error {
-  readonly step: Checkpoint;
-
-  constructor(step: Checkpoint) {
-    super(`The step "${step.name}" could not be stored.`);
-    this.step = step;
-  }
+  readonly entities: StepEntities<unknown>;
+  readonly plainSteps: PlainSteps;
 }
 
 /** Commits the writes of a step or page together with its checkpoint. */
 export class StepTransactions {
   readonly #parts: AttemptParts;
+  #hasWarned = false;
   #lastTurn: Promise<unknown> = Promise.resolve();
   #open: { readonly call: StepCall | undefined; readonly members: StagedMembers } | null = null;
 
@@ -57,31 +53,35 @@ export class StepTransactions {
   async commit(
     { name, kind }: Pick<Checkpoint, 'name' | 'kind'>,
     work: (em: unknown) => Promise<Checkpoint>,
-  ): Promise<Checkpoint> {
-    const { run, lazy, environment, sequence, history, checkpoints } = this.#parts;
-    const signal = run.beginTransaction();
+  ): Promise<Checkpoint | Suspension> {
+    const { run, entities, plainSteps, sequence, history, checkpoints } = this.#parts;
+    const isPage = kind === 'cursor';
+    let signal: AbortSignal | undefined;
     let batches: readonly Checkpoint[] = [];
 
     try {
-      const { step } = await environment.stepTransaction(lazy.em, {
-        name,
-        isPage: kind === 'cursor',
-        hasParallelStep: () => sequence.hasPlainStep,
-        signal,
-        work: em => this.#work(em, work),
-        checkpoint: async (store, { step, members }) => {
-          signal.throwIfAborted();
-          batches = await this.#write(store, step, members);
-        },
-      });
+      const { step } = await plainSteps.aroundTransaction({ flushesHandler: !isPage }, storeDeferred =>
+        entities.transaction({
+          name,
+          isPage,
+          onOutsideChange: () => this.#warnOfOutsideChange(name),
+          signal: (signal = run.beginTransaction()),
+          work: em => this.#work(em, work),
+          checkpoint: async (store, { step, members }) => {
+            signal!.throwIfAborted();
+            await storeDeferred(store);
+            batches = await this.#write(store, step, members);
+          },
+        }),
+      );
       batches.forEach(batch => history.record(batch));
       checkpoints.progressed(step);
 
       return step;
     } catch (error) {
       // After an abort, the error of the cancelled statement is only a symptom.
-      signal.throwIfAborted();
-      throw error instanceof Refused ? await checkpoints.refusalOf(error.step) : error;
+      signal?.throwIfAborted();
+      return sequence.suspendIfCutShort(error instanceof Refused ? await checkpoints.refusalOf(error.step) : error);
     }
   }
 
@@ -102,6 +102,17 @@ export class StepTransactions {
     return result;
   }
 
+  #warnOfOutsideChange(name: string): void {
+    if (!this.#hasWarned) {
+      this.#hasWarned = true;
+      this.#parts.logger.warn(
+        { event: 'unflushed_work', ...attemptFields(this.#parts.run.attempt), steps: [name] },
+        'a page changed an entity that was loaded outside it, and committed without that change, which a retry would ' +
+          'lose; load the entities that a page changes in its callback',
+      );
+    }
+  }
+
   async #work(em: unknown, work: (em: unknown) => Promise<Checkpoint>) {
     const { run, sequence, history } = this.#parts;
     const members = new StagedMembers(run.ref, em, history, this.#parts);
@@ -109,6 +120,7 @@ export class StepTransactions {
 
     const step = await work(em).finally(() => (this.#open = null));
     await members.staged();
+    sequence.throwIfCutShort();
 
     return { step, members };
   }

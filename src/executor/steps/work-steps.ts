@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { attemptFields } from '../../core/events/attempt-fields.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
 import { listedName, type Checkpoint } from '../../core/job/steps/step.ts';
 import { storedValue } from '../../core/attempts/once-options.ts';
@@ -14,6 +15,7 @@ type Page = (em: unknown, cursor: never) => unknown;
 export class WorkSteps {
   readonly #parts: AttemptParts;
   readonly #transactions: StepTransactions;
+  readonly #replayed = new Set<string>();
 
   constructor(parts: AttemptParts, transactions: StepTransactions) {
     this.#parts = parts;
@@ -21,15 +23,16 @@ export class WorkSteps {
   }
 
   async step(name: string, work: () => unknown): Promise<Checkpoint | Suspension> {
-    const { history, sequence, checkpoints } = this.#parts;
+    const { history, sequence, plainSteps } = this.#parts;
     checkCallback('work', work);
     const stored = history.begin(name, 'step');
-    const run = async () => {
+    const checkedWork = async () => {
       const step = doneStep(name, await work());
       this.#refuseOpenTransaction(name);
-      if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+      sequence.throwIfCutShort();
       return step;
     };
+    const run = () => plainSteps.run(name, checkedWork).catch((error: unknown) => sequence.suspendIfCutShort(error));
 
     return stored ?? (await sequence.beforeWork()) ?? this.#traced(name, run);
   }
@@ -37,6 +40,7 @@ export class WorkSteps {
   async transactionalStep(name: string, work: (em: unknown) => unknown): Promise<Checkpoint | Suspension> {
     checkCallback('work', work);
     const stored = this.#parts.history.begin(name, 'step');
+    if (stored !== undefined) this.#warnOfRepeatedChanges(name);
     const run = () => this.#transactions.commit({ name, kind: 'step' }, async em => doneStep(name, await work(em)));
 
     return stored ?? this.#transactions.inTurn(() => this.#traced(name, run));
@@ -65,6 +69,23 @@ export class WorkSteps {
     }
 
     return step;
+  }
+
+  /** When the step ran, it also flushed what the handler had changed before it. Now the handler has done so again. */
+  #warnOfRepeatedChanges(name: string): void {
+    const { entities, logger, run } = this.#parts;
+    if (this.#replayed.has(listedName(name))) {
+      return;
+    }
+
+    this.#replayed.add(listedName(name));
+    if (entities.changes() === 'earlier') {
+      logger.warn(
+        { event: 'repeated_changes', ...attemptFields(run.attempt), step: name },
+        'a handler changed entities outside its steps, before a transactional step that an earlier attempt committed; ' +
+          'the next flush may write those changes a second time, so move them into a step',
+      );
+    }
   }
 
   /** Its writes would be rolled back although the step is stored, and on SQLite the checkpoint would wait forever. */

@@ -1,0 +1,150 @@
+import {
+  helper,
+  ReferenceKind,
+  Utils,
+  type Collection,
+  type EntityManager,
+  type EntityProperty,
+} from '@mikro-orm/core';
+import { entitiesOf, isLoaded, isStored, snapshotOf, targetsOf, type Values } from '../transactions/entity-graph.ts';
+
+/** Whether a flush would write anything. */
+export function hasUnflushed(em: EntityManager): boolean {
+  return removedIn(em).length > 0 || changedIn(em).length > 0;
+}
+
+/**
+ * The entities that a flush would insert or update. It only compares snapshots: `computeChangeSets()` would also run
+ * the application's `onCreate` and `onUpdate` hooks and change its entities.
+ */
+export function changedIn(em: EntityManager): object[] {
+  // The persist stack also holds the loaded items of one-to-many collections.
+  const created = [...em.getUnitOfWork(false).getPersistStack()].filter(isNew);
+
+  return [...created, ...entitiesOf(em).filter(entity => isChanged(em, entity))];
+}
+
+export function removedIn(em: EntityManager): object[] {
+  const unitOfWork = em.getUnitOfWork(false);
+  return [...unitOfWork.getRemoveStack(), ...[...unitOfWork.getOrphanRemoveStack()].filter(isStored)];
+}
+
+export function isChanged(em: EntityManager, entity: object): boolean {
+  const { relations, readonly } = helper(entity).__meta;
+  if (!isStored(entity)) {
+    return false;
+  }
+
+  return (
+    relations.some(each => isRelationChanged(entity, each)) || (!readonly && changedColumns(em, entity).length > 0)
+  );
+}
+
+/** The properties whose values differ from `stored`. */
+export function changedColumns(em: EntityManager, entity: object, stored = snapshotOf(entity)!): string[] {
+  const current = columnsOf(em, entity);
+  return current === null ? Object.keys(stored) : differences(em, entity, stored, current);
+}
+
+/** The properties that differ between two snapshots of an entity. */
+export function differences(em: EntityManager, entity: object, one: Values, other: Values): string[] {
+  const meta = helper(entity).__meta;
+  try {
+    const names = Object.keys(em.getComparator().diffEntities(meta.class as never, one, other));
+    // The snapshot of an unloaded reference may lack its primary key and discriminator.
+    return names.filter(name => !meta.primaryKeys.includes(name as never) && name !== meta.root.discriminatorColumn);
+  } catch {
+    // A value that can't be compared, such as `raw()` in a date, is not the one that was loaded.
+    return Object.keys(other);
+  }
+}
+
+/** Whether a flush would insert the entity. */
+export function isNew(entity: object): boolean {
+  return !isStored(entity) && !helper(entity).__meta.readonly && isLoaded(entity);
+}
+
+/** The unflushed changes at one moment, to tell later ones from them. */
+export class PendingChanges {
+  readonly #em: EntityManager;
+  readonly #states = new Map<object, { readonly columns: Values; readonly related: readonly object[] } | 'removed'>();
+
+  /** @param detached changed entities outside the identity map */
+  constructor(em: EntityManager, detached: readonly object[]) {
+    this.#em = em;
+    const changed = new Set([...changedIn(em), ...detached]);
+    for (const entity of changed) {
+      const relations = helper(entity).__meta.relations.filter(
+        each => isNew(entity) || isRelationChanged(entity, each),
+      );
+      const related = relations.flatMap(relation => targetsOf(entity, relation));
+      related.filter(isNew).forEach(target => changed.add(target));
+
+      const values = columnsOf(em, entity) ?? {};
+      const names = differences(em, entity, snapshotOf(entity) ?? {}, values);
+      this.#states.set(entity, { columns: Object.fromEntries(names.map(name => [name, values[name]])), related });
+    }
+    removedIn(em).forEach(entity => this.#states.set(entity, 'removed'));
+  }
+
+  get entities(): object[] {
+    return [...this.#states.keys()];
+  }
+
+  /** The entities that were changed, or changed again, after `earlier`. */
+  since(earlier: PendingChanges | undefined): object[] {
+    return this.entities.filter(entity => {
+      const [before, now] = [earlier && earlier.#states.get(entity), this.#states.get(entity)];
+      if (typeof before !== 'object' || typeof now !== 'object') {
+        return before !== now;
+      }
+
+      return (
+        !isSameList(before.related, now.related) ||
+        differences(this.#em, entity, before.columns, now.columns).length > 0
+      );
+    });
+  }
+}
+
+/** Detects new related entities and pivot table changes, which don't show up in the owner's columns. */
+function isRelationChanged(entity: object, relation: EntityProperty): boolean {
+  const value = (entity as Values)[relation.name];
+  const collection = Utils.isCollection<object>(value) ? value : null;
+  if (relation.persist === false || value == null || collection?.isDirty() === false) {
+    return false;
+  }
+
+  const targets = targetsOf(entity, relation);
+  const stored = collection?.getSnapshot();
+  if (collection !== null && stored === undefined) {
+    // `removeAll()` or `set()` on a collection that wasn't loaded.
+    return true;
+  }
+  if (stored === undefined || relation.kind !== ReferenceKind.MANY_TO_MANY) {
+    return targets.some(isNew);
+  }
+  if (relation.owner) {
+    return !isSameList(stored, targets);
+  }
+
+  // Loading the owning side marks this one as dirty too, so it counts only where no owning side shows the change.
+  const [before, now] = [new Set(stored), new Set(targets)];
+  return [...stored, ...targets].some(item => {
+    const owning = (item as Values)[relation.mappedBy] as Collection<object> | undefined;
+    return isNew(item) || (before.has(item) !== now.has(item) && isStored(item) && !owning?.isInitialized());
+  });
+}
+
+/** @returns null if a custom type rejects a value */
+function columnsOf(em: EntityManager, entity: object): Values | null {
+  try {
+    return em.getComparator().prepareEntity(entity);
+  } catch {
+    return null;
+  }
+}
+
+function isSameList(one: readonly object[], other: readonly object[]): boolean {
+  return one.length === other.length && one.every((item, index) => item === other[index]);
+}

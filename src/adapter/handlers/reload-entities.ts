@@ -1,0 +1,77 @@
+import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { changedIn, removedIn } from './pending-changes.ts';
+
+const rowsPerQuery = 500;
+
+/**
+ * Reads managed entities and their loaded collections again, with one query per class or relation. Unflushed changes stay.
+ *
+ * @returns the entities whose row is gone
+ */
+export async function reloadEntities(
+  em: EntityManager,
+  entities: readonly object[],
+  collections: ReadonlyArray<Collection<object>>,
+): Promise<Set<object>> {
+  if (entities.length + collections.length === 0) {
+    return new Set();
+  }
+
+  const pending = new Set([...changedIn(em), ...removedIn(em)]);
+  const missing = new Set(entities.filter(entity => !pending.has(entity)));
+  for (const group of groupsOf([...missing], classOf)) {
+    (await reloadRows(em, group)).forEach(entity => missing.delete(entity));
+  }
+
+  // Reloading a collection also overwrites its items. A partial one was loaded with a condition that isn't kept.
+  const whole = collections.filter(each => each.isInitialized() && !each.isPartial() && !missing.has(each.owner));
+  for (const group of groupsOf(
+    pending.size === 0 ? whole : [],
+    each => `${classOf(each.owner)} ${each.property.name}`,
+  )) {
+    await reloadItems(em, group);
+  }
+
+  // MikroORM takes a one-to-one relation that another writer has changed for a change of the application.
+  const orphans = em.getUnitOfWork(false).getOrphanRemoveStack();
+  [...orphans].filter(entity => !pending.has(entity)).forEach(entity => orphans.delete(entity));
+
+  return missing;
+}
+
+function reloadRows(em: EntityManager, entities: readonly object[]): Promise<object[]> {
+  const first = helper(entities[0]!);
+  const keys = entities.map(entity =>
+    first.__meta.compositePK ? helper(entity).getPrimaryKeys() : helper(entity).getPrimaryKey(),
+  );
+  const options = { refresh: true, filters: false, cache: false, flushMode: 'commit', schema: first.getSchema() };
+
+  return em.find(first.__meta.class as never, keys as never, options as never);
+}
+
+/** Keeps the order of the remaining items, which may have come from an `orderBy` option. */
+async function reloadItems(em: EntityManager, collections: ReadonlyArray<Collection<object>>): Promise<void> {
+  const former = collections.map(collection => collection.getItems(false));
+  const owners = collections.map(({ owner }) => owner);
+  await em.populate(owners, [collections[0]!.property.name] as never, { refresh: true });
+
+  for (const [index, collection] of collections.entries()) {
+    const current = new Set(collection.getItems(false));
+    collection.hydrate([...new Set([...former[index]!.filter(item => current.has(item)), ...current])]);
+  }
+}
+
+function classOf(entity: object): string {
+  return `${helper(entity).__meta.className} ${helper(entity).getSchema()}`;
+}
+
+function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.get(key)?.push(item)) groups.set(key, [item]);
+  }
+
+  return [...groups.values()].flatMap(group => slicesOf(group, rowsPerQuery));
+}

@@ -1,0 +1,443 @@
+import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventArgs } from '@mikro-orm/core';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
+import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
+import { StepError } from '../../core/job/steps/step-error.ts';
+import { listedName } from '../../core/job/steps/step.ts';
+import { discardChanges, evict, forgetDeleted } from '../patches/entity-state.ts';
+import {
+  collectionsOf,
+  deletedBy,
+  entitiesOf,
+  isLoaded,
+  isStored,
+  reachableFrom,
+  rowKeyOf,
+  type Values,
+} from '../transactions/entity-graph.ts';
+import { DetachedEntities } from './detached-entities.ts';
+import { hasUnflushed, isNew, PendingChanges, removedIn } from './pending-changes.ts';
+import { reloadEntities } from './reload-entities.ts';
+import { rawValues } from './settled-transaction.ts';
+
+/** Opens a transaction on `from`, and calls `checkpoint` after its flush. */
+type Transact<Em> = <T>(from: Em, step: Pick<StepTransaction<Em, T>, 'work' | 'checkpoint' | 'signal'>) => Promise<T>;
+
+/** Bounds the memory of a step that deletes and flushes in a loop. */
+const maxDeleted = 10_000;
+
+/** The time from the start of a step until no step is running. Parallel steps share one. */
+interface Period {
+  readonly step: string;
+  /** False for the later rounds of a loop. */
+  readonly isFirstOfName: boolean;
+  /** The identity map at the start, with whether each entity was loaded. */
+  readonly known: ReadonlyMap<object, boolean>;
+  readonly unloadedCollections: ReadonlyArray<Collection<object>>;
+  readonly pending: PendingChanges;
+  running: number;
+  refreshed?: Promise<void>;
+  /** Whether a transaction was rolled back and left its changes in the entities. */
+  hasRolledBack?: boolean;
+  /** Whether the rollback of a transactional step has dropped changes, which may be those of a parallel step. */
+  hasDiscarded?: boolean;
+}
+
+/**
+ * Keeps a handler's EntityManager as a resumed attempt would find it, which skips the completed steps. An entity is:
+ *
+ * - *the handler's*, if it was loaded outside steps. All steps share it.
+ * - *attached*, if a step loaded it into a relation of the handler's. It stays managed, and each step reads it again.
+ * - *detached*, if a step loaded it otherwise. It leaves the identity map, and `DetachedEntities` watches it.
+ */
+export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntities<Em> {
+  readonly #em: Em;
+  readonly #transact: Transact<Em>;
+  readonly #detached: DetachedEntities;
+  readonly #names = new Set<string>();
+  #attached = new Set<object>();
+  /** The collections that steps have loaded into the handler's entities. */
+  readonly #attachedCollections = new Set<Collection<object>>();
+  /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
+  #isAfterPage = false;
+  #deleted: object[] = [];
+  #period: Period | null = null;
+  /** The EntityManager of the running transactional step, page or `job.transactional()`. */
+  #transaction: { readonly em: Em; readonly isPage: boolean } | null = null;
+
+  /** @param em the handler's, with an event manager of its own */
+  constructor(em: Em, transact: Transact<Em>) {
+    this.#em = em;
+    this.#transact = transact;
+    this.#detached = new DetachedEntities(em);
+
+    const atStart = new WeakMap<EntityManager, PendingChanges>();
+    const isInPlainStep = () => this.#period !== null && this.#transaction === null;
+    em.getEventManager().registerSubscriber(rawValues);
+    em.getEventManager().registerSubscriber({
+      beforeFlush: flush => {
+        // Whether MikroORM undoes a deletion depends on what is loaded, and so on whether the attempt was resumed.
+        if (this.#deleted.length > 0 && flush.em === em.getContext(false))
+          forgetDeleted(flush.em, this.#deleted, this.#detached.watched);
+        this.#includeDetached(flush);
+      },
+      afterFlush: ({ em: flushed, uow }) => {
+        if (flushed === em || flushed === em.getContext(false)) this.#deleted = this.#deleted.concat(deletedBy(uow));
+        if (this.#deleted.length > maxDeleted) this.#forgetDeleted();
+      },
+      beforeTransactionStart: ({ em: own }) => {
+        if (isInPlainStep() && own !== em) atStart.set(own, new PendingChanges(em, []));
+      },
+      afterTransactionRollback: ({ em: own }) => {
+        if (isInPlainStep())
+          this.#period!.hasRolledBack ||= new PendingChanges(em, []).since(atStart.get(own)).length > 0;
+      },
+    });
+  }
+
+  async duringStep<T>(name: string, step: () => Promise<T>): Promise<T> {
+    return this.#during(name, async period => {
+      // Beside a transaction, which has read them already, the query could wait for its connection.
+      if (period.running === 1) period.refreshed = this.#refreshAttached(this.#em);
+      await period.refreshed;
+      return step();
+    });
+  }
+
+  changes(): StepChanges {
+    const pending = this.#pending();
+    const period = this.#period;
+    if (period?.hasDiscarded) {
+      return 'discarded';
+    }
+    if (pending.entities.length === 0) {
+      return 'none';
+    }
+    if (period === null || pending.since(period.pending).length === 0) {
+      return 'earlier';
+    }
+    if (period.hasRolledBack) {
+      return 'rolled_back';
+    }
+
+    return period.pending.entities.length > 0 || pending.entities.some(isIncomplete) ? 'unready' : 'ready';
+  }
+
+  transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
+    return this.#during(step.name, period => (step.isPage ? this.#page(step, period) : this.#step(step, period)));
+  }
+
+  async flush(step: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>): Promise<boolean> {
+    const before = this.#pending().entities;
+    let isFlushed = false;
+    try {
+      await this.#transact<void>(this.#em, {
+        signal: step.signal,
+        work: async em => this.#enter(em, false),
+        checkpoint: store => ((isFlushed = true), step.checkpoint(store)),
+      });
+      return true;
+    } catch (error) {
+      // MikroORM marks an entity as written with its statement, and a rollback doesn't undo that.
+      const after = new Set(this.#pending().entities);
+      if (!isFlushed && before.every(entity => after.has(entity))) return false;
+
+      this.#discard();
+      throw error;
+    } finally {
+      this.#transaction = null;
+    }
+  }
+
+  async completing<T>(
+    transactional: (work: (em: Em) => Promise<T>) => Promise<T>,
+    work: (em: Em) => Promise<T>,
+  ): Promise<T> {
+    this.#forgetDeleted();
+    try {
+      return await transactional(async em => {
+        this.#enter(em, false);
+        this.#recall();
+        await this.#refreshAttached(em);
+        return work(em);
+      });
+    } finally {
+      this.#transaction = null;
+    }
+  }
+
+  end(): boolean {
+    this.#forgetDeleted();
+    const changed = this.#detached.changed();
+    if (changed.length === 0) {
+      this.#refuseLost(this.#detached.recall());
+    }
+
+    return changed.length > 0;
+  }
+
+  async #step<T>(step: StepTransaction<Em, T>, period: Period): Promise<T> {
+    const known = period.running > 1 ? this.#known() : period.known;
+    const work = async (em: Em) => {
+      this.#enter(em, false);
+      await this.#refreshAttached(em);
+      return step.work(em);
+    };
+
+    try {
+      return await this.#transact(this.#em, { ...step, work });
+    } catch (error) {
+      period.hasDiscarded = period.running > 1 && this.#pending().entities.length > 0;
+      this.#discard();
+      this.#discardTransaction();
+      throw error;
+    } finally {
+      this.#transaction = null;
+      // Further steps of this period, as from `Promise.all()`, must not find this one's entities either.
+      if (period.running > 1) this.#detachLoaded({ ...period, known });
+    }
+  }
+
+  /** Runs a page on an empty fork. It rolls back if it changes an outside entity, which its flush would miss. */
+  async #page<T>(step: StepTransaction<Em, T>, period: Period): Promise<T> {
+    // A fork, because with the option `clear` MikroORM would still merge the transaction's entities into `job.em`.
+    const from = this.#em.fork({ keepTransactionContext: true }) as Em;
+    // The changes of a parallel step can't be told from the page's. That step writes them.
+    const isAlone = () => period.running === 1;
+    const wasAlone = isAlone();
+
+    try {
+      const result = await this.#transact<T>(from, {
+        signal: step.signal,
+        work: em => (this.#enter(em, true), step.work(em)),
+        checkpoint: (store, value) => {
+          this.#forgetDeleted();
+          const changed = wasAlone && isAlone() ? this.#pending().since(period.pending) : [];
+          // A handler that had unflushed changes before the page is going to flush, which writes these too.
+          if (changed.length > 0 && period.pending.entities.length > 0) {
+            step.onOutsideChange();
+          } else if (changed.length > 0) {
+            this.#refuseLost(this.#detached.recall());
+            throw outsideChangeError(step.name);
+          }
+          return step.checkpoint(store, value);
+        },
+      });
+      this.#detachPage(step.name, entitiesOf(from), period);
+
+      return result;
+    } catch (error) {
+      if (wasAlone && isAlone() && period.pending.entities.length === 0) this.#discard();
+      this.#discardTransaction();
+      throw error;
+    } finally {
+      this.#transaction = null;
+    }
+  }
+
+  async #during<T>(name: string, step: (period: Period) => Promise<T>): Promise<T> {
+    const period = (this.#period ??= this.#beginPeriod(name));
+    period.running++;
+    try {
+      return await step(period);
+    } finally {
+      if (--period.running === 0) {
+        this.#period = null;
+        this.#detachLoaded(period);
+      }
+    }
+  }
+
+  #beginPeriod(step: string): Period {
+    const isFirstOfName = !this.#names.has(listedName(step));
+    this.#names.add(listedName(step));
+    this.#forgetDeleted();
+    if (isFirstOfName) {
+      this.#recall();
+    }
+
+    const unloadedCollections = entitiesOf(this.#em)
+      .flatMap(collectionsOf)
+      .filter(each => !each.isInitialized());
+
+    return { step, isFirstOfName, known: this.#known(), unloadedCollections, pending: this.#pending(), running: 0 };
+  }
+
+  #known(): Period['known'] {
+    return new Map(entitiesOf(this.#em).map(entity => [entity, isLoaded(entity)]));
+  }
+
+  /** Sorts what the period's steps have loaded or created into attached and detached entities. */
+  #detachLoaded({ step, isFirstOfName, known, unloadedCollections }: Period): void {
+    unloadedCollections.filter(each => each.isInitialized()).forEach(each => this.#attachedCollections.add(each));
+    this.#forgetDeleted();
+    const isOfSteps = (entity: object) => known.get(entity) !== isLoaded(entity) || this.#attached.has(entity);
+    const managed = entitiesOf(this.#em);
+    const ofSteps = managed.filter(isOfSteps);
+    if (ofSteps.length === 0) {
+      return;
+    }
+
+    const pending = new PendingChanges(this.#em, []).entities;
+    const ofHandler = this.#restored(known, managed).filter(entity => known.get(entity) && !isOfSteps(entity));
+    if (pending.length === 0) {
+      ofHandler.forEach(dropAddedItems);
+    }
+    const reachable = reachableFrom([...ofHandler, ...pending]);
+    this.#attached = new Set(ofSteps.filter(entity => reachable.has(entity)));
+
+    const leaving = ofSteps.filter(entity => !reachable.has(entity) && !(isFirstOfName && isBareReference(entity)));
+    evict(this.#em, new Set(leaving));
+    const entities = leaving.filter(entity => this.#detached.batchOf(entity) === undefined);
+    this.#detached.add({ step, isPage: false, entities }, isFirstOfName);
+  }
+
+  /** MikroORM's merge after a transaction replaces an entity with any other instance of its row that it can reach. */
+  #restored(known: Period['known'], managed: readonly object[]): readonly object[] {
+    const replaced = new Set(
+      managed.filter(entity => !known.has(entity) && this.#detached.batchOf(entity)).map(rowKeyOf),
+    );
+    if (replaced.size === 0) {
+      return managed;
+    }
+
+    for (const entity of known.keys()) {
+      if (isStored(entity) && replaced.has(rowKeyOf(entity)))
+        this.#em.getUnitOfWork(false).getIdentityMap().store(entity);
+    }
+    return entitiesOf(this.#em);
+  }
+
+  #detachPage(step: string, loaded: readonly object[], { known, isFirstOfName }: Period): void {
+    const entities = loaded.filter(entity => !known.has(entity) && this.#detached.batchOf(entity) === undefined);
+    // Lazy loading through these entities must join a later page's transaction, which may hold the only connection.
+    const contextual = this.#em.fork({ useContext: true }).getUnitOfWork(false);
+    const visited = new Set(loaded);
+    loaded.forEach(entity => contextual.merge(entity, visited));
+    contextual.clear();
+
+    this.#isAfterPage = true;
+    this.#detached.add({ step, isPage: true, entities }, isFirstOfName);
+  }
+
+  async #refreshAttached(em: Em): Promise<void> {
+    const isAfterPage = this.#isAfterPage;
+    this.#isAfterPage = false;
+    if (!isAfterPage && this.#attached.size + this.#attachedCollections.size === 0) {
+      return;
+    }
+
+    // Reading the handler's versioned entities again would defeat their optimistic lock.
+    const isOutdated = (entity: object) =>
+      this.#attached.has(entity) || (isAfterPage && !helper(entity).__meta.versionProperty);
+    const loaded = entitiesOf(em).filter(entity => isLoaded(entity) && isStored(entity));
+    const collections = loaded
+      .flatMap(collectionsOf)
+      .filter(each => isOutdated(each.owner) || this.#attachedCollections.has(each));
+    const missing = await reloadEntities(em, loaded.filter(isOutdated), collections);
+    [em, this.#em].forEach(each => evict(each, missing));
+  }
+
+  #enter(em: Em, isPage: boolean): void {
+    this.#transaction = { em, isPage };
+    // A transaction takes over what `job.em` was to insert and update, but not its removals.
+    if (!isPage) em.remove([...this.#em.getUnitOfWork(false).getRemoveStack()]);
+  }
+
+  /** Adds the changed entities of earlier steps to a flush of `job.em` or of its transaction. */
+  #includeDetached({ em }: FlushEventArgs): void {
+    if (this.#transaction?.isPage || em !== (this.#transaction?.em ?? this.#em.getContext(false))) {
+      return;
+    }
+
+    const removed = new Set(removedIn(em));
+    const changed = this.#detached.changed().filter(entity => !removed.has(entity));
+    if (changed.length > 0) {
+      this.#detached.refuseOutdated(changed, entitiesOf(em));
+      em.persist(changed);
+    }
+  }
+
+  /** A change to a step's entity is still written by the next flush, but a page has committed without it. */
+  #recall(): void {
+    const changed = this.#detached.recall().filter(entity => this.#detached.batchOf(entity)!.isPage);
+    if (changed.length > 0 && changed.length === this.#detached.changed().length) this.#refuseLost(changed);
+  }
+
+  /** No retry can bring back a change whose step or page is stored. */
+  #refuseLost([entity]: readonly object[]): void {
+    if (entity !== undefined) {
+      throw new PermanentError(
+        `A change to a ${helper(entity).__meta.className} was not written, because the step ` +
+          `"${this.#detached.batchOf(entity)!.step}" had loaded it many steps or pages earlier. Cache ids, and load ` +
+          'entities in the step or page that changes them.',
+      );
+    }
+  }
+
+  #pending(): PendingChanges {
+    if (this.#transaction === null) this.#forgetDeleted();
+    return new PendingChanges(this.#em, this.#detached.changed());
+  }
+
+  #forgetDeleted(): void {
+    if (this.#deleted.length > 0) forgetDeleted(this.#em, this.#deleted.splice(0), this.#detached.watched);
+  }
+
+  /** Drops the changes of a step that was rolled back, because its retry repeats them. */
+  #discard(): void {
+    this.#deleted = [];
+    discardChanges(this.#em, [...reachableFrom([...entitiesOf(this.#em), ...this.#detached.watched])]);
+    // Calls of `persist()` and `remove()` are not part of a snapshot.
+    if (hasUnflushed(this.#em)) this.#em.getUnitOfWork(false).clear();
+  }
+
+  /** Only the transaction's own entities: those that they refer to may have changes of the handler or a parallel step. */
+  #discardTransaction(): void {
+    if (this.#transaction !== null) discardChanges(this.#transaction.em, entitiesOf(this.#transaction.em));
+  }
+}
+
+/**
+ * Such a reference can stay managed, which `em.populate()` needs in order to initialize it. It holds no outdated values,
+ * and no one-to-one relation through which loading it would change a detached entity.
+ */
+function isBareReference(entity: object): boolean {
+  return (
+    !isLoaded(entity) &&
+    helper(entity).__meta.relations.every(({ kind, primary }) => kind !== ReferenceKind.ONE_TO_ONE && !primary)
+  );
+}
+
+/** `add()` on a collection that isn't loaded keeps its items after the flush, and every later flush visits them. */
+function dropAddedItems(entity: object): void {
+  for (const collection of collectionsOf(entity)) {
+    if (!collection.isInitialized() && collection.getItems(false).length > 0) {
+      Collection.create(entity, collection.property.name as never, undefined, false);
+    }
+  }
+}
+
+/** Whether a new entity lacks a required value, which a later step may assign. */
+function isIncomplete(entity: object): boolean {
+  const { props, root, hooks } = helper(entity).__meta;
+
+  return (
+    isNew(entity) &&
+    !hooks.beforeCreate?.length &&
+    props.some(property => {
+      const { name, kind, nullable, autoincrement, defaultRaw, onCreate, generated, embedded, persist } = property;
+      const isColumn = (kind === ReferenceKind.SCALAR || property.owner) && !embedded && persist !== false;
+      const isGenerated = autoincrement || defaultRaw || onCreate || generated || name === root.discriminatorColumn;
+
+      return isColumn && !nullable && !isGenerated && (entity as Values)[name] == null;
+    })
+  );
+}
+
+function outsideChangeError(name: string): StepError {
+  return new StepError(
+    name,
+    `A page of the step "${name}" was rolled back, because it changed an entity that was loaded outside it. Load the ` +
+      'entities that a page changes in its callback, and assign copies of the objects and dates that later pages change.',
+  );
+}

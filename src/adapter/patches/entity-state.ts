@@ -1,0 +1,231 @@
+import {
+  helper,
+  RawQueryFragment,
+  ReferenceKind,
+  ScalarReference,
+  Utils,
+  type EntityManager,
+  type EntityMetadata,
+  type EntityProperty,
+  type FlushEventArgs,
+} from '@mikro-orm/core';
+import {
+  collectionsOf,
+  entitiesOf,
+  isLoaded,
+  isStored,
+  reachableFrom,
+  snapshotOf,
+  targetsOf,
+  type Values,
+} from '../transactions/entity-graph.ts';
+
+/**
+ * Makes the next flush ignore the current values of these properties, or of all. This is the library's only write to a
+ * private field of an entity: `em.merge()` would reset the whole snapshot, and move all related entities to its `em`.
+ */
+export function markAsWritten(em: EntityManager, entity: object, names?: readonly string[]): void {
+  const current = em.getComparator().prepareEntity(entity) as Values;
+  const written = names && { ...snapshotOf(entity), ...Object.fromEntries(names.map(name => [name, current[name]])) };
+
+  helper(entity).__originalEntityData = written ?? current;
+}
+
+/**
+ * Keeps later flushes of `em` and of `others` from undoing a deletion. MikroORM 6.6 to 7.2 insert a deleted entity again
+ * if a flush can reach it, and write null to each foreign key whose reference they have cleared, even if it has changed.
+ */
+export function forgetDeleted(em: EntityManager, deleted: readonly object[], others: readonly object[] = []): void {
+  const unitOfWork = em.getUnitOfWork(false);
+  const gone = new Set(deleted.filter(entity => !isStored(entity) && !unitOfWork.getPersistStack().has(entity)));
+  if (gone.size === 0) {
+    return;
+  }
+
+  const entities = [...reachableFrom([...entitiesOf(em), ...others])];
+  entities.filter(entity => hasKeyIn(entity, gone)).forEach(entity => gone.add(entity));
+  const remaining = entities.filter(entity => !gone.has(entity));
+  unlink(em, gone, remaining);
+
+  const keys = new Set(
+    [...gone].map(entity => referenceKey(helper(entity).__meta, helper(entity).getPrimaryKey(true))),
+  );
+  for (const entity of remaining.filter(isStored)) {
+    const cleared = helper(entity).__meta.relations.filter(({ name, embedded, targetMeta }) => {
+      const stored = snapshotOf(entity)![name];
+      const isCleared = !embedded && (entity as Values)[name] === undefined && stored != null;
+
+      return isCleared && keys.has(referenceKey(targetMeta!, stored));
+    });
+    if (cleared.length > 0)
+      markAsWritten(
+        em,
+        entity,
+        cleared.map(({ name }) => name),
+      );
+  }
+}
+
+/**
+ * Keeps a later flush from writing changes that were rolled back, which MikroORM 6.6 to 7.2 leave in the entities. The
+ * entities stay managed, so that further changes to them are written.
+ */
+export function discardChanges(em: EntityManager, entities: readonly object[]): void {
+  // Clearing `em` is not enough: the flush of any fork that refers to one of these entities cascades to the rest.
+  const unsaved = new Set([...reachableFrom(entities)].filter(entity => !isStored(entity) && isLoaded(entity)));
+  const stored = entities.filter(isStored);
+  unlink(em, unsaved, stored);
+
+  for (const entity of stored) {
+    collectionsOf(entity)
+      .filter(collection => collection.isDirty())
+      .forEach(collection => collection.takeSnapshot());
+    try {
+      markAsWritten(em, entity);
+    } catch {
+      // A custom type has rejected a value, so no flush can write this entity.
+    }
+  }
+}
+
+/** Removes entities from `em`. Unlike `unsetIdentity()`, it keeps their snapshots and the references to them. */
+export function evict(em: EntityManager, entities: ReadonlySet<object>): void {
+  const unitOfWork = em.getUnitOfWork(false);
+  for (const entity of entitiesOf(em).filter(each => entities.has(each))) unitOfWork.getIdentityMap().delete(entity);
+  for (const entity of entities) unitOfWork.getPersistStack().delete(entity);
+}
+
+/** Removes entities without a row from `em` and from the relations of `holders`, without propagation. */
+function unlink(em: EntityManager, rowless: ReadonlySet<object>, holders: readonly object[]): void {
+  evict(em, rowless);
+  const referrers = holders.filter(entity => referencesOf(entity, rowless).length > 0);
+  for (const collection of referrers.flatMap(collectionsOf)) {
+    const wasDirty = collection.isDirty();
+    for (const item of collection.getItems(false)) {
+      if (rowless.has(item)) collection.removeWithoutPropagation(item);
+    }
+    if (!wasDirty && collection.isDirty()) collection.takeSnapshot();
+  }
+
+  // `unsetIdentity()` clears only the references of entities in its own identity map.
+  const scratch = em.fork().getUnitOfWork(false);
+  const referenced = () => new Set(referrers.flatMap(entity => referencesOf(entity, rowless)));
+  referrers.filter(entity => !hasKeyIn(entity, rowless)).forEach(entity => scratch.getIdentityMap().store(entity));
+  [...referenced(), ...[...rowless].filter(isStored)].forEach(entity => scratch.unsetIdentity(entity));
+
+  // It misses embeddables and, in most versions, base classes. A flush inserts no entity that has a snapshot.
+  for (const entity of [...reachableFrom(referenced())].filter(each => rowless.has(each))) {
+    scratch.register(entity);
+    markAsWritten(em, entity);
+  }
+}
+
+function referencesOf(entity: object, targets: ReadonlySet<object>): object[] {
+  return helper(entity)
+    .__meta.relations.flatMap(relation => targetsOf(entity, relation))
+    .filter(target => targets.has(target));
+}
+
+/** Whether the primary key refers to one of `targets`, in which case the row can't outlive theirs. */
+function hasKeyIn(entity: object, targets: ReadonlySet<object>): boolean {
+  return helper(entity)
+    .__meta.relations.flatMap(relation => (relation.primary ? targetsOf(entity, relation) : []))
+    .some(parent => targets.has(parent) || hasKeyIn(parent, targets));
+}
+
+/** Snapshots hold composite keys in several shapes, so those are compared by table only. */
+function referenceKey({ root }: EntityMetadata, key: unknown): string {
+  return `${root.tableName} ${typeof key === 'object' ? '' : (key as string)}`;
+}
+
+/**
+ * Replaces the `raw()` fragments that a flush has written with their results. MikroORM 6.6 to 7.2 leave some in
+ * embeddables and versioned entities, where the next flush would apply them again, or throw when it compares them.
+ */
+export async function reloadRawValues({ em, uow }: FlushEventArgs): Promise<void> {
+  const stale = uow.getChangeSets().flatMap(({ entity, meta }) => {
+    const properties = meta.props.filter(property => holdsWrittenFragment(entity, property));
+
+    return properties.length > 0 ? [{ entity, properties }] : [];
+  });
+  for (const { entity, properties } of stale) await reload(em, entity, properties);
+
+  // Snapshots come last: entities may share an embeddable, and the next flush would copy one's result to the others.
+  for (const { entity, properties } of stale) {
+    markAsWritten(
+      em,
+      entity,
+      properties.map(({ name }) => name),
+    );
+  }
+}
+
+/** A value that differs from the snapshot was assigned by a hook, and is still to be written. */
+function holdsWrittenFragment(entity: object, property: EntityProperty): boolean {
+  const written = snapshotOf(entity)?.[property.name];
+
+  return written instanceof RawQueryFragment && Utils.equals(written, valueOf(entity, property));
+}
+
+/** Reads through the driver, because `em.refresh()` would run load hooks and discard the changes of other hooks. */
+async function reload(em: EntityManager, entity: object, properties: EntityProperty[]): Promise<void> {
+  const meta = helper(entity).__meta;
+  const current = em.getComparator().prepareEntity(entity) as Values;
+  const where = Object.fromEntries(meta.primaryKeys.map(key => [key, current[key]]));
+  const row: Values | null = await em.getDriver().findOne<object>(meta.class as never, where as never, {
+    fields: properties.map(({ name }) => name) as never,
+    schema: helper(entity).getSchema(),
+    ctx: em.getTransactionContext<unknown>(),
+    connectionType: 'write',
+  });
+  if (row === null) {
+    return;
+  }
+
+  for (const property of properties) {
+    const { name, customType } = property;
+    const stored = row[name];
+    const value: unknown =
+      customType && stored !== null ? customType.convertToJSValue(stored, em.getPlatform()) : stored;
+    assign(entity, property, value);
+  }
+}
+
+function assign(entity: object, property: EntityProperty, value: unknown): void {
+  const holder = holderOf(entity, property)!;
+  const held = holder[keyOf(property)];
+  if (held instanceof ScalarReference) held.set(value);
+  else Reflect.set(holder, keyOf(property), value);
+}
+
+function valueOf(entity: object, property: EntityProperty): unknown {
+  const held = holderOf(entity, property)?.[keyOf(property)];
+
+  return held instanceof ScalarReference ? held.unwrap() : held;
+}
+
+function holderOf(entity: object, { embedded }: EntityProperty): Values | undefined {
+  const parent = helper(entity).__meta.props.find(({ name }) => name === embedded?.[0]);
+
+  return (parent ? valueOf(entity, parent) : entity) as Values | undefined;
+}
+
+function keyOf({ name, embedded }: EntityProperty): string {
+  return embedded?.[1] ?? name;
+}
+
+/** Gives an older instance of a row the values of a newer one. Relations stay, because assigning them propagates. */
+export function copyScalars(em: EntityManager, from: object, to: object, names: readonly string[]): void {
+  const copied = helper(to).__meta.props.filter(property => {
+    const isValue =
+      property.kind === ReferenceKind.SCALAR || (property.kind === ReferenceKind.EMBEDDED && property.object);
+    return isValue && names.includes(property.name) && holderOf(to, property) != null;
+  });
+
+  copied.forEach(property => assign(to, property, Utils.copy(valueOf(from, property))));
+  markAsWritten(
+    em,
+    to,
+    copied.map(({ name }) => name),
+  );
+}
