@@ -128,8 +128,8 @@ const ofMajor = [
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
   'test/adapter/{handler-context,patches}.test.ts',
-  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,refused-transactions}.test.ts',
-  'test/adapter/staging/{unhandled-rejections,with-the-transaction}.test.ts',
+  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints}.test.ts',
+  'test/adapter/staging/{staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{replay,transactions}.test.ts',
 ];
@@ -194,7 +194,11 @@ const suites = {
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
   },
-  oldest: { ...everything, testMatch: oldest.map(matcherOf) },
+  oldest: {
+    ...everything,
+    testMatch: oldest.map(matcherOf),
+    testEnvironmentOptions: { databases: 'sqlite', of: ['test/adapter/handler-context', 'test/steps/replay'] },
+  },
   mysql7: onServers(onMysql[7]),
   mysql6: onServers(onMysql[6]),
   ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf) },

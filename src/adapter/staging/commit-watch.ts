@@ -38,16 +38,22 @@ export class CommitWatch implements EventSubscriber {
   readonly #callbacks = new WeakMap<DriverTransaction, CommitCallback[]>();
   /** The transaction in which an EntityManager is opening a savepoint. */
   readonly #parents = new WeakMap<EntityManager, DriverTransaction>();
+  readonly #watched = new WeakSet<object>();
 
   constructor(em: EntityManager, onCommit: OnCommit) {
     this.#onCommit = onCommit;
-    em.getEventManager().registerSubscriber(this);
+    this.watch(em);
     em.config.set('subscribers', [...em.config.get('subscribers'), this]);
   }
 
   /** Subscribes to this EntityManager's event manager, which may have been created before this subscriber. */
   watch(em: EntityManager): void {
-    em.getEventManager().registerSubscriber(this);
+    // MikroORM 6.6.0 adds a subscriber again for each call.
+    const events = em.getEventManager();
+    if (!this.#watched.has(events)) {
+      this.#watched.add(events);
+      events.registerSubscriber(this);
+    }
   }
 
   /** Records post-commit work for this EntityManager's transaction. `onCommit` receives all of it, merged. */
@@ -97,12 +103,12 @@ export class CommitWatch implements EventSubscriber {
       return markEnded(transaction);
     }
 
-    for (const { transaction: addedIn, callback } of this.#callbacks.get(transaction as DriverTransaction) ?? []) {
+    for (const { transaction: addedIn, callback } of take(this.#callbacks, transaction) ?? []) {
       if (!isRolledBack(addedIn)) {
         callback();
       }
     }
-    for (const [tables, staged] of this.#work.get(transaction as DriverTransaction) ?? []) {
+    for (const [tables, staged] of take(this.#work, transaction) ?? []) {
       await this.#onCommit(staged, tables);
     }
   }
@@ -138,6 +144,14 @@ export class CommitWatch implements EventSubscriber {
 interface CommitCallback {
   readonly transaction: DriverTransaction;
   readonly callback: () => void;
+}
+
+/** Removes the entry, because MikroORM 6.6.0 calls a subscriber twice if a fork has both inherited and registered it. */
+function take<T>(entries: WeakMap<DriverTransaction, T>, transaction: unknown): T | undefined {
+  const entry = entries.get(transaction as DriverTransaction);
+  entries.delete(transaction as DriverTransaction);
+
+  return entry;
 }
 
 function merge(before: PostCommitWork | undefined, staged: PostCommitWork): PostCommitWork {

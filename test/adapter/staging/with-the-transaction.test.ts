@@ -1,7 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import type { Pool } from 'pg';
 import { aSubmission, someSubmissions } from '../../support/builders.ts';
-import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
+import { forEachDriver } from '../../support/orm.ts';
 import { jobIds, openHost, orderIds, useHost, type Host } from './host.ts';
 import { anOrder } from './order.ts';
 
@@ -201,7 +200,6 @@ forEachDriver(driver => {
 
     test('a staged job is rolled back when the connection is lost before COMMIT', async () => {
       const cut = await openHost(host);
-      await forgetCutConnections(cut);
 
       const failed = cut.orm.em.fork().transactional(async em => {
         await cut.jobs.stage(em, aSubmission());
@@ -218,12 +216,4 @@ forEachDriver(driver => {
 
 async function stored(host: Host): Promise<{ jobs: string[]; orders: string[] }> {
   return { jobs: await jobIds(host), orders: await orderIds(host) };
-}
-
-/** MikroORM 7 keeps the slot of a connection that was cut inside a transaction, and waits for it when it is closed. */
-async function forgetCutConnections({ orm }: Host): Promise<void> {
-  if (mikroOrmMajor === 6) return;
-  const connection = orm.em.getConnection() as unknown as { getNativeClient(): Promise<Pool> };
-
-  (await connection.getNativeClient()).on('acquire', client => client.once('end', () => client.release(true)));
 }
