@@ -87,7 +87,7 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
   disconnect(transaction, reason);
 
   if (transaction.savepointName === undefined) {
-    // Queue the rollback behind pending statements. Before 0.29.10, Kysely would send it ahead of them, and they would
+    // Queue the rollback behind pending statements. Before 0.29.7, Kysely would send it ahead of them, and they would
     // then run outside the transaction.
     await transaction.getExecutor().provideConnection(async () => {});
     await rollback().execute();
@@ -95,7 +95,7 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
 }
 
 /**
- * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.10, a handler that resumes could use a
+ * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.7, a handler that resumes could use a
  * connection that the pool has since given to other code. On every version, its commit would seem to succeed.
  */
 function disconnect(transaction: KyselyTransaction, reason: unknown): void {

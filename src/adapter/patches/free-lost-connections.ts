@@ -42,7 +42,7 @@ const watched = new WeakSet<object>();
  * Releases connections that would otherwise leak. Once the whole pool has leaked, every query waits forever.
  *
  * Before 0.29.7, Kysely never releases the connection of a transaction whose rollback fails, or one that is established
- * while the pool is closing. The corrections for that are skipped from 0.29.10 on, and knex needs none. Two stay on
+ * while the pool is closing. The corrections for that are skipped from 0.29.7 on, and knex needs none. Two stay on
  * every version of MikroORM 7:
  *
  * - PostgreSQL: a lost connection is released on its `end` event, even if no rollback follows, as after a failed

@@ -4,7 +4,7 @@ import type { RawConnection } from './native-client.ts';
  * What the transactions of a Kysely version need:
  *
  * - `fixed`: an ending transaction and its savepoints refuse statements, and a failed rollback releases the connection
- *   (0.29.10, in MikroORM 7.2.16).
+ *   (0.29.7 and later; MikroORM 7.2.5 has 0.29.6, and 7.2.16 has 0.29.10).
  * - `unfixed`: they need the patches for that.
  * - `unknown`: they lack a method that the patches replace.
  */

@@ -46,9 +46,9 @@ const committed = new WeakSet<DriverTransaction>();
 /**
  * Makes a transaction or savepoint of MikroORM 7 refuse statements once its rollback has begun, as knex does.
  *
- * - Before 0.29.10, Kysely accepts them until the rollback has returned. The other branches of a failed `Promise.all()`
+ * - Before 0.29.7, Kysely accepts them until the rollback has returned. The other branches of a failed `Promise.all()`
  *   would autocommit their writes, or send them into the connection's next transaction. So would a savepoint that is
- *   still open at the commit. From 0.29.10 on, the outermost transaction is not patched.
+ *   still open at the commit. From 0.29.7 on, the outermost transaction is not patched.
  * - Every version (seen up to 0.29.10) accepts statements on a savepoint that was rolled back, and the outer
  *   transaction would commit them.
  */
