@@ -120,7 +120,7 @@ const ofMajor = [
   'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
-  'test/steps/{control-in-transaction,random-entities,replay,store-contract,transactions}.test.ts',
+  'test/steps/{control-in-transaction,entities,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
   'test/testing/{drain,rolled-back}.test.ts',
   'test/unit-of-work/!(crash).test.ts',
 ];
@@ -131,7 +131,7 @@ const oldest = [
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints}.test.ts',
   'test/adapter/staging/{staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
-  'test/steps/{replay,transactions}.test.ts',
+  'test/steps/{entities,replay,transactions}.test.ts',
 ];
 
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */

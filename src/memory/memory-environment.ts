@@ -47,7 +47,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
 
         return result;
       },
-      completing: (transactional, work) => transactional(work),
+      beginCompleting: async () => {},
       end: () => false,
     };
   }

@@ -1,4 +1,4 @@
-import { Collection, EntitySchema } from '@mikro-orm/core';
+import { Collection, EntitySchema, type EventArgs } from '@mikro-orm/core';
 import type { Em } from './support.ts';
 
 export interface Row {
@@ -79,7 +79,11 @@ export const shopSchemas = [
   new EntitySchema<Company, Customer>({ class: Company, extends: customerSchema }),
   new EntitySchema<Cart>({
     class: Cart,
-    hooks: { beforeUpdate: [({ entity, changeSet }) => void ('amount' in changeSet!.payload && entity.revision!++)] },
+    hooks: {
+      beforeUpdate: [
+        ({ entity, changeSet }: EventArgs<Cart>) => void ('amount' in changeSet!.payload && entity.revision!++),
+      ],
+    },
     properties: {
       ...row(),
       shipping: { kind: 'embedded', entity: () => Shipping },
@@ -104,7 +108,9 @@ export const shopSchemas = [
   }),
   new EntitySchema<Remark>({
     class: Remark,
-    hooks: { afterCreate: [({ entity, em }) => void em.create(Notice, { id: entity.id, amount: 0 })] },
+    hooks: {
+      afterCreate: [({ entity, em }: EventArgs<Remark>) => void em.create(Notice, { id: entity.id, amount: 0 })],
+    },
     properties: { ...row(), cart: { kind: 'm:1', entity: () => Cart, primary: true, deleteRule: 'cascade' } },
   }),
 ];

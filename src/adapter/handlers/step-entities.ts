@@ -148,21 +148,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     }
   }
 
-  async completing<T>(
-    transactional: (work: (em: Em) => Promise<T>) => Promise<T>,
-    work: (em: Em) => Promise<T>,
-  ): Promise<T> {
-    this.#forgetDeleted();
-    try {
-      return await transactional(async em => {
-        this.#enter(em, false);
-        this.#recall();
-        await this.#refreshAttached(em);
-        return work(em);
-      });
-    } finally {
-      this.#transaction = null;
-    }
+  async beginCompleting(transaction: Em): Promise<void> {
+    this.#enter(transaction, false);
+    this.#recall();
+    await this.#refreshAttached(transaction);
   }
 
   end(): boolean {

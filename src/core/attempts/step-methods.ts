@@ -23,7 +23,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   /**
    * Runs `work` unless the step is done, stores its return value, and returns it, parsed from JSON even the first time.
    * `work` runs at least once: if the process dies before the value is stored, it runs again. If it throws, the attempt
-   * fails even if you catch the error, so return expected failures as values.
+   * fails even if you catch the error, so return expected failures as values. Entity changes that `work` leaves
+   * unflushed commit with the step.
    *
    * @throws ResultInvalidError if the value isn't JSON, contains an entity or exceeds 1,000,000 bytes
    * @throws AmbientTransactionError inside a transaction; AttemptSettledError after `transactional`
@@ -31,8 +32,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>): Promise<FromJson<T>>;
   /**
    * Like `step`, but runs `work` in a transaction that also stores the step, so its writes take effect exactly once.
-   * The EntityManager shares the identity map of `job.em`, and is flushed when `work` returns. On SQLite the
-   * transaction holds the only connection, so call no other system in it.
+   * The EntityManager shares the entities that the handler loaded outside steps, and is flushed when `work` returns. On
+   * SQLite the transaction holds the only connection, so call no other system in it.
    */
   transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>): Promise<FromJson<T>>;
   /**

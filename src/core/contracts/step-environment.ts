@@ -26,8 +26,8 @@ export interface StepEntities<Em> {
   flush(transaction: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>): Promise<boolean>;
   /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   transaction<T>(transaction: StepTransaction<Em, T>): Promise<T>;
-  /** Calls `transactional` with `work`, for `job.transactional()`. */
-  completing<T>(transactional: (work: (em: Em) => Promise<T>) => Promise<T>, work: (em: Em) => Promise<T>): Promise<T>;
+  /** Call in the transaction of `job.transactional()`, before its callback. */
+  beginCompleting(transaction: Em): Promise<void>;
   /**
    * @returns whether an entity that has left the identity map has unflushed changes
    * @throws PermanentError if a stored step or page has lost a change

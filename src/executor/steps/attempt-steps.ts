@@ -130,6 +130,7 @@ export class AttemptSteps {
     work: (em: unknown) => Promise<T>,
   ): Promise<T> {
     const checkedWork = async (em: unknown) => {
+      await entities.beginCompleting(em);
       const value = await work(em);
       this.#sequence.throwIfFailed();
       return value;
@@ -139,7 +140,7 @@ export class AttemptSteps {
       plainSteps.aroundTransaction({ flushesHandler: true }, storeDeferred => {
         // The outcome's own write finds out why the store refuses a step.
         const beforeSettle = (store: object) => storeDeferred(store as StoresSteps).catch(ignoreRefusal);
-        return entities.completing(inner => transactional(inner, beforeSettle), checkedWork);
+        return transactional(checkedWork, beforeSettle);
       }),
     );
   }
