@@ -40,7 +40,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     return {
       duringStep: (_, step) => step(),
       changes: () => 'none',
-      flush: async () => false,
+      flush: async () => null,
       transaction: async ({ work, checkpoint }) => {
         const result = await work(undefined);
         await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);

@@ -85,7 +85,7 @@ forEachDatabase(
         const error = await errorOf(world, async job => {
           let line: Line;
           await job.step('a', () => void (line = job.em.create(Line, fields as Line)));
-          await job.transactionalStep('b', async em => void (line.cart = await load(em)));
+          await job.transactionalStep('b', async em => void (line.cart = em.getReference(Cart, 1)));
         });
 
         expect([error, await world.orm.em.fork().count(Line, { id: 9 })]).toEqual([undefined, 1]);
@@ -165,6 +165,24 @@ forEachDatabase(
       expect(ids).toEqual([3, 1, 2]);
     });
 
+    test('a collection that a step has loaded with a condition keeps its items', async () => {
+      let ids: unknown[] = [];
+      await run(async job => {
+        const line = await job.em.findOneOrFail(Line, 1);
+        await job.step('a', async () => {
+          await job.em
+            .qb(Cart, 'c')
+            .select('*')
+            .joinAndSelect('c.lines', 'l')
+            .where({ 'l.id': 1 } as never)
+            .getResult();
+        });
+        ids = await job.step('b', () => line.cart.lines.getIdentifiers());
+      });
+
+      expect(ids).toEqual([1]);
+    });
+
     test('a loop of steps leaves nothing in the identity map or in an unloaded collection', async () => {
       const sizes = new Set<number>();
       await run(async job => {
@@ -210,6 +228,23 @@ forEachDatabase(
         });
 
         expect([error, await amount()]).toMatchObject([{ message: expect.stringContaining('`Cart.amount`') }, 0]);
+      });
+
+      test('has the foreign keys and new items that later steps wrote', async () => {
+        let lines = 0;
+        await run(async job => {
+          await job.step('a:first', async () => void (await load(job.em)));
+          const cart = await held(job);
+          const { customer } = cart;
+          await job.step('a:lines', async () => void (await cart.lines.load()));
+          await job.transactionalStep('b', async em => {
+            em.assign(await load(em), { customer: 2 });
+            em.create(Line, { id: 9, amount: 0, cart: 1 });
+          });
+          await job.transactional(async () => void ((lines = cart.lines.length), (cart.customer = customer)));
+        });
+
+        expect([lines, (await load(world.orm.em.fork())).customer!.id]).toEqual([3, 1]);
       });
 
       test('is reported if its change is never flushed', async () => {

@@ -45,6 +45,12 @@ const preludes: Array<{ type: EntityClass<Row>; populate: string[]; tables: stri
   { type: Cart, populate: ['lines', 'customer'], tables: ['cart', 'line', 'customer'] },
 ];
 
+type Preload = (typeof preloads)[number];
+
+const preloads = [[1], [2], [1, 2]].flatMap(ids => {
+  return [[], ['tags'], ['customer.carts', 'coupon', 'lines', 'tags.carts']].map(populate => ({ ids, populate }));
+});
+
 /** A generated handler on the shop, which must leave the same rows however it is interrupted. */
 class Handler {
   readonly prelude;
@@ -57,8 +63,10 @@ class Handler {
     const tables = ['cart', 'cart', 'line', 'customer', 'coupon', 'tag'].filter(
       each => !prelude?.tables.includes(each),
     );
+    // To the collections that the handler has populated, a page is a second writer too.
+    const page = prelude?.populate.length ? 'step' : 'page';
     const kinds = random.array<Unit['kind']>(2, 4, () => {
-      return random.oneOf(['step', 'step', 'transactionalStep', 'transactionalStep', 'page', 'page', 'sleep']);
+      return random.oneOf(['step', 'step', 'transactionalStep', 'transactionalStep', page, page, 'sleep']);
     });
     if (random.chance(0.6)) kinds.push('transactional');
 
@@ -157,10 +165,10 @@ export class HandlerChecker {
   }
 
   async #isInvalid(handler: Handler): Promise<boolean> {
-    const rowsOf = (populate?: string[]) => this.#withoutLibrary(handler, populate).then(withoutNotices, () => null);
+    const rowsOf = (preload?: Preload) => this.#withoutLibrary(handler, preload).then(withoutNotices, () => null);
     const bare = await rowsOf();
-    for (const populate of [[], ['tags'], ['customer.carts', 'coupon', 'lines', 'tags.carts']]) {
-      const populated = await rowsOf(populate);
+    for (const preload of preloads) {
+      const populated = await rowsOf(preload);
       if (bare === null || populated === null || differenceOf(bare, populated).length > 0) return true;
     }
 
@@ -168,13 +176,13 @@ export class HandlerChecker {
   }
 
   /** Runs each unit in `em.transactional()` of a new fork, as if each had an attempt of its own. */
-  async #withoutLibrary(handler: Handler, populate?: string[]): Promise<string[]> {
+  async #withoutLibrary(handler: Handler, preload?: Preload): Promise<string[]> {
     await resetShop(this.#orm.em.fork());
     for (const [index, { kind }] of handler.units.entries()) {
       const em = this.#orm.em.fork({ useContext: true });
       await handler.deposit(em, index);
       if (kind !== 'page') await handler.load(em);
-      if (populate) await em.find(Cart, {}, { populate } as object);
+      if (preload) await em.find(Cart, preload.ids, { populate: preload.populate } as object);
       if (kind === 'step') await handler.work(em, index).then(() => em.flush());
       else if (kind !== 'sleep') await em.transactional(transaction => handler.work(transaction, index));
     }

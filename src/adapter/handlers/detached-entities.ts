@@ -1,7 +1,7 @@
-import { helper, type EntityManager } from '@mikro-orm/core';
+import { ChangeSetType, helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
 import { StepError } from '../../core/job/steps/step-error.ts';
-import { copyScalars } from '../patches/entity-state.ts';
-import { isLoaded, isStored, rowKeyOf, snapshotOf } from '../transactions/entity-graph.ts';
+import { copyColumns } from '../patches/entity-state.ts';
+import { collectionsOf, isLoaded, isStored, rowKeyOf, snapshotOf, targetsOf } from '../transactions/entity-graph.ts';
 import { changedColumns, differences, isChanged } from './pending-changes.ts';
 
 /** The entities that one step or page has loaded or created. */
@@ -14,8 +14,11 @@ export interface Batch {
 /** How many entities of a loop's latest rounds each further round checks. Checking all would make loops quadratic. */
 const recentEntities = 500;
 
+/** How many instances of one row are kept current. A loop may load the same row in every round. */
+const maxCopies = 8;
+
 /** A page counts as at least this many entities, so that few pages of large rows stay in memory. */
-const minPageWeight = 32;
+const minPageWeight = 64;
 
 /**
  * Watches the entities that have left the identity map with their step, because the handler may still hold and change
@@ -25,8 +28,8 @@ export class DetachedEntities {
   readonly #em: EntityManager;
   /** Each entity keeps its batch alive, so a batch is collected once the handler holds none of its entities. */
   readonly #batches = new WeakMap<object, Batch>();
-  /** By row: the first and the last watched instance. */
-  readonly #copies = new Map<string, { first: object; last: object }>();
+  /** By row: its first and its latest instances, oldest first. */
+  readonly #copies = new Map<string, object[]>();
   readonly #pinned: Batch[] = [];
   #recent: Batch[] = [];
   #older: Array<WeakRef<Batch>> = [];
@@ -50,6 +53,7 @@ export class DetachedEntities {
     if (batch.entities.length > 0) {
       (isPinned ? this.#pinned : this.#recent).push(batch);
     }
+    this.#follow(batch.entities.filter(isLoaded));
     for (const entity of batch.entities) {
       this.#batches.set(entity, batch);
       if (isLoaded(entity)) this.#addCopy(entity);
@@ -87,34 +91,55 @@ export class DetachedEntities {
     const current = new Map(loaded.filter(isLoaded).map(entity => [rowKeyOf(entity), entity]));
     for (const entity of changed.filter(isLoaded)) {
       const copies = this.#copies.get(rowKeyOf(entity));
-      const newer = current.get(rowKeyOf(entity)) ?? copies?.last ?? entity;
+      const newer = current.get(rowKeyOf(entity)) ?? copies?.at(-1) ?? entity;
       const outdated = newer === entity ? [] : changedColumns(this.#em, newer, snapshotOf(entity));
       const column = changedColumns(this.#em, entity).find(name => {
         return outdated.includes(name) && snapshotOf(newer)?.[name] !== undefined;
       });
       if (column !== undefined) throw outdatedError(this.batchOf(entity)!.step, entity, column);
-      if (copies !== undefined) copies.last = entity;
     }
   }
 
-  /** Updates the first instance of the row, which is the one that a handler keeps in a variable. */
-  #addCopy(entity: object): void {
-    const key = rowKeyOf(entity);
-    const first = this.#copies.get(key)?.first ?? entity;
-    this.#copies.set(key, { first, last: entity });
-    if (
-      first === entity ||
-      this.batchOf(first)!.isPage ||
-      !isStored(first) ||
-      !isStored(entity) ||
-      isChanged(this.#em, first)
-    ) {
-      return;
+  /** Keeps the detached instances current after a flush, because the handler may still read them. */
+  flushed(unitOfWork: UnitOfWork): void {
+    for (const { entity, type } of unitOfWork.getChangeSets()) {
+      if (type === ChangeSetType.CREATE) this.#followInsert(entity as object);
+      else this.#follow([entity as object]);
     }
+  }
 
-    const newer = snapshotOf(entity)!;
-    const names = differences(this.#em, first, snapshotOf(first)!, newer).filter(name => newer[name] !== undefined);
-    if (names.length > 0) copyScalars(this.#em, entity, first, names);
+  /** Gives the detached instances of these rows the values that were just read or written. */
+  #follow(entities: readonly object[]): void {
+    for (const entity of this.#copies.size === 0 ? [] : entities.filter(isStored)) {
+      const newer = snapshotOf(entity)!;
+      for (const copy of this.#copiesOf(entity).filter(each => !isChanged(this.#em, each))) {
+        const names = differences(this.#em, copy, snapshotOf(copy)!, newer).filter(name => newer[name] !== undefined);
+        if (names.length > 0) copyColumns(this.#em, entity, copy, names);
+      }
+    }
+  }
+
+  /** The other instances of the row that steps have loaded. */
+  #copiesOf(entity: object): object[] {
+    const copies = this.#copies.get(rowKeyOf(entity)) ?? [];
+    return copies.filter(copy => copy !== entity && isStored(copy) && !this.batchOf(copy)!.isPage);
+  }
+
+  #addCopy(entity: object): void {
+    const copies = [...(this.#copies.get(rowKeyOf(entity)) ?? []), entity];
+    this.#copies.set(rowKeyOf(entity), copies.length > maxCopies ? copies.toSpliced(maxCopies / 2, 1) : copies);
+  }
+
+  /** Adds a new row to the loaded collections of its parents' detached instances, as MikroORM does for managed ones. */
+  #followInsert(entity: object): void {
+    for (const relation of this.#copies.size === 0 ? [] : helper(entity).__meta.relations) {
+      const parents = relation.kind === ReferenceKind.MANY_TO_ONE ? targetsOf(entity, relation) : [];
+      for (const collection of parents.flatMap(parent => this.#copiesOf(parent)).flatMap(collectionsOf)) {
+        if (collection.property.name === relation.inversedBy && collection.isInitialized() && !collection.isPartial()) {
+          collection.addWithoutPropagation(entity);
+        }
+      }
+    }
   }
 
   #trim(): void {
@@ -135,7 +160,7 @@ export class DetachedEntities {
     }
     for (const entity of batch.entities) {
       const key = rowKeyOf(entity);
-      if (this.#copies.get(key)?.last === entity) this.#copies.delete(key);
+      if (this.#copies.get(key)?.at(-1) === entity) this.#copies.delete(key);
     }
   }
 
@@ -148,6 +173,6 @@ function outdatedError(step: string, entity: object, column: string): StepError 
   return new StepError(
     step,
     `\`${helper(entity).__meta.className}.${column}\` was changed in an entity that the step "${step}" loaded, but a later ` +
-      'query loaded that row with another value. Load entities in the step that changes them, and pass ids between steps.',
+      'instance of that row has another value. Load entities in the step that changes them, and pass ids between steps.',
   );
 }

@@ -1,5 +1,6 @@
 import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
 import { slicesOf } from '../../core/basics/slices.ts';
+import { isStored, rowKeyOf, type Values } from '../transactions/entity-graph.ts';
 import { changedIn, removedIn } from './pending-changes.ts';
 
 const rowsPerQuery = 500;
@@ -20,17 +21,13 @@ export async function reloadEntities(
 
   const pending = new Set([...changedIn(em), ...removedIn(em)]);
   const missing = new Set(entities.filter(entity => !pending.has(entity)));
+  // Reloading a collection also overwrites its items.
+  for (const group of groupsOf(pending.size === 0 ? collections.filter(each => !each.isPartial()) : [], relationOf)) {
+    await reloadItems(em, group);
+    group.flatMap(collection => collection.getItems(false)).forEach(item => missing.delete(item));
+  }
   for (const group of groupsOf([...missing], classOf)) {
     (await reloadRows(em, group)).forEach(entity => missing.delete(entity));
-  }
-
-  // Reloading a collection also overwrites its items. A partial one was loaded with a condition that isn't kept.
-  const whole = collections.filter(each => each.isInitialized() && !each.isPartial() && !missing.has(each.owner));
-  for (const group of groupsOf(
-    pending.size === 0 ? whole : [],
-    each => `${classOf(each.owner)} ${each.property.name}`,
-  )) {
-    await reloadItems(em, group);
   }
 
   // MikroORM takes a one-to-one relation that another writer has changed for a change of the application.
@@ -38,6 +35,40 @@ export async function reloadEntities(
   [...orphans].filter(entity => !pending.has(entity)).forEach(entity => orphans.delete(entity));
 
   return missing;
+}
+
+/**
+ * Selects the collections that hold what a plain `populate` finds. The others were loaded with conditions or filters,
+ * which MikroORM doesn't keep, so reloading them would change which rows they stand for.
+ */
+export async function wholeCollections(
+  em: EntityManager,
+  collections: ReadonlyArray<Collection<object>>,
+): Promise<Array<Collection<object>>> {
+  const whole: Array<Collection<object>> = [];
+  const keysOf = (collection: Collection<object> | undefined) =>
+    collection?.getItems(false).map(rowKeyOf).sort().join();
+
+  for (const group of groupsOf(
+    collections.filter(({ owner }) => isStored(owner)),
+    relationOf,
+  )) {
+    const { name } = group[0]!.property;
+    const fork = em.fork({ keepTransactionContext: true });
+    const owners = await reloadRows(
+      fork,
+      group.map(({ owner }) => owner),
+    );
+    // This fails if a filter lacks its arguments, in which case the step has disabled it.
+    const populated = await fork.populate(owners, [name] as never).then(
+      () => owners,
+      () => [],
+    );
+    const stored = new Map(populated.map(owner => [rowKeyOf(owner), (owner as Values)[name] as Collection<object>]));
+    whole.push(...group.filter(collection => keysOf(collection) === keysOf(stored.get(rowKeyOf(collection.owner)))));
+  }
+
+  return whole;
 }
 
 function reloadRows(em: EntityManager, entities: readonly object[]): Promise<object[]> {
@@ -60,6 +91,10 @@ async function reloadItems(em: EntityManager, collections: ReadonlyArray<Collect
     const current = new Set(collection.getItems(false));
     collection.hydrate([...new Set([...former[index]!.filter(item => current.has(item)), ...current])]);
   }
+}
+
+function relationOf({ owner, property }: Collection<object>): string {
+  return `${classOf(owner)} ${property.name}`;
 }
 
 function classOf(entity: object): string {

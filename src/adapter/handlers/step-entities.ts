@@ -16,7 +16,7 @@ import {
 } from '../transactions/entity-graph.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { hasUnflushed, isNew, PendingChanges, removedIn } from './pending-changes.ts';
-import { reloadEntities } from './reload-entities.ts';
+import { reloadEntities, wholeCollections } from './reload-entities.ts';
 import { rawValues } from './settled-transaction.ts';
 
 /** Opens a transaction on `from`, and calls `checkpoint` after its flush. */
@@ -25,6 +25,9 @@ type Transact<Em> = <T>(from: Em, step: Pick<StepTransaction<Em, T>, 'work' | 'c
 /** Bounds the memory of a step that deletes and flushes in a loop. */
 const maxDeleted = 10_000;
 
+/** Every flush visits the managed references, so a loop keeps only those of this many steps. */
+const stepsWithReferences = 8;
+
 /** The time from the start of a step until no step is running. Parallel steps share one. */
 interface Period {
   readonly step: string;
@@ -32,7 +35,7 @@ interface Period {
   readonly isFirstOfName: boolean;
   /** The identity map at the start, with whether each entity was loaded. */
   readonly known: ReadonlyMap<object, boolean>;
-  readonly unloadedCollections: ReadonlyArray<Collection<object>>;
+  readonly loadedCollections: ReadonlySet<Collection<object>>;
   readonly pending: PendingChanges;
   running: number;
   refreshed?: Promise<void>;
@@ -55,8 +58,11 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   readonly #detached: DetachedEntities;
   readonly #names = new Set<string>();
   #attached = new Set<object>();
-  /** The collections that steps have loaded into the handler's entities. */
-  readonly #attachedCollections = new Set<Collection<object>>();
+  /** The collections that steps have loaded whole into managed entities. */
+  readonly #attachedCollections = new WeakSet<Collection<object>>();
+  #hasAttachedCollections = false;
+  /** The references that each of a loop's latest steps has left in the identity map. */
+  readonly #references: object[][] = [];
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
   #deleted: object[] = [];
@@ -81,7 +87,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         this.#includeDetached(flush);
       },
       afterFlush: ({ em: flushed, uow }) => {
-        if (flushed === em || flushed === em.getContext(false)) this.#deleted = this.#deleted.concat(deletedBy(uow));
+        if (flushed !== em && flushed !== em.getContext(false)) return;
+
+        this.#deleted = this.#deleted.concat(deletedBy(uow));
+        if (!this.#transaction?.isPage) this.#detached.flushed(uow);
         if (this.#deleted.length > maxDeleted) this.#forgetDeleted();
       },
       beforeTransactionStart: ({ em: own }) => {
@@ -126,7 +135,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     return this.#during(step.name, period => (step.isPage ? this.#page(step, period) : this.#step(step, period)));
   }
 
-  async flush(step: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>): Promise<boolean> {
+  async flush(
+    step: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>,
+  ): Promise<{ readonly error: unknown } | null> {
     const before = this.#pending().entities;
     let isFlushed = false;
     try {
@@ -135,11 +146,11 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         work: async em => this.#enter(em, false),
         checkpoint: store => ((isFlushed = true), step.checkpoint(store)),
       });
-      return true;
+      return null;
     } catch (error) {
       // MikroORM marks an entity as written with its statement, and a rollback doesn't undo that.
       const after = new Set(this.#pending().entities);
-      if (!isFlushed && before.every(entity => after.has(entity))) return false;
+      if (!isFlushed && before.every(entity => after.has(entity))) return { error };
 
       this.#discard();
       throw error;
@@ -226,14 +237,20 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   async #during<T>(name: string, step: (period: Period) => Promise<T>): Promise<T> {
     const period = (this.#period ??= this.#beginPeriod(name));
     period.running++;
-    try {
-      return await step(period);
-    } finally {
+    const result = await step(period).finally(() => {
       if (--period.running === 0) {
         this.#period = null;
         this.#detachLoaded(period);
       }
+    });
+
+    const loaded =
+      period.running > 0 ? [] : loadedCollectionsOf(this.#em).filter(each => !period.loadedCollections.has(each));
+    for (const collection of await wholeCollections(this.#em, loaded)) {
+      this.#attachedCollections.add(collection);
+      this.#hasAttachedCollections = true;
     }
+    return result;
   }
 
   #beginPeriod(step: string): Period {
@@ -244,11 +261,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       this.#recall();
     }
 
-    const unloadedCollections = entitiesOf(this.#em)
-      .flatMap(collectionsOf)
-      .filter(each => !each.isInitialized());
+    const loadedCollections = new Set(loadedCollectionsOf(this.#em));
 
-    return { step, isFirstOfName, known: this.#known(), unloadedCollections, pending: this.#pending(), running: 0 };
+    return { step, isFirstOfName, known: this.#known(), loadedCollections, pending: this.#pending(), running: 0 };
   }
 
   #known(): Period['known'] {
@@ -256,8 +271,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   }
 
   /** Sorts what the period's steps have loaded or created into attached and detached entities. */
-  #detachLoaded({ step, isFirstOfName, known, unloadedCollections }: Period): void {
-    unloadedCollections.filter(each => each.isInitialized()).forEach(each => this.#attachedCollections.add(each));
+  #detachLoaded({ step, isFirstOfName, known }: Period): void {
     this.#forgetDeleted();
     const isOfSteps = (entity: object) => known.get(entity) !== isLoaded(entity) || this.#attached.has(entity);
     const managed = entitiesOf(this.#em);
@@ -274,7 +288,15 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     const reachable = reachableFrom([...ofHandler, ...pending]);
     this.#attached = new Set(ofSteps.filter(entity => reachable.has(entity)));
 
-    const leaving = ofSteps.filter(entity => !reachable.has(entity) && !(isFirstOfName && isBareReference(entity)));
+    const references = new Set(ofSteps.filter(entity => !known.has(entity) && isBareReference(entity)));
+    if (!isFirstOfName && this.#references.push([...references]) > stepsWithReferences) {
+      this.#references
+        .shift()!
+        .filter(isBareReference)
+        .forEach(entity => this.#attached.add(entity));
+    }
+
+    const leaving = ofSteps.filter(entity => !reachable.has(entity) && !references.has(entity));
     evict(this.#em, new Set(leaving));
     const entities = leaving.filter(entity => this.#detached.batchOf(entity) === undefined);
     this.#detached.add({ step, isPage: false, entities }, isFirstOfName);
@@ -311,7 +333,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   async #refreshAttached(em: Em): Promise<void> {
     const isAfterPage = this.#isAfterPage;
     this.#isAfterPage = false;
-    if (!isAfterPage && this.#attached.size + this.#attachedCollections.size === 0) {
+    if (!isAfterPage && this.#attached.size === 0 && !this.#hasAttachedCollections) {
       return;
     }
 
@@ -319,9 +341,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     const isOutdated = (entity: object) =>
       this.#attached.has(entity) || (isAfterPage && !helper(entity).__meta.versionProperty);
     const loaded = entitiesOf(em).filter(entity => isLoaded(entity) && isStored(entity));
-    const collections = loaded
-      .flatMap(collectionsOf)
-      .filter(each => isOutdated(each.owner) || this.#attachedCollections.has(each));
+    const collections = loaded.flatMap(collectionsOf).filter(each => this.#attachedCollections.has(each));
     const missing = await reloadEntities(em, loaded.filter(isOutdated), collections);
     [em, this.#em].forEach(each => evict(each, missing));
   }
@@ -395,6 +415,12 @@ function isBareReference(entity: object): boolean {
     !isLoaded(entity) &&
     helper(entity).__meta.relations.every(({ kind, primary }) => kind !== ReferenceKind.ONE_TO_ONE && !primary)
   );
+}
+
+function loadedCollectionsOf(em: EntityManager): Array<Collection<object>> {
+  return entitiesOf(em)
+    .flatMap(collectionsOf)
+    .filter(collection => collection.isInitialized());
 }
 
 /** `add()` on a collection that isn't loaded keeps its items after the flush, and every later flush visits them. */

@@ -214,18 +214,31 @@ function keyOf({ name, embedded }: EntityProperty): string {
   return embedded?.[1] ?? name;
 }
 
-/** Gives an older instance of a row the values of a newer one. Relations stay, because assigning them propagates. */
-export function copyScalars(em: EntityManager, from: object, to: object, names: readonly string[]): void {
+/** Gives an older instance of a row the values of a newer one. One-to-one relations stay: they would orphan entities. */
+export function copyColumns(em: EntityManager, from: object, to: object, names: readonly string[]): void {
   const copied = helper(to).__meta.props.filter(property => {
-    const isValue =
-      property.kind === ReferenceKind.SCALAR || (property.kind === ReferenceKind.EMBEDDED && property.object);
-    return isValue && names.includes(property.name) && holderOf(to, property) != null;
+    const { name, kind, object } = property;
+    const isCopied = kind === ReferenceKind.EMBEDDED ? object : kind !== ReferenceKind.ONE_TO_ONE;
+    return isCopied && names.includes(name) && holderOf(to, property) != null;
   });
 
-  copied.forEach(property => assign(to, property, Utils.copy(valueOf(from, property))));
+  for (const property of copied) {
+    const [target] = property.kind === ReferenceKind.MANY_TO_ONE ? targetsOf(from, property) : [];
+    assign(to, property, target ? newReference(em, target, property) : Utils.copy(valueOf(from, property)));
+  }
   markAsWritten(
     em,
     to,
     copied.map(({ name }) => name),
   );
+}
+
+/** Assigning `target` itself would add the older instance to its collection, beside the newer one. */
+function newReference(em: EntityManager, target: object, { ref }: EntityProperty): unknown {
+  const wrapped = helper(target);
+  const options = { wrapped: Boolean(ref), schema: wrapped.getSchema() };
+
+  return em
+    .fork({ keepTransactionContext: true, disableContextResolution: true })
+    .getReference(wrapped.__meta.class as never, wrapped.getPrimaryKey() as never, options as never);
 }

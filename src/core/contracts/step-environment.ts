@@ -22,8 +22,10 @@ export interface StepEntities<Em> {
   /** Runs a `job.step()`, including its checkpoint. */
   duringStep<T>(name: string, step: () => Promise<T>): Promise<T>;
   changes(): StepChanges;
-  /** Commits the unflushed changes with `checkpoint`. @returns false if that failed, and a later flush can write them */
-  flush(transaction: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>): Promise<boolean>;
+  /** Commits the unflushed changes with `checkpoint`. @returns the error, if a later flush can still write them */
+  flush(
+    transaction: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>,
+  ): Promise<{ readonly error: unknown } | null>;
   /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   transaction<T>(transaction: StepTransaction<Em, T>): Promise<T>;
   /** Call in the transaction of `job.transactional()`, before its callback. */

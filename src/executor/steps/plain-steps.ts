@@ -23,6 +23,7 @@ export class PlainSteps {
   /** The callbacks and transactions in progress, which a flush would catch halfway. */
   #working = 0;
   #hasUnfinishedStep = false;
+  #flushFailure: { readonly error: unknown } | null = null;
   /** No step may begin meanwhile: MikroORM loses a change that is made during the entity's update. */
   #flushing: Promise<unknown> | null = null;
 
@@ -135,7 +136,8 @@ export class PlainSteps {
     const steps = this.#deferred.splice(0);
     try {
       const checkpoint = (store: StoresSteps) => this.#writeIn(store, steps);
-      if (await entities.flush({ signal: run.beginTransaction(), checkpoint })) {
+      this.#flushFailure = await entities.flush({ signal: run.beginTransaction(), checkpoint });
+      if (this.#flushFailure === null) {
         steps.forEach(step => checkpoints.progressed(step));
       } else {
         this.#deferred = steps;
@@ -170,7 +172,12 @@ export class PlainSteps {
   #warn(steps: readonly Checkpoint[], message: string): void {
     const { logger, run } = this.#parts;
     logger.warn(
-      { event: 'unflushed_work', ...attemptFields(run.attempt), steps: steps.map(({ name }) => name) },
+      {
+        event: 'unflushed_work',
+        ...attemptFields(run.attempt),
+        steps: steps.map(({ name }) => name),
+        ...this.#flushFailure,
+      },
       `${message}; change entities in \`job.transactionalStep()\``,
     );
   }
