@@ -31,7 +31,7 @@ export async function auditPage(store: Store, filter: AuditFilter, options: Mess
   const { cursor, limit = defaultLimit } = checkKnown(options, ['cursor', 'limit']);
   checkedInteger('limit', limit, 1, maxLimit);
   const after = cursor === undefined ? null : checkedEntryId('cursor', cursor);
-  const { entries, next, searchedTo } = await store.audit(checkedFilter(filter), { after, limit });
+  const { entries, next, searchedTo } = await store.audit(checkedAuditFilter(filter), { after, limit });
 
   return Object.freeze({
     entries: Object.freeze([...entries]),
@@ -40,7 +40,7 @@ export async function auditPage(store: Store, filter: AuditFilter, options: Mess
   });
 }
 
-function checkedFilter(filter: AuditFilter): AuditFilter {
+function checkedAuditFilter(filter: AuditFilter): AuditFilter {
   const { actors, actions, scope, targets, callId, from, before } = checkKnown(filter, knownFields);
   checkedList('actors', actors);
   checkedList('actions', actions, auditActions);

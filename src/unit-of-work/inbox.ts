@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import type { Row, Session } from '../adapter/sql/session.ts';
-import type { Command } from '../adapter/sql/statement.ts';
+import type { Session } from '../adapter/sql/session.ts';
+import type { Command, Row } from '../adapter/sql/statement.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import {
   inboxDifferences,

@@ -7,7 +7,7 @@ import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import { TransactionRequiredError } from '../core/basics/errors.ts';
 import { UnitControlError, UnitRolledBackError } from './errors.ts';
 import type { PendingMessages } from './pending-messages.ts';
-import { TransactionGuard } from './transaction-guard.ts';
+import { UnitTransactionGuard } from './transaction-guard.ts';
 
 /**
  * The last write before the COMMIT, with which `consume()` marks its message as processed. Resolves with whether it
@@ -24,7 +24,7 @@ export class RunningUnit<Em extends EntityManager> {
   readonly #lastWrite: LastWrite;
   readonly #session: Session;
   readonly #messages: PendingMessages;
-  readonly #guard: TransactionGuard;
+  readonly #guard: UnitTransactionGuard;
   readonly #transaction: DriverTransaction;
   readonly #calls = new Set<Promise<unknown>>();
   #failure: { readonly cause: unknown } | null = null;
@@ -45,7 +45,7 @@ export class RunningUnit<Em extends EntityManager> {
     this.#lastWrite = lastWrite;
     this.#messages = messages;
     this.#transaction = em.getTransactionContext<DriverTransaction>()!;
-    this.#guard = new TransactionGuard(this);
+    this.#guard = new UnitTransactionGuard(this);
     // A transaction's EntityManager has its own event manager, so the guard is gone with it.
     em.getEventManager().registerSubscriber(this.#guard);
   }

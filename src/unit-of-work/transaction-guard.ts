@@ -17,7 +17,7 @@ interface GuardedUnit {
  * callback uses the global EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are
  * ignored.
  */
-export class TransactionGuard implements EventSubscriber {
+export class UnitTransactionGuard implements EventSubscriber {
   readonly #unit: GuardedUnit;
   #openFlushes = 0;
 

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
-import type { Run, Session } from '../../src/adapter/sql/session.ts';
-import { runnerOf, sql } from '../../src/adapter/sql/statement.ts';
+import type { Session } from '../../src/adapter/sql/session.ts';
+import { runnerOf, sql, type Run } from '../../src/adapter/sql/statement.ts';
 import { Merges } from '../../src/adapter/store/dedupe/merges.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';

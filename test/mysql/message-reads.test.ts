@@ -7,8 +7,8 @@ import { pruneKeys } from '../../src/adapter/sql/attempts/idempotency-claims.ts'
 import { finishedMessageIds } from '../../src/adapter/sql/outbox/outbox-ids.ts';
 import * as lists from '../../src/adapter/sql/outbox/outbox-lists.ts';
 import type { SqlDialect } from '../../src/adapter/sql/dialect.ts';
-import type { Row, Session } from '../../src/adapter/sql/session.ts';
-import type { Command } from '../../src/adapter/sql/statement.ts';
+import type { Session } from '../../src/adapter/sql/session.ts';
+import type { Command, Row } from '../../src/adapter/sql/statement.ts';
 import type { Tables } from '../../src/adapter/sql/tables.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { adapterOf } from '../support/adapter.ts';

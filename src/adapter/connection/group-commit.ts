@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { nextTurn } from '../../core/loops/next-turn.ts';
 import { isTransient } from '../sql/database-errors.ts';
-import type { Run } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
 
 type Work<T> = (run: Run) => Promise<T>;
 

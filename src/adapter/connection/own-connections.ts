@@ -5,9 +5,8 @@ import { GroupCommit } from './group-commit.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { SessionTransactions } from './pools/session-transaction.ts';
 import { runOn, runWithAcquireHook } from './run.ts';
-import type { Row, Run } from '../sql/session.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
-import type { Command } from '../sql/statement.ts';
+import type { Command, Row, Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 
 /** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */

@@ -12,8 +12,7 @@ import {
   type PreparedStatements,
   type SendOptions,
 } from './prepared-statements.ts';
-import type { Row } from '../sql/session.ts';
-import { list, Raw, sql, type Statement } from '../sql/statement.ts';
+import { list, Raw, sql, type Row, type Statement } from '../sql/statement.ts';
 
 /**
  * Cached plans are discarded at an interval that doubles from `initialPlanTtl` up to `maxPlanTtl`, because a plan made

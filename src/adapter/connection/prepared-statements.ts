@@ -1,7 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Kysely, RawConnection } from '../patches/native-client.ts';
-import type { Row } from '../sql/session.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { Row, Statement } from '../sql/statement.ts';
 
 /** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {

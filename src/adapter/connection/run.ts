@@ -5,9 +5,8 @@ import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/database-setup.ts';
 import { withConnection } from './pools/with-connection.ts';
-import type { Row, Run } from '../sql/session.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { runnerOf, type Statement } from '../sql/statement.ts';
+import { runnerOf, type Row, type Run, type Statement } from '../sql/statement.ts';
 
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {

@@ -8,8 +8,7 @@ import {
   type PreparedStatements,
   type SendOptions,
 } from './prepared-statements.ts';
-import type { Row } from '../sql/session.ts';
-import type { Statement, Value } from '../sql/statement.ts';
+import type { Row, Statement, Value } from '../sql/statement.ts';
 
 /** The part of better-sqlite3 that the library uses. libsql has the same API. */
 interface Database {

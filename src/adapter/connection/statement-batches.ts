@@ -2,8 +2,8 @@ import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
 import { kyselyConnectionOf, onConnection, type PreparedStatements } from './prepared-statements.ts';
 import { runOn, withErrorMapping } from './run.ts';
-import type { Row, RunBatch } from '../sql/session.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { RunBatch } from '../sql/session.ts';
+import type { Row, Statement } from '../sql/statement.ts';
 
 export interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
   /** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */

@@ -8,7 +8,7 @@ import { withShortBusyTimeout } from '../sql/sqlite/with-short-busy-timeout.ts';
 import { sql } from '../sql/statement.ts';
 
 /** About 30 s in total: each try waits 10 ms for the lock (`withShortBusyTimeout`), then pauses for `pauseMs`. */
-const maxTries = 2000;
+const maxLockTries = 2000;
 const pauseMs = 5;
 /**
  * Warn after about 5 s. The waiting transaction holds the only connection, so no other statement of this process can
@@ -40,7 +40,7 @@ export async function takeWriteLock(
       }
       // An `afterTransactionStart` subscriber of the application may have read already. Its snapshot is then stale if
       // another process has written since, and retrying can't help.
-      if (!isTransient(error) || isStaleSnapshot(error) || tries === maxTries) {
+      if (!isTransient(error) || isStaleSnapshot(error) || tries === maxLockTries) {
         throw error;
       }
       if (tries === warnAtTry) {

@@ -7,9 +7,9 @@ import { readAside } from './pools/side-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { runOn } from './run.ts';
 import { isOpen, type DriverTransaction } from '../transactions/open-transaction.ts';
-import type { Run, Session } from '../sql/session.ts';
+import type { Session } from '../sql/session.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { Raw, runnerOf, type Statement } from '../sql/statement.ts';
+import { Raw, runnerOf, type Run, type Statement } from '../sql/statement.ts';
 import { tablesOf, type Tables } from '../sql/tables.ts';
 
 const shareLock = new Raw('lock in share mode');

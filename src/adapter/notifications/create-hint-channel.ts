@@ -8,8 +8,7 @@ import { Notifications } from './notifications.ts';
 import { connectListener } from './connect-listener.ts';
 import { nativeClientOf } from '../patches/native-client.ts';
 import { isConnected } from '../connection/closed-orm.ts';
-import type { Row, Run } from '../sql/session.ts';
-import { runnerOf } from '../sql/statement.ts';
+import { runnerOf, type Row, type Run } from '../sql/statement.ts';
 import type { OwnSession } from '../connection/own-session.ts';
 
 /** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
@@ -19,7 +18,7 @@ interface LocalHints {
   readonly sender: string;
 }
 
-const hintsOf = new WeakMap<object, LocalHints>();
+const localHints = new WeakMap<object, LocalHints>();
 
 interface Pool {
   /** Whether `end()` has been called. */
@@ -61,8 +60,8 @@ export function createHintChannel(
 
 function localHintsOf(em: EntityManager): LocalHints {
   const driver = em.getDriver();
-  const hints = hintsOf.get(driver) ?? { listeners: new Set(), sender: randomUUID() };
-  hintsOf.set(driver, hints);
+  const hints = localHints.get(driver) ?? { listeners: new Set(), sender: randomUUID() };
+  localHints.set(driver, hints);
 
   return hints;
 }

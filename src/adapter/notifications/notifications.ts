@@ -4,8 +4,7 @@ import { sha256 } from '../../core/basics/sha256.ts';
 import { msBetween } from '../../core/basics/time.ts';
 import type { Hint } from '../../core/contracts/store-hint.ts';
 import type { PostgresqlClient } from '../patches/client-pool.ts';
-import type { Run } from '../sql/session.ts';
-import { sql, type Statement } from '../sql/statement.ts';
+import { sql, type Run, type Statement } from '../sql/statement.ts';
 import { Listener } from './listener.ts';
 import { hintsOf, payloadOf } from './notification-payload.ts';
 

@@ -37,18 +37,18 @@ interface Tap {
 
 interface Guarded {
   readonly transaction: DriverTransaction;
-  readonly guard: TransactionGuard;
+  readonly guard: MysqlTransactionGuard;
   /** The guard didn't see it begin. It may be an object that doesn't know of its end, as with Kysely's callback API. */
   readonly isAdopted: boolean;
 }
 
 /** By transaction or savepoint. */
-const guards = new WeakMap<DriverTransaction, TransactionGuard>();
+const guards = new WeakMap<DriverTransaction, MysqlTransactionGuard>();
 const taps = new WeakMap<object, Tap>();
 const guardedOrms = new WeakSet<OrmConnection>();
 
 /**
- * Gives each transaction of the ORM a `TransactionGuard` when it begins, because the application may swallow a deadlock
+ * Gives each transaction of the ORM a `MysqlTransactionGuard` when it begins, because the application may swallow a deadlock
  * before its first call of the library. It intercepts the pooled connection, so it sees Kysely's and knex's queries too.
  * Neither knex 3 nor Kysely (seen up to 0.29.10) notices that MySQL has rolled a transaction back.
  */
@@ -96,7 +96,7 @@ function awaitCallsBeforeRelease(connection: OrmConnection): void {
   };
 }
 
-export function guardOf(transaction: DriverTransaction): TransactionGuard | undefined {
+export function guardOf(transaction: DriverTransaction): MysqlTransactionGuard | undefined {
   return guards.get(transaction) ?? guards.get(rootOf(transaction));
 }
 
@@ -130,11 +130,11 @@ async function addGuard(
   transaction: Transaction,
   mayEndTransaction: MayEndTransaction,
   { hasSnapshot, isAdopted }: { readonly hasSnapshot: boolean; readonly isAdopted: boolean },
-): Promise<TransactionGuard> {
+): Promise<MysqlTransactionGuard> {
   const tap = await (transaction.getExecutor
     ? transaction.getExecutor().provideConnection(async connection => tapOf(connection, tapKysely))
     : transaction.client!.acquireConnection().then(connection => tapOf(connection, tapCallbacks)));
-  const guard = new TransactionGuard(tap.send, mayEndTransaction, hasSnapshot);
+  const guard = new MysqlTransactionGuard(tap.send, mayEndTransaction, hasSnapshot);
   tap.latest = { transaction, guard, isAdopted };
   guards.set(transaction, guard);
 
@@ -206,7 +206,7 @@ const rollbackToSavepoint = /^\s*rollback\s+(work\s+)?to\b/i;
  * the transaction back and later statements autocommit, and other errors undo only their statement. Once the
  * transaction is aborted, the guard refuses every statement but a rollback, whoever sends it.
  */
-class TransactionGuard {
+class MysqlTransactionGuard {
   /** Whether plain reads miss what was committed after the transaction's first read. */
   readonly hasSnapshot: boolean;
   /** The latest error of any statement. */

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Row } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 
 /** A Kysely instance or a MikroORM 7 transaction. */

@@ -16,8 +16,7 @@ import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/tim
 import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
 import type { NewJobRow } from './job-columns.ts';
-import type { Row } from './session.ts';
-import { Raw } from './statement.ts';
+import { Raw, type Row } from './statement.ts';
 
 /**
  * Builds the row of a new job, which is due at `now` unless it has `notBefore`. `createdAt` may be up to a second ahead

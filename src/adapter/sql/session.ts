@@ -2,8 +2,6 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Row, Run, Statement } from './statement.ts';
 import type { Tables } from './tables.ts';
 
-export type { Row, Run };
-
 /** Executes several statements in one transaction and one round trip. Returns the rows of the last. */
 export interface RunBatch {
   (build: () => readonly Statement[]): Promise<Row[]>;

@@ -5,7 +5,7 @@ import { isRealKey } from '../../core/job/limit.ts';
 import type { Keep } from '../../core/job/keep.ts';
 import type { Successes, ResultRow } from '../sql/dialect.ts';
 import { attemptKey, toAttempt } from '../sql/job-row.ts';
-import type { Row } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
 
 /** An attempt that an executor of this process has started. */
 export interface HeldAttempt {

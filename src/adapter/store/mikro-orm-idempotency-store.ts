@@ -3,7 +3,8 @@ import type { Clock } from '../../core/basics/clock.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { Micros } from '../../core/basics/time.ts';
-import type { Row, Session } from '../sql/session.ts';
+import type { Session } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
 import {
   claimKey,
   completeKey,

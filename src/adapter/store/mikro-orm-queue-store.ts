@@ -3,7 +3,8 @@ import type { QueueSettings, QueueStore } from '../../core/contracts/queue-store
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { dateOf } from '../../core/basics/time.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
-import type { Row, Session } from '../sql/session.ts';
+import type { Session } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { limitQueue, pauseQueue, readQueues } from '../sql/claims/queues.ts';

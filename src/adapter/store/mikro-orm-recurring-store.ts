@@ -27,7 +27,7 @@ import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { withIdleTimeout } from './with-idle-timeout.ts';
 import { toRecurringJob } from '../sql/recurring/recurring-row.ts';
-import type { Run } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
 import {
   activeOfRecurring,
   busyRecurring,

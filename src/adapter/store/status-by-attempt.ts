@@ -2,7 +2,7 @@ import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { AttemptFate } from '../../core/stores/attempt-status.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import { attemptRefKey, attemptRowKey } from '../sql/job-row.ts';
-import type { Row } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
 import type { AttemptRow } from '../sql/dialect.ts';
 
 const unknown: AttemptFate = { attempt: null, job: null };

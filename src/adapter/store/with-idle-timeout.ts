@@ -1,5 +1,6 @@
 import type { SqlDialect } from '../sql/dialect.ts';
-import type { Run, Session } from '../sql/session.ts';
+import type { Session } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
 
 /**
  * Runs a transaction that locks rows every executor needs, such as recurring jobs or a queue with a concurrency limit,

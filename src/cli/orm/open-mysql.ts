@@ -11,7 +11,7 @@ interface Client {
 
 const pool = { min: 0, max: 2 };
 /** Each server skips the comment that is meant for the other. */
-const readOnly = [
+const readOnlyStatements = [
   'set session transaction read only',
   'set session /*!80017 max_execution_time = 10000 */ /*M! max_statement_time = 10 */',
 ];
@@ -20,7 +20,7 @@ const readOnly = [
 export function openMysql(configuration: Configuration, options: Options, isReadOnly: boolean): Promise<MikroORM> {
   const setUp = 'initSync' in MikroORM ? withKnex : withKysely;
 
-  return openOrm({ ...options, ...setUp(configuration, isReadOnly ? readOnly : []) } as Options);
+  return openOrm({ ...options, ...setUp(configuration, isReadOnly ? readOnlyStatements : []) } as Options);
 }
 
 /** Options that run the statements on each new connection, after the application's own set-up. */

@@ -1,4 +1,4 @@
-const maxErrors = 100;
+const maxCauses = 100;
 
 /**
  * Returns the thrown value and its causes (`cause`, and the `errors` of an AggregateError), breadth-first, without
@@ -10,7 +10,7 @@ export function withCauses(error: unknown): unknown[] {
   // Iterating a Set also visits the items that are added during the loop.
   for (const each of found) {
     for (const cause of causesOf(each)) {
-      if (found.size < maxErrors && cause !== undefined && cause !== null) {
+      if (found.size < maxCauses && cause !== undefined && cause !== null) {
         found.add(cause);
       }
     }
@@ -26,7 +26,7 @@ function causesOf(error: unknown): unknown[] {
 
   try {
     const { cause, errors } = error as { cause?: unknown; errors?: unknown };
-    return [cause, ...(Array.isArray(errors) ? (errors as unknown[]).slice(0, maxErrors) : [])];
+    return [cause, ...(Array.isArray(errors) ? (errors as unknown[]).slice(0, maxCauses) : [])];
   } catch {
     // A getter or proxy threw: treat the error as having no causes.
     return [];

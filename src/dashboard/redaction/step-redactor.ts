@@ -27,8 +27,8 @@ export class StepRedactor {
       return null;
     }
 
-    return this.#masksByKey && isSecretKey(name) ? wholeMask : (this.#redactValue(valueText) ?? wholeMask);
+    return this.#masksByKey && isSecretKey(name) ? valueMask : (this.#redactValue(valueText) ?? valueMask);
   }
 }
 
-const wholeMask = '"‹hidden value›"';
+const valueMask = '"‹hidden value›"';

@@ -10,7 +10,7 @@ import { recover } from './recover.ts';
  */
 export const liveExecutors = new Set<string>();
 
-const pageSize = 100;
+const orphansPerPage = 100;
 
 /**
  * Recovers the jobs that killed processes left running. With `lease: false`, only one process at a time may run jobs,
@@ -55,7 +55,7 @@ async function recoverRunning(
   let recovered = 0;
 
   for (;;) {
-    const page = await store.running({ unleased: true, limit: pageSize + kept.size });
+    const page = await store.running({ unleased: true, limit: orphansPerPage + kept.size });
     const unseen = page.filter(({ token }) => !kept.has(token));
     if (unseen.length === 0) {
       return recovered;

@@ -22,7 +22,7 @@ export class KeyTurns {
   constructor(due: readonly StoredJob[], stored: TurnOrders, mayStart: (job: StoredJob) => boolean) {
     for (const [id, jobs] of groupBy(due, levelOf)) {
       const turns = new Turns(stored, id);
-      const byKey = groupBy(jobs, keyOf);
+      const byKey = groupBy(jobs, limitKeyOfJob);
       const arrived = [...byKey].map(([key, [first]]) => ({ key, dueAt: first!.nextRunAt })).sort(byArrival);
       const queues = turns.orderOf(arrived.map(({ key }) => key)).map(key => byKey.get(key)!.values());
       this.#levels.set(id, { turns, jobs: inTurns(queues, mayStart), served: [] });
@@ -34,7 +34,7 @@ export class KeyTurns {
     const { jobs, served } = this.#levels.get(levelOf(job))!;
     const next = jobs.next().value;
     if (next !== undefined) {
-      served.push(keyOf(next));
+      served.push(limitKeyOfJob(next));
     }
 
     return next;
@@ -66,6 +66,6 @@ function levelOf({ queue, priority }: StoredJob): string {
   return `${priority} ${queue}`;
 }
 
-function keyOf({ limitKey = unlimitedKey }: StoredJob): string {
+function limitKeyOfJob({ limitKey = unlimitedKey }: StoredJob): string {
   return limitKey;
 }

@@ -6,8 +6,8 @@ import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
 import { nextTryFor } from './next-try.ts';
-import { Slots } from './slots.ts';
-import { StallWatch } from './stall-watch.ts';
+import { ConsumerSlots } from './slots.ts';
+import { ConsumerStallWatch } from './stall-watch.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 
 export interface Received {
@@ -50,9 +50,9 @@ export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
   readonly #inbox: HeldMessagesParts['inbox'];
-  readonly #slots: Slots<Held>;
+  readonly #slots: ConsumerSlots<Held>;
   readonly #outage: InboxOutage;
-  readonly #stall: StallWatch;
+  readonly #stall: ConsumerStallWatch;
   /** In order of arrival. */
   readonly #all = new Set<Held>();
   readonly #byId = new Map<string, Held>();
@@ -67,8 +67,8 @@ export class HeldMessages {
     this.#concurrency = concurrency;
     this.#status = status;
     this.#inbox = inbox;
-    this.#slots = new Slots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
-    this.#stall = new StallWatch(status);
+    this.#slots = new ConsumerSlots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
+    this.#stall = new ConsumerStallWatch(status);
     this.#outage = new InboxOutage(
       status,
       () => inbox.probe(),

@@ -2,7 +2,7 @@
  * Starts a consumer's tries to handle messages in the order in which they became ready, at most `size` at once. Retries
  * get at most half of the slots, so that slow failures don't starve new messages.
  */
-export class Slots<Item> {
+export class ConsumerSlots<Item> {
   readonly #size: number;
   readonly #start: (item: Item, isRetry: boolean) => void;
   /** Each ready item with its sequence number, which orders first tries and retries together. */

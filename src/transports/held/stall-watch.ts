@@ -7,7 +7,7 @@ import type { ConsumerStatus } from './consumer-status.ts';
 const stalledAfterMs = 300_000;
 
 /** Reports a consumer whose messages wait for a concurrency slot while no callback finishes. */
-export class StallWatch {
+export class ConsumerStallWatch {
   readonly #status: ConsumerStatus;
   #timer: NodeJS.Timeout | null = null;
 

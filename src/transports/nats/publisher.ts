@@ -31,7 +31,7 @@ const blindSilenceMs = 3000;
 class StreamUnavailableError extends Error {}
 
 /** Publishes to streams, which confirm each message. */
-export class Publisher implements Transport {
+export class NatsPublisher implements Transport {
   readonly #connection: LazyConnection<Publishing>;
 
   constructor(options: ResolvedNatsOptions) {

@@ -12,7 +12,7 @@ import { refusalOf } from './refusal.ts';
 const maxBytes = 255;
 
 /** Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms). */
-export class Publisher implements Transport {
+export class RabbitmqPublisher implements Transport {
   readonly #exchange: string;
   readonly #connection: LazyConnection<ConfirmChannels>;
 

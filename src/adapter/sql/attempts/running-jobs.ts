@@ -2,7 +2,7 @@ import type { RunningFilter } from '../../../core/contracts/job-store.ts';
 import type { Tables } from '../tables.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
-const columns = new Raw(
+const runningColumns = new Raw(
   'j.scope, j.id, j.name, j.version, j.queue, j.attempt_count, j.attempt_token, j.executor_id, j.on_interrupt, j.cancel_requested_at, j.started_at',
 );
 
@@ -14,7 +14,7 @@ export function runningJobs(t: Tables, { executorId, unleased = false, limit }: 
   const everything = sql`1 = 1`;
 
   return sql`
-    select ${columns}
+    select ${runningColumns}
     from ${t.job} j
     where j.state = 'running'
       and ${executorId === undefined ? everything : sql`j.executor_id = ${executorId}`}
@@ -30,7 +30,7 @@ export function runningJobs(t: Tables, { executorId, unleased = false, limit }: 
  */
 export function orphanedJobs(t: Tables, limit: number): Statement {
   return sql`
-    select ${columns}
+    select ${runningColumns}
     from ${t.job} j
     where j.state = 'running'
       and ${hasNoExecutor(t, sql`e.state = 'active'`)}

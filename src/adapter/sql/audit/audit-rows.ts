@@ -4,8 +4,7 @@ import { dateOf, microsOf, type Micros } from '../../../core/basics/time.ts';
 import { scopeHash } from '../../../core/job/scope.ts';
 import { readStored } from '../../../core/job/stored-fields.ts';
 import { oneOf } from '../one-of.ts';
-import type { Row } from '../session.ts';
-import { sql, values, type Command, type Statement } from '../statement.ts';
+import { sql, values, type Command, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 export function insertAudit(

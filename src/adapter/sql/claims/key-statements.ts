@@ -4,8 +4,8 @@ import type { StartQuestion } from '../../../core/contracts/queries/limit-querie
 import type { Limit } from '../../../core/job/limit.ts';
 import type { Lane, LaneKey, LanePosition } from './lane.ts';
 import type { ColumnType } from '../job-columns.ts';
-import type { Row, Run, Session } from '../session.ts';
-import type { Command, Raw, Statement, Value } from '../statement.ts';
+import type { Session } from '../session.ts';
+import type { Command, Raw, Row, Run, Statement, Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The statements for limits per key whose SQL differs between databases. */

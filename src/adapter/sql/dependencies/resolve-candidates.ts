@@ -1,7 +1,16 @@
 import type { Tables } from '../tables.ts';
-import type { Candidates, SqlDialect } from '../dialect.ts';
+import type { RowKey } from '../job-row.ts';
 import { isBatch } from './is-batch.ts';
 import { sql, type Statement } from '../statement.ts';
+
+/**
+ * The jobs that `resolveJobs` examines: those in `keys`, their children, or all awaiting jobs. It queues or cancels at
+ * most `limit` of them.
+ */
+export type Candidates = { readonly limit: number } & (
+  | { readonly of: 'keys' | 'children'; readonly keys: readonly RowKey[] }
+  | { readonly of: 'all'; readonly keys?: undefined }
+);
 
 /**
  * Selects the keys of the jobs to resolve, that is, to queue or cancel according to their parents' states. Uses the
@@ -10,7 +19,7 @@ import { sql, type Statement } from '../statement.ts';
 export function resolveCandidates(
   t: Tables,
   { of, keys }: Candidates,
-  childrenOf: SqlDialect['childrenOf'],
+  childrenOf: (tables: Tables, parents: readonly RowKey[]) => Statement,
 ): Statement {
   switch (of) {
     case 'keys':

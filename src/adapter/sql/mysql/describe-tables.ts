@@ -1,8 +1,7 @@
 import { SchemaMissingError } from '../../../core/basics/errors.ts';
 import { mysqlCollations } from '../../../entities/mysql-schema.ts';
 import { isPermissionDenied } from '../database-errors.ts';
-import type { Row, Run } from '../session.ts';
-import { list, sql, type Raw } from '../statement.ts';
+import { list, sql, type Raw, type Row, type Run } from '../statement.ts';
 import type { TableDefinition } from '../tables.ts';
 
 const privileges = ['select', 'insert', 'update'];

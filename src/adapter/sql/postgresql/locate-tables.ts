@@ -1,5 +1,4 @@
-import { Raw, sql, values, type Statement } from '../statement.ts';
-import type { Row } from '../session.ts';
+import { Raw, sql, values, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** Reads the schema of each table from the catalog, because only the server can resolve `search_path`. */

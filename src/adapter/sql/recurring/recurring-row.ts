@@ -3,7 +3,7 @@ import { limitKeysOf } from '../../../core/job/limit-key.ts';
 import type { JobState, OnInterrupt } from '../../../core/job/states.ts';
 import { storedFieldsOf } from '../../../core/job/stored-fields.ts';
 import { numberOrNull } from '../job-row.ts';
-import type { Row } from '../session.ts';
+import type { Row } from '../statement.ts';
 
 export function toRecurringJob(row: Row): RecurringJob {
   const { metadata, retryPolicy, ...others } = storedFieldsOf(row.metadata, row.retry_policy);

@@ -5,8 +5,7 @@ import type { Keep } from '../../../core/job/keep.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
 import { snapshotColumns } from '../job-columns.ts';
 import { numberOrNull, toSnapshot, type RowKey } from '../job-row.ts';
-import type { Row } from '../session.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {

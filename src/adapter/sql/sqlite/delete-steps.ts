@@ -1,5 +1,4 @@
-import type { Run } from '../session.ts';
-import { sql } from '../statement.ts';
+import { sql, type Run } from '../statement.ts';
 import type { StepOwner } from '../steps/orphaned-steps.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';

@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import type { Candidates } from '../dialect.ts';
+import type { Candidates } from '../dependencies/resolve-candidates.ts';
 import { isParent } from '../dependencies/is-parent.ts';
 import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
 import { childrenOf } from './children-of.ts';

@@ -1,6 +1,5 @@
-import type { Run } from '../session.ts';
 import type { DatabaseSetup } from '../dialect.ts';
-import { prepared, Raw, sql } from '../statement.ts';
+import { prepared, Raw, sql, type Run } from '../statement.ts';
 
 /**
  * Runs one of the library's transactions with a busy timeout of 10 ms, after which it fails and is retried.

@@ -1,8 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { DefinitionCounts, PeriodCounts } from '../../../core/contracts/queries/statistics-queries.ts';
 import { readStored } from '../../../core/job/stored-fields.ts';
-import type { Row } from '../session.ts';
-import { sql, values, type Command, type Statement } from '../statement.ts';
+import { sql, values, type Command, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 const key = ['since', 'executor_id'];

@@ -1,6 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Row } from '../session.ts';
-import { list, sql, type Statement } from '../statement.ts';
+import { list, sql, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { ofOwner } from './batch-owners.ts';
 import { pendingMember } from './batch-members.ts';

@@ -1,6 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Row } from '../session.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The job of a step. It may have been deleted, and another may have its key. */

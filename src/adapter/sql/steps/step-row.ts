@@ -1,8 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { StepKind, StepState, StoredStep } from '../../../core/job/steps/step.ts';
 import type { RowKey } from '../job-row.ts';
-import type { Row } from '../session.ts';
-import { sql, type Statement } from '../statement.ts';
+import { sql, type Row, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /** The primary key of a step. */

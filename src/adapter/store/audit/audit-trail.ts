@@ -2,8 +2,7 @@ import { entryOf, noteOfCall, type AuditNote } from '../../../core/stores/audit-
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/contracts/audit-queries.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
-import type { Row, Run } from '../../sql/session.ts';
-import type { Statement } from '../../sql/statement.ts';
+import type { Row, Run, Statement } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 /** Entries per insert, to stay within the limit on bound parameters. */

@@ -1,4 +1,5 @@
-import type { Row, Session } from '../../sql/session.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { countRunning } from '../../sql/claims/queues.ts';
 

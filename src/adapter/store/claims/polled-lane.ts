@@ -1,5 +1,5 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Row } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import type { Lane, LanePosition } from '../../sql/dialect.ts';
 
 /**

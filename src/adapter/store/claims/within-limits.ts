@@ -2,7 +2,8 @@ import { isLockTimeout } from '../../sql/database-errors.ts';
 import { byClaimOrder } from '../../sql/job-row.ts';
 import { freeCapacities } from './free-capacities.ts';
 import { groupsByUrgency, type LaneGroup } from './polled-lane.ts';
-import { sessionWithin, type Row, type Session } from '../../sql/session.ts';
+import { sessionWithin, type Session } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import type { Claim, Lane, SqlDialect } from '../../sql/dialect.ts';
 import { withIdleTimeout } from '../with-idle-timeout.ts';
 

@@ -9,7 +9,7 @@ import { holdersOfKeys } from '../../sql/dedupe/jobs-of-keys.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { patchBatch } from '../../sql/job-patch.ts';
 import { numberOrNull, rowKey, type RowKey } from '../../sql/job-row.ts';
-import type { Row, Run } from '../../sql/session.ts';
+import type { Row, Run } from '../../sql/statement.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 /** How often a key is decided. A holder that has changed has almost always started, so the second round succeeds. */

@@ -35,7 +35,7 @@ export async function countTogether(
   const counted = await countUpTo(session, lanes, count, firstLimit);
   const nextLimit = nextLimitOf(counted, most);
 
-  return nextLimit > firstLimit && sumOf(counted) < enough
+  return nextLimit > firstLimit && jobCountOf(counted) < enough
     ? [...counted.filter(lane => !isCut(lane)), ...(await countUpTo(session, counted.filter(isCut), count, nextLimit))]
     : counted;
 }
@@ -51,7 +51,7 @@ export async function sumTogether(
   upTo: number,
 ): Promise<BoundedCount> {
   const counted = await countTogether(session, lanes, count, { most: upTo, enough: upTo });
-  const sum = sumOf(counted);
+  const sum = jobCountOf(counted);
 
   return { count: Math.min(sum, upTo), isMore: sum > upTo || counted.some(isCut) };
 }
@@ -64,7 +64,7 @@ export function firstLimitOf(lanes: number, most: number): number {
 /** The second-pass limit per lane: the unused budget, divided among the counts that hit the first-pass limit. */
 export function nextLimitOf(counted: readonly CountedLane[], most: number): number {
   const cut = counted.reduce((sum, lane) => sum + Number(lane.hasMoreDue) + Number(lane.hasMoreScheduled), 0);
-  return Math.min(most, Math.floor((maxEntries - sumOf(counted)) / cut));
+  return Math.min(most, Math.floor((maxEntries - jobCountOf(counted)) / cut));
 }
 
 async function countUpTo(
@@ -90,7 +90,7 @@ function lanesInStatement({ entriesAtOnce }: LaneCount, limit: number): number {
   return Math.max(1, Math.min(laneBatchSize, Math.floor(entriesAtOnce / 2 / limit)));
 }
 
-function sumOf(counted: readonly CountedLane[]): number {
+function jobCountOf(counted: readonly CountedLane[]): number {
   return counted.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0);
 }
 

@@ -3,7 +3,7 @@ import type { Lane } from '../../../core/contracts/queries/lane-queries.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import { dateOf, type Micros } from '../../../core/basics/time.ts';
 import type { LaneKey } from '../../sql/dialect.ts';
-import type { Row } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 
 /**
  * A lane (queue + name + version + priority) with its numbers of due and of scheduled (not yet due) jobs. Counting

@@ -13,8 +13,7 @@ import type { SqlDialect } from '../../sql/dialect.ts';
 import { countEachRange, countGroups, laterInLane, type RangeHead } from '../../sql/search/count-ranges.ts';
 import { ofScope, ofState } from '../../sql/search/index-ranges.ts';
 import { matching } from '../../sql/search/matching.ts';
-import type { Row } from '../../sql/session.ts';
-import type { Statement } from '../../sql/statement.ts';
+import type { Row, Statement } from '../../sql/statement.ts';
 import { countTogether, type LaneCount } from './count-together.ts';
 import type { CountedLane } from './counted-lane.ts';
 import { findLanes, maxLanes, type Reads } from './find-lanes.ts';
@@ -58,7 +57,7 @@ export class StateCounter {
     const { examined } = this.#dialect.search;
     const groups = await this.#groupsIn([{ ...ofScope(this.#filter, scope), limit: examined + 1 }]);
 
-    return countsOf(groups, sumOf(groups, 'looked_at') > examined);
+    return countsOf(groups, sumOfColumn(groups, 'looked_at') > examined);
   }
 
   async #inStates<S extends JobState>(states: readonly S[]): Promise<Record<S, BoundedCount>> {
@@ -122,7 +121,7 @@ function sharesOf(lanes: readonly CountedLane[], budget: number, now: Micros): R
 }
 
 function countsOf(groups: readonly Row[], isCut: boolean): StateCounts {
-  const countOf = (rows: readonly Row[]) => boundedCountOf(sumOf(rows, 'matches'), isCut);
+  const countOf = (rows: readonly Row[]) => boundedCountOf(sumOfColumn(rows, 'matches'), isCut);
   const later = groups.filter(group => group.state === 'queued' && group.is_later);
   const states = jobStates.map(state => [state, countOf(groups.filter(group => group.state === state))]);
 
@@ -133,7 +132,7 @@ function countsOf(groups: readonly Row[], isCut: boolean): StateCounts {
   };
 }
 
-function sumOf(groups: readonly Row[], column: 'looked_at' | 'matches'): number {
+function sumOfColumn(groups: readonly Row[], column: 'looked_at' | 'matches'): number {
   return groups.reduce((sum, group) => sum + Number(group[column]), 0);
 }
 

@@ -3,7 +3,7 @@ import { byArrival } from '../../../core/stores/turns.ts';
 import type { KeyedLane, KeyScan, ProposedKey } from '../../sql/claims/key-statements.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 import { numberOrNull } from '../../sql/job-row.ts';
-import type { Row } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import { positionOf } from '../claims/polled-lane.ts';
 
 /** Due jobs that have no limit key, because they are older than the definition's `limit` or come from an older release. */

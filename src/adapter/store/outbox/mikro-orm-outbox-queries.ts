@@ -23,7 +23,8 @@ import {
   resendMessages,
   unsentMessages,
 } from '../../sql/outbox/outbox-lists.ts';
-import type { Row, Session } from '../../sql/session.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreDeps } from '../store-deps.ts';
 

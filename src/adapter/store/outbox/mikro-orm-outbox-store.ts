@@ -18,7 +18,8 @@ import { deleteMessagesById, finishedMessageIds } from '../../sql/outbox/outbox-
 import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/outbox/outbox-lists.ts';
 import type { MessageClaim, MessageOutcomeRow } from '../../sql/outbox/outbox-claims.ts';
 import type { SchemaCheck } from '../../sql/schema-check.ts';
-import type { Row, Session } from '../../sql/session.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 import { RefusedRows } from './refused-rows.ts';
 
 /** How long claims resume from `#cursor` before they scan from the beginning again. */

@@ -2,7 +2,7 @@ import { uptime } from '../../../core/basics/clock.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { OnRowRefused } from '../../../core/contracts/messages/outbox-store.ts';
 import { isRowRejected } from '../../sql/database-errors.ts';
-import type { Row } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 
 const skipFor: Micros = 60_000_000;
 /**

@@ -21,7 +21,7 @@ export async function boundedCount(
   let best: BoundedCount = { count: 0, isMore: true };
 
   for (const ranges of accessPathsFor(filter)) {
-    const found = await sumOf(ranges, upTo, countOn);
+    const found = await sumOfRanges(ranges, upTo, countOn);
     if (!found.isMore || found.count === upTo) {
       return found;
     }
@@ -63,7 +63,7 @@ export async function countRange(
 }
 
 /** Sums the counts of disjoint index ranges. */
-async function sumOf(
+async function sumOfRanges(
   ranges: readonly IndexRange[],
   upTo: number,
   countOn: (range: IndexRange, upTo: number) => Promise<BoundedCount>,

@@ -4,8 +4,7 @@ import { hasOnly } from '../../sql/search/matching.ts';
 import { allLanes } from '../../sql/search/positions.ts';
 import type { DueTimesPart, SearchTimes } from '../../sql/search/search-statements.ts';
 import { oneOf } from '../../sql/one-of.ts';
-import type { Row } from '../../sql/session.ts';
-import { sql } from '../../sql/statement.ts';
+import { sql, type Row } from '../../sql/statement.ts';
 import type { OrderParts, SearchOrder } from './search-order.ts';
 
 /**

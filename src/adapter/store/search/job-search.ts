@@ -15,8 +15,8 @@ import { afterCursor, orders } from '../../sql/search/positions.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
 import { countSets, smallSetsFor, type SmallSet } from '../../sql/search/small-sets.ts';
 import { toSnapshot } from '../../sql/job-row.ts';
-import type { Row, Session } from '../../sql/session.ts';
-import { sql, type Statement } from '../../sql/statement.ts';
+import type { Session } from '../../sql/session.ts';
+import { sql, type Row, type Statement } from '../../sql/statement.ts';
 import type { SearchOrder } from './search-order.ts';
 import { searchOrderFor } from './search-orders.ts';
 

@@ -1,8 +1,8 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
-import type { Row, Session } from '../../sql/session.ts';
-import type { Statement } from '../../sql/statement.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Row, Statement } from '../../sql/statement.ts';
 
 /** Reads jobs by creation, finish or due time, one time range per call, so that each statement scans few rows. */
 export interface SearchOrder {

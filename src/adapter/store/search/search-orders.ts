@@ -4,8 +4,7 @@ import { finishedStates, isFinished, type FinishedState } from '../../../core/jo
 import { createdAtBound, finishedAtBound } from '../../sql/search/time-bounds.ts';
 import { hasOnly } from '../../sql/search/matching.ts';
 import type { InstantRange, SearchTimes } from '../../sql/search/search-statements.ts';
-import type { Row } from '../../sql/session.ts';
-import { sql } from '../../sql/statement.ts';
+import { sql, type Row } from '../../sql/statement.ts';
 import { byDueTime } from './due-order.ts';
 import type { OrderParts, SearchOrder } from './search-order.ts';
 

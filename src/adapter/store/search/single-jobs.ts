@@ -11,7 +11,8 @@ import { readDetails, toDetails } from '../../sql/search/job-details.ts';
 import { jobsWithId } from '../../sql/search/jobs-with-id.ts';
 import type { SearchStatements } from '../../sql/search/search-statements.ts';
 import { hashedKey, toSnapshot } from '../../sql/job-row.ts';
-import type { Row, Session } from '../../sql/session.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Row } from '../../sql/statement.ts';
 
 const scopeBatchSize = 500;
 const idBatchSize = 100;

@@ -1,7 +1,6 @@
 import { SchemaMissingError } from '../../../core/basics/errors.ts';
 import { isPermissionDenied } from '../../sql/database-errors.ts';
-import type { Row } from '../../sql/session.ts';
-import type { Command } from '../../sql/statement.ts';
+import type { Command, Row } from '../../sql/statement.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 
 /**

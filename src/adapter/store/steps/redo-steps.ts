@@ -2,7 +2,7 @@ import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { Redo } from '../../../core/contracts/step-store.ts';
 import { isRedone } from '../../../core/job/steps/step.ts';
 import { hashedKey } from '../../sql/job-row.ts';
-import type { Run } from '../../sql/session.ts';
+import type { Run } from '../../sql/statement.ts';
 import { isForgotten, readStepNames, reopenBatches } from '../../sql/steps/redo-steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 

@@ -7,8 +7,7 @@ import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
 import { rowKey, toSnapshot } from '../../sql/job-row.ts';
 import { readStored, type WantedJobs } from '../../sql/jobs/read-jobs.ts';
-import type { Row, Run } from '../../sql/session.ts';
-import type { Raw } from '../../sql/statement.ts';
+import type { Raw, Row, Run } from '../../sql/statement.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 export interface Item {

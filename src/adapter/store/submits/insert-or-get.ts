@@ -22,7 +22,7 @@ import {
 import { childChunksOf, chunksOf, insertsOf } from './inserts.ts';
 import { newestOfKeys } from './newest-of-keys.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
-import type { Run } from '../../sql/session.ts';
+import type { Run } from '../../sql/statement.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { deleteJobs } from '../../sql/jobs/delete-jobs.ts';
 import { insertDependencies, missingParents } from '../../sql/dependencies/insert-dependencies.ts';

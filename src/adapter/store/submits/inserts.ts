@@ -6,7 +6,7 @@ const maxRows = 1000;
 const maxCharacters = 16_000_000;
 const maxDependencies = 5000;
 
-interface Item {
+interface WithRow {
   readonly row: NewJobRow;
 }
 
@@ -23,7 +23,7 @@ interface Sized {
  * batch with that key gets it. Rows are sorted by unique key hash, scope hash and id across the statements, because two
  * batches in opposite orders would deadlock.
  */
-export function* insertsOf<I extends Item>(items: readonly I[]): Generator<I[]> {
+export function* insertsOf<I extends WithRow>(items: readonly I[]): Generator<I[]> {
   for (const layer of layersOf(items)) {
     yield* chunksOf(layer.sort(byLockOrder));
   }
@@ -65,7 +65,7 @@ function* chunksBy<I>(items: readonly I[], weightOf: (item: I) => number, maxWei
 }
 
 /** Groups items into layers: the first item of every unique key, the second item of every key, and so on. */
-function layersOf<I extends Item>(items: readonly I[]): I[][] {
+function layersOf<I extends WithRow>(items: readonly I[]): I[][] {
   const depths = new Map<string, number>();
   const layers: I[][] = [];
 
@@ -81,7 +81,7 @@ function layersOf<I extends Item>(items: readonly I[]): I[][] {
   return layers;
 }
 
-function byLockOrder({ row: a }: Item, { row: b }: Item): number {
+function byLockOrder({ row: a }: WithRow, { row: b }: WithRow): number {
   return (
     compareTexts(a.unique_hash ?? '', b.unique_hash ?? '') ||
     compareTexts(a.scope_hash, b.scope_hash) ||

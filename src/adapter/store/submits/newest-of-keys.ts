@@ -1,8 +1,7 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import type { Run } from '../../sql/session.ts';
-import { sql } from '../../sql/statement.ts';
+import { sql, type Run } from '../../sql/statement.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 const keysPerStatement = 500;

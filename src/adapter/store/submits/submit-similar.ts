@@ -8,7 +8,8 @@ import { isUniqueViolation } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { NewJobRow } from '../../sql/job-columns.ts';
 import { newJobRow, snapshotOfNew } from '../../sql/job-row.ts';
-import type { Run, Session } from '../../sql/session.ts';
+import type { Session } from '../../sql/session.ts';
+import type { Run } from '../../sql/statement.ts';
 import { payloadChunksOf } from './inserts.ts';
 
 /** The fields that `isSimilar` checks one by one, or that are inserted per job. */

@@ -13,11 +13,11 @@ import type { JobKeyRow } from '../../sql/dialect.ts';
 import { newJobRow } from '../../sql/job-row.ts';
 import { insertFailureJobs } from '../../sql/jobs/insert-failure-jobs.ts';
 import { readExecutors } from '../../sql/jobs/list-jobs.ts';
-import type { Run } from '../../sql/session.ts';
+import type { Run } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { newestOfKeys } from '../submits/newest-of-keys.ts';
 
-type Deps = Pick<StoreDeps, 'session' | 'dialect' | 'clock' | 'creationClock' | 'hints'>;
+type FailureJobDeps = Pick<StoreDeps, 'session' | 'dialect' | 'clock' | 'creationClock' | 'hints'>;
 
 /** A job as `applyTransitions` reads it. */
 type OriginalRow = JobKeyRow &
@@ -41,11 +41,11 @@ const jobsPerStatement = 100;
  * the executor that ran the job, so a process without the definition can recover it.
  */
 export class FailureJobs {
-  readonly #deps: Deps;
+  readonly #deps: FailureJobDeps;
   /** The executors that registered through this store. Their settlements don't need to read their rows. */
   readonly #registered = new Map<string, FailureJobLookup>();
 
-  constructor(deps: Deps) {
+  constructor(deps: FailureJobDeps) {
     this.#deps = deps;
   }
 

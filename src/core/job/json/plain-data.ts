@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 
 /** Deeper values aren't inspected, which also ends the inspection of a cycle. */
-const maxDepth = 100;
+const maxPlainDepth = 100;
 
 /**
  * Whether a value consists only of strings, finite numbers, booleans, null, valid Dates, arrays and objects of these,
@@ -40,7 +40,7 @@ function bytesLeftAfter(value: unknown, bytes: number, depth: number): number {
   if (typeof value !== 'object' || value === null) {
     return value === null || typeof value === 'boolean' || Number.isFinite(value) ? bytes - 1 : notPlain;
   }
-  if (depth === maxDepth || hasProxy(value)) {
+  if (depth === maxPlainDepth || hasProxy(value)) {
     return notPlain;
   }
   if ('toJSON' in value) {

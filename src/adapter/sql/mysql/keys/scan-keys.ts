@@ -40,7 +40,7 @@ export async function scanKeys(run: Run, t: Tables, scan: KeyScan): Promise<Row[
       lane: index,
       limit_key: key,
       n,
-      ...stateOf(rooms[at]!, lane),
+      ...scannedStateOf(rooms[at]!, lane),
     })),
   );
 }
@@ -86,7 +86,7 @@ async function readTurns(run: Run, t: Tables, { lanes, steps }: KeyScan) {
   });
 }
 
-function stateOf({ row, limit, first, room, full, nextStartAt }: KeyRoom, lane: LaneKey): Row {
+function scannedStateOf({ row, limit, first, room, full, nextStartAt }: KeyRoom, lane: LaneKey): Row {
   const isInLane = (['queue', 'name', 'version', 'priority'] as const).every(field => first?.[field] === lane[field]);
   const firstDueAt = isInLane && first!.state === 'queued' ? first!.next_run_at : null;
 

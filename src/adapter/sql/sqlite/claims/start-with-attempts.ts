@@ -1,6 +1,6 @@
-import type { Row, Session } from '../../session.ts';
+import type { Session } from '../../session.ts';
 import { recordStarts } from '../../attempts/record-attempts.ts';
-import { prepared, sql, type Statement } from '../../statement.ts';
+import { prepared, sql, type Row, type Statement } from '../../statement.ts';
 
 /**
  * Starts jobs and writes their attempts in one transaction.
