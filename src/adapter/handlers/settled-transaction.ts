@@ -3,7 +3,7 @@ import { TransactionControlError } from '../../core/basics/errors.ts';
 import { OwnTransaction } from '../transactions/own-transaction.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
-import { forgetDeleted, reloadRawValues } from '../patches/entity-state.ts';
+import { forgetDeleted, reloadRawValues, unschedule } from '../patches/entity-state.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { changedIn } from './pending-changes.ts';
 
@@ -32,7 +32,7 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
     // Registered last, so that an error of the flush or of the application's subscribers comes before the outcome.
     transaction
       .getEventManager()
-      .registerSubscriber(new FinalFlush(transaction, () => settle(storeIn(transaction), result)));
+      .registerSubscriber(new FinalFlush(transaction, em, () => settle(storeIn(transaction), result)));
 
     return result;
   }, options);
@@ -43,11 +43,13 @@ export const rawValues: EventSubscriber = { afterFlush: reloadRawValues };
 /** Calls `settle` after the flush with which `em.transactional()` ends, and refuses a commit without it. */
 class FinalFlush implements EventSubscriber {
   readonly #transaction: EntityManager;
+  readonly #parent: EntityManager;
   readonly #settle: () => Promise<void>;
   #state: 'waiting' | 'flushing' | 'settling' | 'settled' = 'waiting';
 
-  constructor(transaction: EntityManager, settle: () => Promise<void>) {
+  constructor(transaction: EntityManager, parent: EntityManager, settle: () => Promise<void>) {
     this.#transaction = transaction;
+    this.#parent = parent;
     this.#settle = settle;
   }
 
@@ -62,7 +64,9 @@ class FinalFlush implements EventSubscriber {
     }
 
     this.#state = 'settling';
-    forgetDeleted(em, deletedBy(uow));
+    const deleted = deletedBy(uow);
+    [em, this.#parent].forEach(each => unschedule(each, deleted));
+    forgetDeleted(em, deleted);
     await flushHookChanges(em);
     await this.#settle();
     this.#state = 'settled';

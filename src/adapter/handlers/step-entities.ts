@@ -3,7 +3,7 @@ import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
 import { StepError } from '../../core/job/steps/step-error.ts';
 import { listedName } from '../../core/job/steps/step.ts';
-import { discardChanges, evict, forgetDeleted } from '../patches/entity-state.ts';
+import { discardChanges, evict, forgetDeleted, unschedule } from '../patches/entity-state.ts';
 import {
   collectionsOf,
   deletedBy,
@@ -89,6 +89,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       afterFlush: ({ em: flushed, uow }) => {
         if (flushed !== em && flushed !== em.getContext(false)) return;
 
+        unschedule(em, deletedBy(uow));
         this.#deleted = this.#deleted.concat(deletedBy(uow));
         if (!this.#transaction?.isPage) this.#detached.flushed(uow);
         if (this.#deleted.length > maxDeleted) this.#forgetDeleted();

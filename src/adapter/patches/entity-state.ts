@@ -95,6 +95,14 @@ export function evict(em: EntityManager, entities: ReadonlySet<object>): void {
   for (const entity of entities) unitOfWork.getPersistStack().delete(entity);
 }
 
+/** Call after the flush that deleted them. MikroORM 6.6.0 and 7.0.0 leave them scheduled for the next one. */
+export function unschedule(em: EntityManager, deleted: readonly object[]): void {
+  const unitOfWork = em.getUnitOfWork(false);
+  for (const stack of [unitOfWork.getPersistStack(), unitOfWork.getRemoveStack(), unitOfWork.getOrphanRemoveStack()]) {
+    deleted.forEach(entity => stack.delete(entity));
+  }
+}
+
 /** Removes entities without a row from `em` and from the relations of `holders`, without propagation. */
 function unlink(em: EntityManager, rowless: ReadonlySet<object>, holders: readonly object[]): void {
   evict(em, rowless);
