@@ -10,18 +10,22 @@ import {
 } from '../core/messages/message.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { InboxState } from '../entities/index.ts';
-import { leaseExpiredError, type Acquired, type Receipt } from '../adapter/sql/inbox/receipt.ts';
-import { completeReceipt } from '../adapter/sql/inbox/complete-receipt.ts';
-import { deadLetterSuspect } from '../adapter/sql/inbox/dead-letter-suspect.ts';
-import { failReceipt } from '../adapter/sql/inbox/fail-receipt.ts';
-import { insertReceipt } from '../adapter/sql/inbox/insert-receipt.ts';
-import { markDiscarded } from '../adapter/sql/inbox/mark-discarded.ts';
-import { postponeReceipt } from '../adapter/sql/inbox/postpone-receipt.ts';
-import { probeInbox } from '../adapter/sql/inbox/probe-inbox.ts';
-import { readReceipt } from '../adapter/sql/inbox/read-receipt.ts';
-import { reclaimReceipt } from '../adapter/sql/inbox/reclaim-receipt.ts';
-import { renewReceipt } from '../adapter/sql/inbox/renew-receipt.ts';
-import { takeOverReceipt } from '../adapter/sql/inbox/take-over-receipt.ts';
+import {
+  completeReceipt,
+  deadLetterSuspect,
+  failReceipt,
+  insertReceipt,
+  leaseExpiredError,
+  markDiscarded,
+  postponeReceipt,
+  probeInbox,
+  readReceipt,
+  reclaimReceipt,
+  renewReceipt,
+  takeOverReceipt,
+  type Acquired,
+  type Receipt,
+} from '../adapter/sql/inbox.ts';
 
 interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash'> {
   readonly state: InboxState;

@@ -14,7 +14,7 @@ import { Inbox } from './inbox.ts';
 import { reportFailure, reportTakeover } from './report-failure.ts';
 import { ReceiptKeeper } from './receipt-keeper.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
-import type { Acquired, Receipt } from '../adapter/sql/inbox/receipt.ts';
+import type { Acquired, Receipt } from '../adapter/sql/inbox.ts';
 import type { LastWrite } from './running-unit.ts';
 import type { Unit } from './unit.ts';
 import type { UnitTransactions } from './unit-transactions.ts';

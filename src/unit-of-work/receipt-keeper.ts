@@ -2,7 +2,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
-import type { Receipt } from '../adapter/sql/inbox/receipt.ts';
+import type { Receipt } from '../adapter/sql/inbox.ts';
 
 interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 'clock' | 'delay'> {
   readonly logger: Logger;

@@ -1,4 +1,4 @@
-import type { Receipt } from '../adapter/sql/inbox/receipt.ts';
+import type { Receipt } from '../adapter/sql/inbox.ts';
 import { errorText, loggableError } from '../core/basics/error-text.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Delivery } from '../core/messages/message.ts';

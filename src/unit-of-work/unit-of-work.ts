@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
 import { nextTurn } from '../core/loops/next-turn.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
-import { deleteReceipts } from '../adapter/sql/inbox/delete-receipts.ts';
+import { deleteReceipts } from '../adapter/sql/inbox.ts';
 import type { Message } from '../core/messages/message.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';

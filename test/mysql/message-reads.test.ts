@@ -1,11 +1,9 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
-import { listDeadLettered } from '../../src/adapter/sql/inbox/inbox-lists.ts';
-import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
-import { stuckReceipts } from '../../src/adapter/sql/inbox/stuck-receipts.ts';
-import { pruneKeys } from '../../src/adapter/sql/attempts/idempotency-claims.ts';
-import { finishedMessageIds } from '../../src/adapter/sql/outbox/outbox-ids.ts';
-import * as lists from '../../src/adapter/sql/outbox/outbox-lists.ts';
+import { deleteReceipts, listDeadLettered, stuckReceipts } from '../../src/adapter/sql/inbox.ts';
+import { pruneKeys } from '../../src/adapter/sql/idempotency.ts';
+import { finishedMessageIds } from '../../src/adapter/sql/outbox.ts';
+import * as lists from '../../src/adapter/sql/outbox.ts';
 import type { SqlDialect } from '../../src/adapter/sql/dialect.ts';
 import type { Session } from '../../src/adapter/sql/session.ts';
 import type { Command, Row } from '../../src/adapter/sql/statement.ts';

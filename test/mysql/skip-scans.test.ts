@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { beforeAllLanes, type LaneKey } from '../../src/adapter/sql/claims/lane.ts';
+import { beforeAllLanes, type LaneKey } from '../../src/adapter/sql/claims/conditions.ts';
 import type { Poll } from '../../src/adapter/sql/dialect.ts';
 import { sql, values, type Row } from '../../src/adapter/sql/statement.ts';
 import { jobEntities } from '../../src/entities/index.ts';

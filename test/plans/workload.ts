@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
-import { deleteReceipts } from '../../src/adapter/sql/inbox/delete-receipts.ts';
-import { deleteFinishedMessages } from '../../src/adapter/sql/outbox/outbox-lists.ts';
+import { deleteReceipts } from '../../src/adapter/sql/inbox.ts';
+import { deleteFinishedMessages } from '../../src/adapter/sql/outbox.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../src/core/job/defining/define-job.ts';

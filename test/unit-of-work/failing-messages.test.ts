@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { discardedError, leaseExpiredError } from '../../src/adapter/sql/inbox/receipt.ts';
+import { discardedError, leaseExpiredError } from '../../src/adapter/sql/inbox.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';

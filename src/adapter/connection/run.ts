@@ -3,7 +3,7 @@ import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { Kysely } from '../patches/native-client.ts';
 import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
-import type { DatabaseSetup } from '../sql/database-setup.ts';
+import type { DatabaseSetup } from '../sql/dialect.ts';
 import { withConnection } from './pools/with-connection.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { runnerOf, type Row, type Run, type Statement } from '../sql/statement.ts';

@@ -13,7 +13,7 @@ import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
 import { MikroOrmLimitKeyStore } from '../store/limit-keys/mikro-orm-limit-key-store.ts';
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import { hasOpenTransaction } from '../transactions/open-transaction.ts';
-import { stagedJobs } from '../sql/jobs/staged-jobs.ts';
+import { stagedJobs } from '../sql/jobs.ts';
 import { stagingTransaction } from '../transactions/staging-transaction.ts';
 import type { StoreDeps } from '../store/store-deps.ts';
 import type { Tables } from '../sql/tables.ts';

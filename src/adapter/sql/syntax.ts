@@ -1,4 +1,4 @@
-import type { ColumnType } from './job-columns.ts';
+import type { ColumnType } from './job-row.ts';
 import { Raw, sql, values, type Command, type Statement, type Value } from './statement.ts';
 
 /**

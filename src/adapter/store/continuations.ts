@@ -14,7 +14,7 @@ import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
-import type { Candidates } from '../sql/dependencies/resolve-candidates.ts';
+import type { Candidates } from '../sql/dependencies.ts';
 import type { JobStateRow, SqlDialect } from '../sql/dialect.ts';
 import { Merges } from './dedupe/merges.ts';
 import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';

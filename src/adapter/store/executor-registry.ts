@@ -4,18 +4,18 @@ import type { ExecutorRegistration, RecoverLapsedAnswer, RenewAnswer } from '../
 import type { Micros } from '../../core/basics/time.ts';
 import { toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
-import { crashSigns } from '../sql/attempts/crash-signs.ts';
 import {
+  crashSigns,
   deleteExecutors,
-  insertExecutor,
   expireExecutors,
+  insertExecutor,
   nextLeaseEnd,
   renewLease,
   stopExecutor,
   stopUnleasedExecutors,
   updateExecutorMetadata,
-} from '../sql/attempts/executors.ts';
-import { orphanedJobs, runningJobs } from '../sql/attempts/running-jobs.ts';
+} from '../sql/executors.ts';
+import { orphanedJobs, runningJobs } from '../sql/attempts.ts';
 
 /** The row limit for reading one executor's running attempts, set far above any real concurrency. */
 const maxHeld = 100_000;

@@ -3,7 +3,7 @@ import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { isRowRejected } from '../sql/database-errors.ts';
 import type { Prunable } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
-import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/jobs/expired-keys.ts';
+import { expiredKeys, type ExpiredPage, type ExpiredRow } from '../sql/retention.ts';
 import { sql, type Statement } from '../sql/statement.ts';
 
 type Page = ExpiredPage & { readonly condition: Statement };

@@ -5,14 +5,7 @@ import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
 import type { Micros } from '../../core/basics/time.ts';
 import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';
-import {
-  claimKey,
-  completeKey,
-  pruneKeys,
-  readKey,
-  releaseKey,
-  type KeyRequest,
-} from '../sql/attempts/idempotency-claims.ts';
+import { claimKey, completeKey, pruneKeys, readKey, releaseKey, type KeyRequest } from '../sql/idempotency.ts';
 
 /** Stores the idempotency keys of `job.once`. */
 export class MikroOrmIdempotencyStore implements IdempotencyStore {

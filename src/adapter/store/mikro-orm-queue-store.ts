@@ -7,7 +7,7 @@ import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';
 import { AuditTrail } from './audit/audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';
-import { limitQueue, pauseQueue, readQueues } from '../sql/claims/queues.ts';
+import { limitQueue, pauseQueue, readQueues } from '../sql/queues.ts';
 
 /** Stores queue settings: the paused flag and the concurrency limit. */
 export class MikroOrmQueueStore implements QueueStore {

@@ -26,25 +26,25 @@ import type { JobKeyRow, RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { withIdleTimeout } from './with-idle-timeout.ts';
-import { toRecurringJob } from '../sql/recurring/recurring-row.ts';
-import type { Run } from '../sql/statement.ts';
 import {
   activeOfRecurring,
   busyRecurring,
+  farthestRecurring,
   listRecurring,
   lockRecurring,
   nextRecurring,
   pageOfRecurring,
-  farthestRecurring,
   pauseRecurring,
-  rewindRecurring,
   readRecurring,
   readRecurringWithIds,
   removeOtherRecurring,
   removeRecurring,
   resumeRecurring,
+  rewindRecurring,
+  toRecurringJob,
   upsertRecurring,
-} from '../sql/recurring/recurring-jobs.ts';
+} from '../sql/recurring.ts';
+import type { Run } from '../sql/statement.ts';
 
 type RecurringStoreDeps = AuditDeps & Pick<StoreDeps, 'clock' | 'hints'>;
 

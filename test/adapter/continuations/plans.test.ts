@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
-import { isParent } from '../../../src/adapter/sql/dependencies/is-parent.ts';
+import { isParent } from '../../../src/adapter/sql/dependencies.ts';
 import { tablesOf } from '../../../src/adapter/sql/tables.ts';
 import { aSubmission, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
 import { dropOrm, forEachDriver, isMysql } from '../../support/orm.ts';

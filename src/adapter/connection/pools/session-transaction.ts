@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { uptime } from '../../../core/basics/clock.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import type { SessionTransaction } from '../../sql/database-setup.ts';
+import type { SessionTransaction } from '../../sql/dialect.ts';
 import { runnerOf, sql, type Run } from '../../sql/statement.ts';
 import { isConnected } from '../closed-orm.ts';
 import { runOn } from '../run.ts';

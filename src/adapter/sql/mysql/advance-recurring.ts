@@ -1,6 +1,6 @@
 import type { JobKeyRow, RecurringAdvance } from '../dialect.ts';
 import { rowKey } from '../job-row.ts';
-import { lastFired, recurringColumns } from '../recurring/recurring-jobs.ts';
+import { lastFired, recurringColumns } from '../recurring.ts';
 import { sql, type Row, type Run } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey } from './by-key.ts';

@@ -1,7 +1,7 @@
 import type { Prunable } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { prunableJobs } from '../jobs/prunable-jobs.ts';
-import { oneOf } from '../one-of.ts';
+import { prunableJobs } from '../retention.ts';
+import { oneOf } from '../conditions.ts';
 import { Raw, sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';

@@ -1,10 +1,7 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/time.ts';
 import { isLockTimeout } from '../database-errors.ts';
-import type { DependenciesBy } from '../dependencies/dependencies-by.ts';
-import { parentsState } from '../dependencies/parents-of.ts';
-import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
-import type { Candidates } from '../dependencies/resolve-candidates.ts';
+import { parentsState, resolveCandidates, type Candidates, type DependenciesBy } from '../dependencies.ts';
 import type { WritingSession } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';

@@ -1,7 +1,6 @@
 import type { JobKeyRow } from '../dialect.ts';
-import { insertedColumns, insertedValues, snapshotColumns, type NewJobRow } from '../job-columns.ts';
-import { insertNewJobs } from '../jobs/insert-new-jobs.ts';
-import type { ReadStored } from '../jobs/read-jobs.ts';
+import { insertedColumns, insertedValues, snapshotColumns, type NewJobRow } from '../job-row.ts';
+import { insertNewJobs, type ReadStored } from '../jobs.ts';
 import { sql, values, type Row, type Run, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './by-key.ts';

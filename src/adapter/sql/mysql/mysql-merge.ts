@@ -1,8 +1,7 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
-import { awaitingOfKeys, isAwaitingKey, mergedColumns } from '../dedupe/jobs-of-keys.ts';
-import type { MergeStatements } from '../dedupe/merge-statements.ts';
-import { isParent } from '../dependencies/is-parent.ts';
+import { awaitingOfKeys, isAwaitingKey, mergedColumns, type MergeStatements } from '../dedupe.ts';
+import { isParent } from '../dependencies.ts';
 import { runnerOf, sql, type Row } from '../statement.ts';
 import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf } from './by-key.ts';
 import { deleteByKey } from './mysql-syntax.ts';

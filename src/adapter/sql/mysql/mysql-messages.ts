@@ -1,5 +1,4 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { MessageStatements } from '../outbox/message-statements.ts';
 import {
   abandonedError,
   claimedColumns,
@@ -7,7 +6,8 @@ import {
   outcomeColumns,
   type MessageClaim,
   type MessageOutcomeRow,
-} from '../outbox/outbox-claims.ts';
+  type MessageStatements,
+} from '../outbox.ts';
 import { list, sql, type Raw, type Row, type Run, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';

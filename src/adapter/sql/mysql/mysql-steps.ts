@@ -1,10 +1,7 @@
 import { hashedKey } from '../job-row.ts';
 import { sql, type Row, type Run, type Statement } from '../statement.ts';
-import { isOpenBatch } from '../steps/awaited-batches.ts';
-import { pendingMember } from '../steps/batch-members.ts';
-import { hasStepKey, stepKeyColumns } from '../steps/step-row.ts';
-import type { StepStatements } from '../steps/step-statements.ts';
-import { locksJob, type CheckpointWrite } from '../steps/write-checkpoint.ts';
+import { isOpenBatch, pendingMember } from '../batches.ts';
+import { hasStepKey, locksJob, stepKeyColumns, type CheckpointWrite, type StepStatements } from '../steps.ts';
 import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf } from './by-key.ts';

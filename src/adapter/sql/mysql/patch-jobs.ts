@@ -1,4 +1,4 @@
-import { isParent } from '../dependencies/is-parent.ts';
+import { isParent } from '../dependencies.ts';
 import type { JobKeyRow, JobsRead, WrittenRow } from '../dialect.ts';
 import { upsertAttempts, type PatchBatch } from '../job-patch.ts';
 import { rowKey } from '../job-row.ts';

@@ -1,7 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
-import { recordAttempts } from '../attempts/record-attempts.ts';
-import { isParent } from '../dependencies/is-parent.ts';
+import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
+import { isParent } from '../dependencies.ts';
 import type { SettledTokens, Successes } from '../dialect.ts';
 import { sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';

@@ -1,5 +1,5 @@
 import { UnsupportedDatabaseError } from '../../../core/basics/unsupported-database-error.ts';
-import type { DatabaseSetup } from '../database-setup.ts';
+import type { DatabaseSetup } from '../dialect.ts';
 import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
 import { withVariable } from './time-limit.ts';
 

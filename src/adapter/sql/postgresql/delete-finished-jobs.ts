@@ -3,7 +3,7 @@ import type { Prunable } from '../dialect.ts';
 import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
 import { stepDeletion } from './delete-steps.ts';
 import { hasKey } from './key-joins.ts';
-import { prunableJobs } from '../jobs/prunable-jobs.ts';
+import { prunableJobs } from '../retention.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { sql, type Statement } from '../statement.ts';
-import type { StepOwner } from '../steps/orphaned-steps.ts';
+import type { StepOwner } from '../steps.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey, keyLimit } from './key-joins.ts';

@@ -1,5 +1,5 @@
 import type { Tables } from '../tables.ts';
-import type { DependenciesBy } from '../dependencies/dependencies-by.ts';
+import type { DependenciesBy } from '../dependencies.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 
 type Side = Parameters<DependenciesBy>[1];

@@ -1,4 +1,4 @@
-import { insertedNames, type NewJobRow } from '../job-columns.ts';
+import { insertedNames, type NewJobRow } from '../job-row.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

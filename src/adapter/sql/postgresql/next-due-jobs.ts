@@ -1,6 +1,6 @@
-import { afterCursor, orders } from '../search/positions.ts';
+import { afterCursor, orders } from '../search/ranges.ts';
 import type { DuePage } from '../search/search-statements.ts';
-import { snapshotColumns } from '../job-columns.ts';
+import { snapshotColumns } from '../job-row.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

@@ -1,6 +1,5 @@
-import { awaitingOfKeys, mergedColumns } from '../dedupe/jobs-of-keys.ts';
-import type { MergeStatements } from '../dedupe/merge-statements.ts';
-import { isParent } from '../dependencies/is-parent.ts';
+import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
+import { isParent } from '../dependencies.ts';
 import { sql } from '../statement.ts';
 import { inScope, keyLimit } from './key-joins.ts';
 

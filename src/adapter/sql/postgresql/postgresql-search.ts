@@ -1,19 +1,15 @@
 import { regExpSource } from '../../../core/input/text-search.ts';
 import { beforeAllLanes } from '../dialect.ts';
-import { isBatch } from '../dependencies/is-batch.ts';
-import { snapshotColumns } from '../job-columns.ts';
+import { isBatch } from '../dependencies.ts';
+import { snapshotColumns } from '../job-row.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { lastIdCharacter } from '../search/last-id-character.ts';
+import { dueTimes, lastIdCharacter, scopeHashes, type SearchStatements } from '../search/search-statements.ts';
 import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
 import { nextDueJobs } from './next-due-jobs.ts';
 import { nextLanes } from './next-lanes.ts';
-import { isInBatchOf } from '../search/batch-filter.ts';
-import { scopeHashes } from '../search/scope-hashes.ts';
-import { dueTimes } from '../search/due-times.ts';
-import { allLanes, afterCursor, orders } from '../search/positions.ts';
-import type { SearchStatements } from '../search/search-statements.ts';
-import { jobsOfSet } from '../search/small-sets.ts';
+import { isInBatchOf } from '../search/filters.ts';
+import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
 
 /**
  * A planner hint that is no limit at run time. PostgreSQL plans a subquery with a LIMIT separately from the outer

@@ -1,11 +1,9 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import type { Candidates } from '../dependencies/resolve-candidates.ts';
+import { resolveCandidates, stateOfParent, type Candidates } from '../dependencies.ts';
 import { childrenOf } from './children-of.ts';
 import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey } from './key-joins.ts';
-import { stateOfParent } from '../dependencies/parents-of.ts';
-import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
 import type { LockWaitPolicy } from './lock-wait-policy.ts';
 import { sql, type Statement } from '../statement.ts';
 

@@ -1,13 +1,12 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Keep } from '../../../core/job/keep.ts';
-import type { Successes, ResultRow } from '../dialect.ts';
-import { hasNoOtherRows } from '../attempts/has-no-other-rows.ts';
+import type { ResultRow, Successes } from '../dialect.ts';
+import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { inScope, keyLimit } from './key-joins.ts';
-import { isParent } from '../dependencies/is-parent.ts';
-import { recordAttempts } from '../attempts/record-attempts.ts';
+import { isParent } from '../dependencies.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { hasState } from '../has-state.ts';
+import { hasState } from '../conditions.ts';
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with the retention option

@@ -3,7 +3,7 @@ import type { RowKey } from '../job-row.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import { dependenciesBy } from './dependencies-by.ts';
 import { hasKey } from './key-joins.ts';
-import { hasState } from '../has-state.ts';
+import { hasState } from '../conditions.ts';
 
 /**
  * The lock timeout. Ample for a settlement (the write of a parent's outcome) in progress; an application transaction

@@ -1,12 +1,13 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import type { FinishedState } from '../../../core/job/states.ts';
-import type { RowKey } from '../job-row.ts';
-import type { Command, Raw, Run, Statement } from '../statement.ts';
+import { atOrAfter } from '../conditions.ts';
+import { snapshotColumns, type RowKey } from '../job-row.ts';
+import { Raw, sql, type Command, type Run, type Statement } from '../statement.ts';
+import { unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import type { BatchLookups } from './batch-filter.ts';
-import type { TextFunctions } from './matching.ts';
-import type { SmallSet } from './small-sets.ts';
+import type { BatchLookups, TextFunctions } from './filters.ts';
+import { afterCursor, orders, type SmallSet } from './ranges.ts';
 
 /**
  * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
@@ -67,7 +68,7 @@ interface Part {
 }
 
 /** The arguments of `created` and `ended`: the creation or finish times in `range` are scanned, latest first. */
-export interface BackwardPart extends Part {
+interface BackwardPart extends Part {
   readonly range: InstantRange;
 }
 
@@ -92,3 +93,153 @@ export interface DueTimesPart extends Pick<DuePart, 'lanes' | 'after'> {
 }
 
 export type SearchTimes = Pick<SearchPosition, 'at' | 'createdAt'>;
+
+/** The searches that read a range of one index, for a database that takes index hints. */
+export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatements, 'idsFrom' | 'created' | 'ended'> {
+  return {
+    // Ids are compared bytewise and contain no character above `~`.
+    idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
+
+    created: (t, { range, after, matching, limit }) => sql`
+      select scope_hash, ${snapshotColumns()}
+      from ${t.job} ${forceIndex('durable_job_listing')}
+      where created_at <= ${range.last} and created_at ${atOrAfter(range.first)} ${afterCursor('created', after)} ${matching}
+      order by ${orders.created}
+      limit ${limit}
+    `,
+
+    ended: (t, states, { range, after, matching, limit }) => {
+      const parts = states.map(state => {
+        return sql`select * from (
+          select scope_hash, ${snapshotColumns()}
+          from ${t.job} ${forceIndex('durable_job_finished')}
+          where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at ${atOrAfter(range.first)}
+            ${afterCursor('ended', after)} ${matching}
+          order by ${orders.ended}
+          limit ${limit}
+        ) as part`;
+      });
+
+      return sql`${unionAll(parts)} order by ${orders.ended} limit ${limit}`;
+    },
+  };
+}
+
+/**
+ * The due and creation times of the next jobs in the `most` lanes that are due first, up to `share` jobs per lane. A
+ * lane is the queued jobs with one queue, name, version and priority.
+ *
+ * @param waitingLanes the CTE `lane`: the lanes with queued jobs
+ * @param joined the database's aggregate that joins `times` with commas
+ */
+export function dueTimes(
+  t: Tables,
+  waitingLanes: Statement,
+  { lanes, after, share, most }: DueTimesPart,
+  joined: Raw,
+): Statement {
+  const follows = sql`
+    queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued'
+    and (next_run_at, created_at) >= (${after?.at ?? 0}, ${after?.createdAt ?? 0})
+  `;
+
+  return sql`
+    with ${waitingLanes},
+    first_lanes as (
+      select lane.*, (
+        select next_run_at from ${t.job} where ${follows} order by next_run_at, created_at limit 1
+      ) as first_due_at
+      from lane
+      where 1 = 1 ${lanes}
+      order by first_due_at nulls last
+      limit ${most}
+    )
+    select (
+      select ${joined} from (
+        select next_run_at || ' ' || created_at as times
+        from ${t.job}
+        where ${follows}
+        order by next_run_at, created_at
+        limit ${share}
+      ) as part
+    ) as times, ${share} as share
+    from first_lanes
+    where first_due_at is not null
+  `;
+}
+
+/**
+ * The creation time of the job that has `count` newer jobs in the range. It is the lower bound for a search statement
+ * that may examine `count` jobs. An index-only scan.
+ */
+export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number): Statement {
+  return sql`
+    select created_at as part_end
+    from ${t.job} ${t.syntax.useIndex('durable_job_listing')}
+    where created_at <= ${last} and created_at >= ${first}
+    order by created_at desc
+    limit 1 offset ${t.syntax.limit(count)}
+  `;
+}
+
+/**
+ * Like `createdAtBound`, for finish times. Each state gets an equal share of `count`, and the latest bound is returned, so
+ * that all states are read up to the same time.
+ */
+export function finishedAtBound(
+  t: Tables,
+  states: readonly FinishedState[],
+  { first, last }: InstantRange,
+  count: number,
+): Statement {
+  const ends = states.map(state => {
+    return sql`select * from (
+      select finished_at
+      from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
+      where state = ${state} and finished_at is not null and finished_at <= ${last} and finished_at >= ${first}
+      order by finished_at desc
+      limit 1 offset ${t.syntax.limit(Math.ceil(count / states.length))}
+    ) as share`;
+  });
+
+  return sql`select max(finished_at) as part_end from (${ends.reduce((all, end) => sql`${all} union all ${end}`)}) as shares`;
+}
+
+/** The characters allowed in ids: printable ASCII without the space. */
+const idCharacters = Array.from({ length: 94 }, (_, index) => String.fromCharCode(33 + index)).join('');
+const lettersAndDigits = 'abcdefghijklmnopqrstuvwxyz0123456789';
+
+/**
+ * Finds the id character that PostgreSQL's collation sorts last. All ids with a prefix then lie between the prefix and
+ * the prefix padded with that character.
+ *
+ * Returns null if the collation has contractions (`ch` after `h` in Czech) or sorts digits numerically, because ids
+ * with a common prefix aren't contiguous there. An index with another collation isn't worth its cost on every insert.
+ *
+ * @param collation defaults to the database's collation, which the id column uses
+ */
+export function lastIdCharacter(collation?: string): Statement {
+  const collated = new Raw(collation === undefined ? '' : `collate "${collation}"`);
+
+  return sql`
+    with greatest_symbol as (select max(symbol ${collated}) as symbol from unnest(string_to_array(${idCharacters}, null)) as symbols(symbol)),
+    common(symbol) as (select unnest(string_to_array(${lettersAndDigits}, null)))
+    select case when exists (
+      select 1 from common a cross join common b cross join greatest_symbol
+      where (a.symbol || b.symbol) ${collated} not between a.symbol and a.symbol || repeat(greatest_symbol.symbol, 3)
+    ) then null else symbol end as last_character
+    from greatest_symbol
+  `;
+}
+
+/** `SearchStatements.scopeHashes` as a skip scan. */
+export function scopeHashes(t: Tables, after: string, limit: number): Statement {
+  return sql`
+    with recursive scope(hash) as (
+      select min(scope_hash) from ${t.job} where scope_hash > ${after}
+      union all
+      select (select min(j.scope_hash) from ${t.job} j where j.scope_hash > scope.hash) from scope where scope.hash is not null
+    )
+    select hash from scope where hash is not null limit ${limit}
+  `;
+}

@@ -1,6 +1,6 @@
 import type { Tables } from '../tables.ts';
 import type { RecurringAdvance } from '../dialect.ts';
-import { lastFired, recurringColumns } from '../recurring/recurring-jobs.ts';
+import { lastFired, recurringColumns } from '../recurring.ts';
 import { sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 

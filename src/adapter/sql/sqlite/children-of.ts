@@ -1,5 +1,5 @@
 import type { RowKey } from '../job-row.ts';
-import { isParent } from '../dependencies/is-parent.ts';
+import { isParent } from '../dependencies.ts';
 import { sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

@@ -1,7 +1,7 @@
 import type { Tables } from '../tables.ts';
-import type { Prunable, JobStateRow } from '../dialect.ts';
+import type { JobStateRow, Prunable } from '../dialect.ts';
 import { dependenciesBy } from './dependencies-by.ts';
-import { prunableJobs } from '../jobs/prunable-jobs.ts';
+import { prunableJobs } from '../retention.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 import { columnOf } from './patch-jobs.ts';

@@ -1,5 +1,5 @@
 import { sql, type Run } from '../statement.ts';
-import type { StepOwner } from '../steps/orphaned-steps.ts';
+import type { StepOwner } from '../steps.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
 

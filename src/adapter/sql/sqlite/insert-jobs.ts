@@ -1,4 +1,4 @@
-import { insertedColumns, insertedNames, type NewJobRow } from '../job-columns.ts';
+import { insertedColumns, insertedNames, type NewJobRow } from '../job-row.ts';
 import type { Tables } from '../tables.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';

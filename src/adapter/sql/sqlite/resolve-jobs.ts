@@ -1,10 +1,8 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Tables } from '../tables.ts';
-import type { Candidates } from '../dependencies/resolve-candidates.ts';
-import { isParent } from '../dependencies/is-parent.ts';
-import { resolveCandidates } from '../dependencies/resolve-candidates.ts';
+import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
 import { childrenOf } from './children-of.ts';
-import { hasState } from '../has-state.ts';
+import { hasState } from '../conditions.ts';
 import { sql, type Statement } from '../statement.ts';
 
 /**

@@ -1,6 +1,5 @@
-import { awaitingOfKeys, mergedColumns } from '../dedupe/jobs-of-keys.ts';
-import type { MergeStatements } from '../dedupe/merge-statements.ts';
-import { isParent } from '../dependencies/is-parent.ts';
+import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
+import { isParent } from '../dependencies.ts';
 import { prepared, sql } from '../statement.ts';
 import { jsonRows } from './json-rows.ts';
 import { columnOf } from './patch-jobs.ts';

@@ -1,7 +1,7 @@
 import { entryOf, noteOfCall, type AuditNote } from '../../../core/stores/audit-note.ts';
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../../core/contracts/audit-queries.ts';
 import type { Micros } from '../../../core/basics/time.ts';
-import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit/audit-rows.ts';
+import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../../sql/audit.ts';
 import type { Row, Run, Statement } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 

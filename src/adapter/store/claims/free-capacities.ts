@@ -1,7 +1,7 @@
 import type { Session } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { countRunning } from '../../sql/claims/queues.ts';
+import { countRunning } from '../../sql/queues.ts';
 
 /**
  * The free capacity of each queue under its concurrency limit. Locks the queue rows, so the result holds until the

@@ -1,7 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { DueLane } from '../../../core/contracts/due-lane.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
-import { readQueues } from '../../sql/claims/queues.ts';
+import { readQueues } from '../../sql/queues.ts';
 import type { Lane } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
 

@@ -1,7 +1,7 @@
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import { isRealKey } from '../../../core/job/limit.ts';
 import { limitLookup } from '../../../core/stores/executor-metadata.ts';
-import { limitsOfJob, lockKey } from '../../sql/claims/start-by-key.ts';
+import { limitsOfJob, lockKey } from '../../sql/claims/keyed.ts';
 import type { Start } from '../../sql/dialect.ts';
 import { sessionWithin } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';

@@ -3,7 +3,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
-import { unstartableJobs } from '../../sql/claims/unstartable-jobs.ts';
+import { unstartableJobs } from '../../sql/claims/poll.ts';
 import type { Continuations } from '../continuations.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, isWritten, writtenRows } from '../transitions/apply-transitions.ts';

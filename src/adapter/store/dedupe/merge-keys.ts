@@ -5,7 +5,7 @@ import type { EventJob } from '../../../core/events/events.ts';
 import { storedDedupeOf } from '../../../core/job/dedupe.ts';
 import type { JobState } from '../../../core/job/states.ts';
 import { mergeOf, type Merge, type MergedJob } from '../../../core/transitions/merge.ts';
-import { holdersOfKeys } from '../../sql/dedupe/jobs-of-keys.ts';
+import { holdersOfKeys } from '../../sql/dedupe.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
 import { patchBatch } from '../../sql/job-patch.ts';
 import { numberOrNull, rowKey, type RowKey } from '../../sql/job-row.ts';

@@ -13,7 +13,7 @@ import {
   isRowRejected,
   isUniqueViolation,
 } from '../../sql/database-errors.ts';
-import { awaitedKeys, unmergedKeys } from '../../sql/dedupe/jobs-of-keys.ts';
+import { awaitedKeys, unmergedKeys } from '../../sql/dedupe.ts';
 import type { RowKey } from '../../sql/job-row.ts';
 import type { Run, Statement } from '../../sql/statement.ts';
 import { WaitingOwners } from '../steps/waiting-owners.ts';

@@ -8,11 +8,11 @@ import {
 } from '../../../core/contracts/queries/state-counts.ts';
 import { jobStates, type JobState } from '../../../core/job/states.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { countLanes } from '../../sql/claims/count-lanes.ts';
+import { countLanes } from '../../sql/claims/counts.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { countEachRange, countGroups, laterInLane, type RangeHead } from '../../sql/search/count-ranges.ts';
-import { ofScope, ofState } from '../../sql/search/index-ranges.ts';
-import { matching } from '../../sql/search/matching.ts';
+import { countEachRange, countGroups, laterInLane, type RangeHead } from '../../sql/search/queries.ts';
+import { ofScope, ofState } from '../../sql/search/ranges.ts';
+import { matching } from '../../sql/search/filters.ts';
 import type { Row, Statement } from '../../sql/statement.ts';
 import { countTogether, type LaneCount } from './count-together.ts';
 import type { CountedLane } from './counted-lane.ts';

@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/time.ts';
 import type { PrunePolicy } from '../../../core/contracts/prune-policy.ts';
 import { definedLimits } from '../../../core/stores/executor-metadata.ts';
 import { mayNeedSparing, sparedJobs } from '../../../core/stores/limit-keys.ts';
-import { limitMetadata, longestOverriddenPeriod, pageOfKeys } from '../../sql/limit-keys/key-settings.ts';
+import { limitMetadata, longestOverriddenPeriod, pageOfKeys } from '../../sql/limit-keys.ts';
 import { list, sql, type Statement } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 

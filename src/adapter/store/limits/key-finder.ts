@@ -1,6 +1,6 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { KeyedLane, KeyScan } from '../../sql/claims/key-statements.ts';
-import { maxEndJobs, maxSweptJobs } from '../../sql/claims/scan-keys.ts';
+import { maxEndJobs, maxSweptJobs } from '../../sql/claims/keyed.ts';
 import { prepared, type Row } from '../../sql/statement.ts';
 import { cacheExpiry, isFresh, maxLanes } from '../claims/lane-cache.ts';
 import type { StoreDeps } from '../store-deps.ts';

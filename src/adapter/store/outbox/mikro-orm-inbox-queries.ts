@@ -12,12 +12,17 @@ import type {
 } from '../../../core/contracts/messages/inbox-queries.ts';
 import type { MessagePosition } from '../../../core/contracts/messages/message-position.ts';
 import { contentOf } from '../../../core/messages/message.ts';
-import { listDeadLettered, receiptExists, reviveReceipt, resendSentMessage } from '../../sql/inbox/inbox-lists.ts';
-import { readMessage } from '../../sql/outbox/outbox-lists.ts';
-import { discardedError } from '../../sql/inbox/receipt.ts';
+import {
+  discardedError,
+  listDeadLettered,
+  receiptExists,
+  resendSentMessage,
+  reviveReceipt,
+  stuckReceipts,
+} from '../../sql/inbox.ts';
+import { readMessage } from '../../sql/outbox.ts';
 import type { Session } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';
-import { stuckReceipts } from '../../sql/inbox/stuck-receipts.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { StoreDeps } from '../store-deps.ts';

@@ -22,7 +22,7 @@ import {
   readMessage,
   resendMessages,
   unsentMessages,
-} from '../../sql/outbox/outbox-lists.ts';
+} from '../../sql/outbox.ts';
 import type { Session } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';

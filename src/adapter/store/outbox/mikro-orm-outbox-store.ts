@@ -14,9 +14,15 @@ import type {
 import { nextTurn } from '../../../core/loops/next-turn.ts';
 import { isRowRejected } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import { deleteMessagesById, finishedMessageIds } from '../../sql/outbox/outbox-ids.ts';
-import { anyDue, deleteFinishedMessages, neverClaimed } from '../../sql/outbox/outbox-lists.ts';
-import type { MessageClaim, MessageOutcomeRow } from '../../sql/outbox/outbox-claims.ts';
+import {
+  anyDue,
+  deleteFinishedMessages,
+  deleteMessagesById,
+  finishedMessageIds,
+  neverClaimed,
+  type MessageClaim,
+  type MessageOutcomeRow,
+} from '../../sql/outbox.ts';
 import type { SchemaCheck } from '../../sql/schema-check.ts';
 import type { Session } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';

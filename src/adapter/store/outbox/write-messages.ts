@@ -7,8 +7,7 @@ import {
   outboxDifferences,
   type FrozenMessage,
 } from '../../../core/messages/message.ts';
-import { insertOutboxMessages, type NewMessage } from '../../sql/outbox/insert-outbox-messages.ts';
-import { readOutboxMessages } from '../../sql/outbox/read-outbox-messages.ts';
+import { insertOutboxMessages, readOutboxMessages, type NewMessage } from '../../sql/outbox.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { Session } from '../../sql/session.ts';
 import type { Raw } from '../../sql/statement.ts';

@@ -1,8 +1,8 @@
 import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
 import type { BoundedCount } from '../../../core/contracts/queries/lane-queries.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { countInRange } from '../../sql/search/count-in-range.ts';
-import { accessPathsFor, type IndexRange } from '../../sql/search/index-ranges.ts';
+import { countInRange } from '../../sql/search/queries.ts';
+import { accessPathsFor, type IndexRange } from '../../sql/search/ranges.ts';
 import type { Session } from '../../sql/session.ts';
 import { sql, type Statement } from '../../sql/statement.ts';
 

@@ -1,9 +1,9 @@
 import { microsOf } from '../../../core/basics/time.ts';
 import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
-import { hasOnly } from '../../sql/search/matching.ts';
-import { allLanes } from '../../sql/search/positions.ts';
+import { hasOnly } from '../../sql/search/filters.ts';
+import { allLanes } from '../../sql/search/ranges.ts';
 import type { DueTimesPart, SearchTimes } from '../../sql/search/search-statements.ts';
-import { oneOf } from '../../sql/one-of.ts';
+import { oneOf } from '../../sql/conditions.ts';
 import { sql, type Row } from '../../sql/statement.ts';
 import type { OrderParts, SearchOrder } from './search-order.ts';
 

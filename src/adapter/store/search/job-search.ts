@@ -9,11 +9,10 @@ import type {
 import { scopeHash } from '../../../core/job/scope.ts';
 import { storedMetadataOf } from '../../../core/job/stored-fields.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import { memberSetOf } from '../../sql/search/member-set.ts';
-import { matching } from '../../sql/search/matching.ts';
-import { afterCursor, orders } from '../../sql/search/positions.ts';
+import { memberSetOf } from '../../sql/search/queries.ts';
+import { matching } from '../../sql/search/filters.ts';
+import { afterCursor, countSets, orders, smallSetsFor, type SmallSet } from '../../sql/search/ranges.ts';
 import type { SearchStatements, SearchTimes } from '../../sql/search/search-statements.ts';
-import { countSets, smallSetsFor, type SmallSet } from '../../sql/search/small-sets.ts';
 import { toSnapshot } from '../../sql/job-row.ts';
 import type { Session } from '../../sql/session.ts';
 import { sql, type Row, type Statement } from '../../sql/statement.ts';

@@ -1,9 +1,13 @@
 import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
 import { microsOf, type Micros } from '../../../core/basics/time.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../../core/job/states.ts';
-import { createdAtBound, finishedAtBound } from '../../sql/search/time-bounds.ts';
-import { hasOnly } from '../../sql/search/matching.ts';
-import type { InstantRange, SearchTimes } from '../../sql/search/search-statements.ts';
+import {
+  createdAtBound,
+  finishedAtBound,
+  type InstantRange,
+  type SearchTimes,
+} from '../../sql/search/search-statements.ts';
+import { hasOnly } from '../../sql/search/filters.ts';
 import { sql, type Row } from '../../sql/statement.ts';
 import { byDueTime } from './due-order.ts';
 import type { OrderParts, SearchOrder } from './search-order.ts';

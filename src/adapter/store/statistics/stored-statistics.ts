@@ -1,12 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { PeriodCounts } from '../../../core/contracts/queries/statistics-queries.ts';
 import { nextTurn } from '../../../core/loops/next-turn.ts';
-import {
-  pruneStatistics,
-  readStatistics,
-  toPeriodCounts,
-  writeStatistics,
-} from '../../sql/statistics/statistics-rows.ts';
+import { pruneStatistics, readStatistics, toPeriodCounts, writeStatistics } from '../../sql/statistics.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 const readBatchSize = 500;

@@ -1,7 +1,7 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import { mayReadResults } from '../../sql/jobs/prunable-jobs.ts';
+import { mayReadResults } from '../../sql/retention.ts';
 import { sql, type Statement } from '../../sql/statement.ts';
-import { anyBatch, hasOwner } from '../../sql/steps/batch-owners.ts';
+import { anyBatch, hasOwner } from '../../sql/batches.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { readIfMigrated } from './read-if-migrated.ts';
 

@@ -4,9 +4,9 @@ import { scopeHash } from '../../../core/job/scope.ts';
 import type { JobState } from '../../../core/job/states.ts';
 import { batchCountsOf } from '../../../core/job/steps/step-rules.ts';
 import type { BatchCounts, Checkpoint } from '../../../core/job/steps/step.ts';
-import { missingParents } from '../../sql/dependencies/insert-dependencies.ts';
+import { missingParents } from '../../sql/dependencies.ts';
 import { sql } from '../../sql/statement.ts';
-import { countMembers, insertMembers, pendingMember, type BatchKey } from '../../sql/steps/batch-members.ts';
+import { countMembers, insertMembers, pendingMember, type BatchKey } from '../../sql/batches.ts';
 import type { TransitionDeps } from '../store-deps.ts';
 
 const membersPerInsert = 1000;

@@ -1,4 +1,4 @@
-import { pageOfStepOwners, type StepOwner } from '../../sql/steps/orphaned-steps.ts';
+import { pageOfStepOwners, type StepOwner } from '../../sql/steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 const beforeAll: StepOwner = { scope_hash: '', id: '', created_at: 0 };

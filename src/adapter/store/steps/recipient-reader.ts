@@ -3,8 +3,8 @@ import type { StepKind, StepState } from '../../../core/job/steps/step.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
 import type { RowKey } from '../../sql/job-row.ts';
 import { sql, type Row, type Run, type Statement } from '../../sql/statement.ts';
-import { readRecipient, readRecipientJob, readSignalStep, readStepUsage } from '../../sql/steps/signal-rows.ts';
-import { isStepOf } from '../../sql/steps/step-row.ts';
+import { readRecipient, readRecipientJob, readSignalStep, readStepUsage } from '../../sql/signals.ts';
+import { isStepOf } from '../../sql/steps.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 export interface Recipient extends Row {

@@ -3,7 +3,7 @@ import type { Redo } from '../../../core/contracts/step-store.ts';
 import { isRedone } from '../../../core/job/steps/step.ts';
 import { hashedKey } from '../../sql/job-row.ts';
 import type { Run } from '../../sql/statement.ts';
-import { isForgotten, readStepNames, reopenBatches } from '../../sql/steps/redo-steps.ts';
+import { isForgotten, readStepNames, reopenBatches } from '../../sql/steps.ts';
 import type { StoreDeps } from '../store-deps.ts';
 
 /** Implements `Redo`. Call it in the transaction that has requeued the job. */

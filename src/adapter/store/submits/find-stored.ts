@@ -4,9 +4,8 @@ import type { JobSnapshot, StageResult } from '../../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
 import { differencesBetween, type RequestFields } from '../../../core/stores/same-request.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
-import type { NewJobRow } from '../../sql/job-columns.ts';
-import { rowKey, toSnapshot } from '../../sql/job-row.ts';
-import { readStored, type WantedJobs } from '../../sql/jobs/read-jobs.ts';
+import { rowKey, toSnapshot, type NewJobRow } from '../../sql/job-row.ts';
+import { readStored, type WantedJobs } from '../../sql/jobs.ts';
 import type { Raw, Row, Run } from '../../sql/statement.ts';
 import type { Tables } from '../../sql/tables.ts';
 

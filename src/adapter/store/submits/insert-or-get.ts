@@ -24,8 +24,8 @@ import { newestOfKeys } from './newest-of-keys.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot } from '../../sql/job-row.ts';
 import type { Run } from '../../sql/statement.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
-import { deleteJobs } from '../../sql/jobs/delete-jobs.ts';
-import { insertDependencies, missingParents } from '../../sql/dependencies/insert-dependencies.ts';
+import { deleteJobs } from '../../sql/jobs.ts';
+import { insertDependencies, missingParents } from '../../sql/dependencies.ts';
 import type { Tables } from '../../sql/tables.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { compareTexts } from '../../../core/basics/text.ts';
-import type { NewJobRow } from '../../sql/job-columns.ts';
+import type { NewJobRow } from '../../sql/job-row.ts';
 
 /** Limits per statement on jobs, payload characters and dependency rows. */
 const maxRows = 1000;

@@ -6,11 +6,10 @@ import type { Submission } from '../../../core/job/submission.ts';
 import { isRejectedByDatabase } from '../../sql/database-errors.ts';
 import { dueHint, type Hints } from '../../../core/stores/notification-channel.ts';
 import { chunksOf } from './inserts.ts';
-import type { NewJobRow } from '../../sql/job-columns.ts';
-import { newJobRow, rowKey, snapshotOfNew } from '../../sql/job-row.ts';
+import { newJobRow, rowKey, snapshotOfNew, type NewJobRow } from '../../sql/job-row.ts';
 import type { Session } from '../../sql/session.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
-import { insertNewJobs } from '../../sql/jobs/insert-new-jobs.ts';
+import { insertNewJobs } from '../../sql/jobs.ts';
 
 export interface SubmitBatcherDeps {
   /** Creates the session for one batch. */

@@ -6,8 +6,7 @@ import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts
 import { isOrdered } from '../../../core/stores/key-order.ts';
 import { isUniqueViolation } from '../../sql/database-errors.ts';
 import type { SqlDialect } from '../../sql/dialect.ts';
-import type { NewJobRow } from '../../sql/job-columns.ts';
-import { newJobRow, snapshotOfNew } from '../../sql/job-row.ts';
+import { newJobRow, snapshotOfNew, type NewJobRow } from '../../sql/job-row.ts';
 import type { Session } from '../../sql/session.ts';
 import type { Run } from '../../sql/statement.ts';
 import { payloadChunksOf } from './inserts.ts';

@@ -8,11 +8,11 @@ import { creationTimeOf, orderedKeysOf } from '../../../core/stores/key-order.ts
 import { dueHint } from '../../../core/stores/notification-channel.ts';
 import { failureOf, failureSubmission } from '../../../core/transitions/failure-jobs.ts';
 import type { JobRecord, Transition } from '../../../core/transitions/transition.ts';
-import { readExecutorMetadata } from '../../sql/attempts/executors.ts';
+import { readExecutorMetadata } from '../../sql/executors.ts';
 import type { JobKeyRow } from '../../sql/dialect.ts';
 import { newJobRow } from '../../sql/job-row.ts';
-import { insertFailureJobs } from '../../sql/jobs/insert-failure-jobs.ts';
-import { readExecutors } from '../../sql/jobs/list-jobs.ts';
+import { insertFailureJobs } from '../../sql/jobs.ts';
+import { readExecutors } from '../../sql/search/queries.ts';
 import type { Run } from '../../sql/statement.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { newestOfKeys } from '../submits/newest-of-keys.ts';

@@ -11,7 +11,7 @@ import {
 } from '../../../core/transitions/operator-actions.ts';
 import { hashedKey, rowKeyOf } from '../../sql/job-row.ts';
 import { sessionWithin } from '../../sql/session.ts';
-import { cancelledChildren } from '../../sql/dependencies/cancelled-children.ts';
+import { cancelledChildren } from '../../sql/dependencies.ts';
 import { AuditTrail } from '../audit/audit-trail.ts';
 import type { Continuations } from '../continuations.ts';
 import { redoSteps } from '../steps/redo-steps.ts';

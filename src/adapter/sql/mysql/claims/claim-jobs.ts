@@ -1,6 +1,11 @@
-import type { Lane, LanePosition } from '../../claims/lane.ts';
-import { andUnkeyed, executorMayStart, queueMayStart } from '../../claims/may-start.ts';
-import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
+import {
+  andSuspicionAtMost,
+  andUnkeyed,
+  executorMayStart,
+  queueMayStart,
+  type Lane,
+  type LanePosition,
+} from '../../claims/conditions.ts';
 import type { Claim, JobKeyRow } from '../../dialect.ts';
 import { rowKey } from '../../job-row.ts';
 import { list, sql, type Row, type Run, type Statement } from '../../statement.ts';

@@ -1,5 +1,4 @@
-import type { LaneKey } from '../../claims/lane.ts';
-import { isStartable } from '../../claims/may-start.ts';
+import { isStartable, type LaneKey } from '../../claims/conditions.ts';
 import type { Poll } from '../../dialect.ts';
 import { list, Raw, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';

@@ -1,6 +1,6 @@
 import { v4 as uuidV4 } from 'uuid';
-import { recordStarts } from '../../attempts/record-attempts.ts';
-import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
+import { recordStarts } from '../../attempts.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../../claims/conditions.ts';
 import type { Claim, Start } from '../../dialect.ts';
 import { attemptColumns, type RowKey } from '../../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';

@@ -1,7 +1,6 @@
 import { isRealKey } from '../../../../core/job/limit.ts';
 import type { KeyClaim, ProposedKey } from '../../claims/key-statements.ts';
-import { isStartable, queueMayStart } from '../../claims/may-start.ts';
-import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
+import { andSuspicionAtMost, isStartable, queueMayStart } from '../../claims/conditions.ts';
 import { byClaimOrder } from '../../job-row.ts';
 import { list, Raw, sql, type Row, type Run } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';

@@ -1,9 +1,9 @@
 import { holdingStates } from '../../../../core/job/states.ts';
 import type { KeyStatements } from '../../claims/key-statements.ts';
-import type { LaneKey } from '../../claims/lane.ts';
-import { sweptKeys } from '../../claims/scan-keys.ts';
+import type { LaneKey } from '../../claims/conditions.ts';
+import { sweptKeys } from '../../claims/keyed.ts';
 import { numberOrNull } from '../../job-row.ts';
-import { isConfigured } from '../../limit-keys/key-settings.ts';
+import { isConfigured } from '../../limit-keys.ts';
 import { Raw, sql, type Row } from '../../statement.ts';
 import { joined } from '../../syntax.ts';
 import { byPrimaryKey, hasKeyOf, isOneOfJobs } from '../by-key.ts';

@@ -1,5 +1,5 @@
 import type { Micros } from '../../../../core/basics/time.ts';
-import type { LaneKey, LanePosition } from '../../claims/lane.ts';
+import type { LaneKey, LanePosition } from '../../claims/conditions.ts';
 import { Raw, sql, type Statement } from '../../statement.ts';
 import { joined } from '../../syntax.ts';
 import type { Tables } from '../../tables.ts';

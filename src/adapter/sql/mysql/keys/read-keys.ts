@@ -3,7 +3,7 @@ import type { StartQuestion } from '../../../../core/contracts/queries/limit-que
 import { effectiveLimit, isRealKey, type Limit } from '../../../../core/job/limit.ts';
 import { holdingStates } from '../../../../core/job/states.ts';
 import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../../core/stores/key-capacity.ts';
-import type { LaneKey } from '../../claims/lane.ts';
+import type { LaneKey } from '../../claims/conditions.ts';
 import { numberOrNull } from '../../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Statement } from '../../statement.ts';
 import { joined } from '../../syntax.ts';

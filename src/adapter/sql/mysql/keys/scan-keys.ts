@@ -1,6 +1,6 @@
-import { unlimitedRoom } from '../../claims/key-room.ts';
+import { unlimitedRoom } from '../../claims/keyed.ts';
 import type { KeyScan } from '../../claims/key-statements.ts';
-import type { LaneKey } from '../../claims/lane.ts';
+import type { LaneKey } from '../../claims/conditions.ts';
 import { sql, type Row, type Run } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { dueJobs, nextKeys, queuedIn, unionOfRanges } from './ranges.ts';

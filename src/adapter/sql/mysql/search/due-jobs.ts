@@ -1,7 +1,7 @@
 import { slicesOf } from '../../../../core/basics/slices.ts';
-import { beforeAllLanes } from '../../claims/lane.ts';
-import { snapshotColumns } from '../../job-columns.ts';
-import { afterCursor, allLanes, orders } from '../../search/positions.ts';
+import { beforeAllLanes } from '../../claims/conditions.ts';
+import { snapshotColumns } from '../../job-row.ts';
+import { afterCursor, allLanes, orders } from '../../search/ranges.ts';
 import type { DuePart, DueTimesPart, SearchTimes } from '../../search/search-statements.ts';
 import { Raw, sql, type Row, type Run, type Script, type Statement, type Value } from '../../statement.ts';
 import { unionAll, type Comparison } from '../../syntax.ts';

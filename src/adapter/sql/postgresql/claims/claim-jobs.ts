@@ -2,8 +2,8 @@ import { v4 as uuidV4 } from 'uuid';
 import type { Tables } from '../../tables.ts';
 import type { Claim } from '../../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
-import { hasState } from '../../has-state.ts';
-import { executorMayStart, isStartable } from '../../claims/may-start.ts';
+import { hasState } from '../../conditions.ts';
+import { executorMayStart, isStartable } from '../../claims/conditions.ts';
 import { lockDueJobs } from './lock-due-jobs.ts';
 import { startedJobs } from './started-jobs.ts';
 

@@ -2,9 +2,8 @@ import type { Micros } from '../../../../core/basics/time.ts';
 import type { Tables } from '../../tables.ts';
 import type { Claim, Lane, LanePosition } from '../../dialect.ts';
 import { Raw, sql, type Statement } from '../../statement.ts';
-import { hasState } from '../../has-state.ts';
-import { andUnkeyed, queueMayStart } from '../../claims/may-start.ts';
-import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
+import { hasState } from '../../conditions.ts';
+import { andSuspicionAtMost, andUnkeyed, queueMayStart } from '../../claims/conditions.ts';
 
 /**
  * Locks up to `limit` due jobs of the given lanes (a lane is one queue, name, version and priority) with SKIP LOCKED,

@@ -1,7 +1,7 @@
 import { isRealKey } from '../../../../core/job/limit.ts';
-import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
+import { jobsInTurns, keepOfStarted } from '../../claims/keyed.ts';
 import type { KeyClaim, KeyFragments, KeyStatements, ProposedKey } from '../../claims/key-statements.ts';
-import { standardKeyStatements } from '../../limit-keys/standard-key-statements.ts';
+import { standardKeyStatements } from '../../limit-keys.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { startDueJobs } from './claim-jobs.ts';

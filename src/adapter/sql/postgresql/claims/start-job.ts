@@ -1,9 +1,9 @@
 import type { Tables } from '../../tables.ts';
 import type { Start } from '../../dialect.ts';
 import { Raw, sql, type Statement } from '../../statement.ts';
-import { hasState } from '../../has-state.ts';
-import { executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
-import { keyRuleOf } from '../../claims/start-by-key.ts';
+import { hasState } from '../../conditions.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../../claims/conditions.ts';
+import { keyRuleOf } from '../../claims/keyed.ts';
 import { keyFragments } from './postgresql-keys.ts';
 import { startedJobs } from './started-jobs.ts';
 

@@ -1,5 +1,5 @@
 import { attemptColumnNames, attemptColumns } from '../../job-row.ts';
-import { recordStarts } from '../../attempts/record-attempts.ts';
+import { recordStarts } from '../../attempts.ts';
 import { sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 

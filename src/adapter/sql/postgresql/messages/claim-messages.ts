@@ -1,7 +1,7 @@
-import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox/outbox-claims.ts';
+import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
-import { hasState } from '../../has-state.ts';
+import { hasState } from '../../conditions.ts';
 
 /**
  * Claims outbox messages for a relay (`jobs.relay()`, which sends them). Uses SKIP LOCKED, so concurrent relays neither

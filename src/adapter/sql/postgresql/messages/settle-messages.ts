@@ -1,4 +1,4 @@
-import { outcomeAssignments, type MessageOutcomeRow } from '../../outbox/outbox-claims.ts';
+import { outcomeAssignments, type MessageOutcomeRow } from '../../outbox.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 

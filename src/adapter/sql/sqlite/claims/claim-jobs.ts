@@ -3,8 +3,13 @@ import type { Tables } from '../../tables.ts';
 import type { Claim, Lane } from '../../dialect.ts';
 import { opaqueLimit } from '../../syntax.ts';
 import { prepared, Raw, sql, type Statement } from '../../statement.ts';
-import { andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../../claims/may-start.ts';
-import { andSuspicionAtMost } from '../../claims/suspicion-at-most.ts';
+import {
+  andSuspicionAtMost,
+  andUnkeyed,
+  executorMayStart,
+  isStartable,
+  queueMayStart,
+} from '../../claims/conditions.ts';
 
 /** A random UUIDv4, evaluated per row. */
 const newToken = new Raw(

@@ -1,6 +1,6 @@
-import { jobsInTurns, keepOfStarted } from '../../claims/jobs-in-turns.ts';
+import { jobsInTurns, keepOfStarted } from '../../claims/keyed.ts';
 import type { KeyFragments, KeyStatements } from '../../claims/key-statements.ts';
-import { standardKeyStatements } from '../../limit-keys/standard-key-statements.ts';
+import { standardKeyStatements } from '../../limit-keys.ts';
 import { opaqueLimit } from '../../syntax.ts';
 import { prepared, Raw, sql } from '../../statement.ts';
 import { startDueJobs } from './claim-jobs.ts';

@@ -1,5 +1,5 @@
 import type { Session } from '../../session.ts';
-import { recordStarts } from '../../attempts/record-attempts.ts';
+import { recordStarts } from '../../attempts.ts';
 import { prepared, sql, type Row, type Statement } from '../../statement.ts';
 
 /**

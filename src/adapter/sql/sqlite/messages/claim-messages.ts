@@ -1,8 +1,8 @@
-import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox/outbox-claims.ts';
+import { abandonedError, claimedColumns, type MessageClaim } from '../../outbox.ts';
 import { opaqueLimit } from '../../syntax.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
-import { hasState } from '../../has-state.ts';
+import { hasState } from '../../conditions.ts';
 
 /**
  * Claims outbox messages for a relay (`jobs.relay()`, which sends them). A message that is still `sending` was

@@ -1,8 +1,8 @@
-import { outcomeAssignments, outcomeColumns, type MessageOutcomeRow } from '../../outbox/outbox-claims.ts';
+import { outcomeAssignments, outcomeColumns, type MessageOutcomeRow } from '../../outbox.ts';
 import { prepared, sql, type Statement } from '../../statement.ts';
 import type { Tables } from '../../tables.ts';
 import { jsonRows } from '../json-rows.ts';
-import { hasState } from '../../has-state.ts';
+import { hasState } from '../../conditions.ts';
 
 /** Records the outcomes of sending the messages that an outbox relay (`jobs.relay()`) has claimed. */
 export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {

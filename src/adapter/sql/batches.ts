@@ -1,0 +1,174 @@
+import type { Micros } from '../../core/basics/time.ts';
+import { endedMemberStates } from '../../core/job/steps/step-rules.ts';
+import { isBatch, stateOfParent, type DependenciesBy } from './dependencies.ts';
+import { list, sql, type Command, type Row, type Statement } from './statement.ts';
+import type { Tables } from './tables.ts';
+
+/** The scope hash and the id of a batch, as SQL expressions. */
+export interface BatchKey {
+  readonly scopeHash: Statement;
+  readonly id: Statement;
+}
+
+/** Returns a row for each job that wasn't a member yet. */
+export function insertMembers(t: Tables, scopeHash: string, batchId: string, ids: readonly string[]): Command {
+  return t.syntax.insertNew({
+    table: t.dependency,
+    columns: ['scope_hash', 'job_id', 'parent_id'],
+    rows: ids.map(id => [scopeHash, batchId, id]),
+    returning: ['parent_id'],
+  });
+}
+
+/** Counts the members by state. A deleted job that is still a member hadn't succeeded, and counts as cancelled. */
+export function countMembers(t: Tables, batch: BatchKey): Statement {
+  return sql`
+    select state, count(*) as count
+    from (
+      select ${stateOfParent(t, 'cancelled')} as state
+      from ${t.dependency} d ${t.syntax.useIndex('primary')}
+      where ${isInBatch(t, batch)}
+      order by d.job_id
+    ) members
+    group by state
+  `;
+}
+
+/**
+ * The probe: selects the pending member with the highest id. Generated ids ascend, so that one usually ends last, and
+ * is the first row that is read.
+ *
+ * @param from the highest id to read
+ */
+export function pendingMember(t: Tables, batch: BatchKey, from?: Statement): Statement {
+  return sql`
+    select d.parent_id
+    from ${t.dependency} d ${t.syntax.useIndex('primary')}
+    where ${isInBatch(t, batch, from)} and ${stateOfParent(t, 'cancelled')} not in (${list(endedMemberStates)})
+    order by d.job_id desc, d.parent_id desc
+    limit 1
+  `;
+}
+
+/**
+ * The distinct `batch_id`s among `children` (see `SqlDialect.childrenOf`), and one null if there are jobs among them.
+ */
+export function batchesAmong(children: Statement): Statement {
+  return sql`select distinct case when ${isBatch('c.job_id')} then c.job_id end as batch_id from (${children}) c`;
+}
+
+/**
+ * A range of the primary key, to be read in its order. With an equality, the table's other index would provide the
+ * order too, and without statistics PostgreSQL may read the whole scope through it.
+ */
+function isInBatch(t: Tables, { scopeHash, id }: BatchKey, from?: Statement): Statement {
+  const isBelowEnd =
+    from === undefined ? sql`d.job_id <= ${id}` : t.syntax.compare(['d.job_id', 'd.parent_id'], '<=', [id, from]);
+  return sql`d.scope_hash = ${scopeHash} and d.job_id >= ${id} and ${isBelowEnd}`;
+}
+
+/**
+ * The value of `expression` for the job `o` that owns the step `s`; null if that job was deleted. The creation time is
+ * not in the `where` clause, where it would offer the planner another index.
+ */
+function ofOwner(t: Tables, expression: Statement): Statement {
+  return sql`(
+    select case when o.created_at = s.job_created_at then ${expression} end
+    from ${t.job} o where o.scope_hash = s.scope_hash and o.id = s.job_id
+  )`;
+}
+
+/**
+ * Whether a job of the enclosing query is a member of a batch whose owner `o` meets a condition. Subqueries, because
+ * without statistics a join may read all batches for each job.
+ */
+export function hasOwner(
+  t: Tables,
+  dependenciesBy: DependenciesBy,
+  member: Parameters<DependenciesBy>[2],
+  condition: Statement,
+): Statement {
+  const ofBatch = t.syntax.seekAny(
+    's.state',
+    [`'open'`, `'done'`],
+    hasState => sql`(
+      select ${ofOwner(t, condition)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
+      where ${hasState} and s.batch_id = d.job_id limit 1
+    )`,
+  );
+
+  return sql`(
+    select 1 ${dependenciesBy(t, 'parent_id', member)}
+      and ${isBatch('d.job_id')} and ${ofBatch}
+    limit 1
+  ) is not null`;
+}
+
+/** Selects a row if any job has a batch. */
+export function anyBatch(t: Tables): Statement {
+  return sql`
+    select batch_id from ${t.step} ${t.syntax.useIndex('durable_job_step_batch')}
+    where batch_id is not null ${t.syntax.indexPrefix(`state in ('open', 'done')`)} order by state, batch_id limit 1
+  `;
+}
+
+export interface ProbedBatch extends Row {
+  readonly batch_id: string;
+  readonly total: number;
+  readonly job_id: string;
+  /** The owner's scope; null if it doesn't wait for the batch, which then isn't probed. */
+  readonly scope: string | null;
+  /** The member at which the last probe stopped. */
+  readonly position: string | null;
+  readonly pending: string | null;
+}
+
+/**
+ * These batches, to be probed if their owner is suspended or about to be. An owner that is due needs no wake-up, because
+ * it probes the batch itself after it has set its next due time.
+ */
+export function batchesWithIds(t: Tables, batchIds: readonly string[], now: Micros): Statement {
+  return openBatches(t, sql`s.batch_id in (${list(batchIds)})`, batchIds.length, sql`o.next_run_at > ${now}`);
+}
+
+/**
+ * A page of all open batches. It leaves out owners with another due time than the wait's deadline, or every
+ * sweep would cut short the backoff of an owner that fails before it gets to its wait.
+ */
+export function batchesAfter(t: Tables, after: string, limit: number, now: Micros): Statement {
+  return openBatches(t, sql`s.batch_id > ${after}`, limit, sql`o.next_run_at > ${now} and o.next_run_at = s.deadline`);
+}
+
+export function isOpenBatch(batchId: string): Statement {
+  return sql`state = 'open' and batch_id = ${batchId}`;
+}
+
+/** See `StepStatements.probe`. */
+export function withPendingMembers(t: Tables, batches: Statement): Statement {
+  const batch = { scopeHash: sql`b.scope_hash`, id: sql`b.batch_id` };
+  // SQLite seeks by the second value of a row only if that is an expression, and not a column.
+  const position = sql`b.position || ''`;
+
+  return sql`
+    select b.batch_id, b.total, b.job_id, b.scope, b.position,
+           case when b.scope is null then null
+                when b.position is null then (${pendingMember(t, batch)})
+                else (${pendingMember(t, batch, position)}) end as pending
+    from (${batches}) b
+    order by b.batch_id
+  `;
+}
+
+/** Selects `scope_hash`, and the columns of a `ProbedBatch` but `pending`. */
+function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: Statement): Statement {
+  const isWaiting = sql`s.deadline is not null and o.state in ('queued', 'running') and ${isSuspended}`;
+
+  return sql`
+    select s.scope_hash, s.job_id, s.batch_id, s.total, s.value as position,
+           ${ofOwner(t, sql`case when ${isWaiting} then o.scope end`)} as scope
+    from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
+    where s.state = 'open' and s.batch_id is not null and ${isAsked}
+    order by s.batch_id
+    limit ${t.syntax.limit(limit)}
+  `;
+}

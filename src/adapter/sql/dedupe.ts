@@ -1,0 +1,100 @@
+import { hasState } from './conditions.ts';
+import { snapshotColumns } from './job-row.ts';
+import { list, Raw, sql, type Command, type Row, type Run, type Statement } from './statement.ts';
+import type { Tables } from './tables.ts';
+
+/** The statements of a merge (see `Merges`) that differ between databases. */
+export interface MergeStatements {
+  /**
+   * Runs `work` as a merge's own transaction. Once `lockAwaiting` has returned jobs of a key, no other merge of that key
+   * proceeds. Each wait for a lock is limited to `waitMs`, or to the database's shortest timeout.
+   */
+  exclusively<T>(run: Run, keys: MergedKeys, work: (run: Run) => Promise<T>): Promise<T>;
+  /** Locks the mergeable awaiting jobs of these keys, and reads them for `toMergedRow` and `SqlDialect.writeJobs`. */
+  lockAwaiting(tables: Tables, hashes: readonly string[]): Command;
+  /** Deletes those of the jobs that still have this revision, and returns their `scope_hash`, `id` and `is_parent`. */
+  deleteUnchanged(tables: Tables, jobs: readonly JobRevision[]): Command;
+  /** Runs before these locked jobs take their keys. */
+  beforeTakingKeys?(tables: Tables, jobs: readonly Row[]): Command;
+}
+
+interface MergedKeys {
+  readonly tables: Tables;
+  readonly hashes: readonly string[];
+  readonly waitMs: number;
+}
+
+interface JobRevision {
+  readonly scope_hash: string;
+  readonly id: string;
+  readonly revision: number;
+}
+
+/** The SQL form of `isMergeable`. A key can't match the pattern, because JSON escapes its quotes. */
+export function isMergeableRow(alias: string): Raw {
+  return new Raw(`${alias}.dedupe like '%"while":"waiting"%'`);
+}
+
+/**
+ * The jobs `j` that wait for a merge or for their key: a range of `durable_job_dedupe`. That index also has the retried
+ * jobs, which run without their key. Its predicate doesn't name the state, or PostgreSQL could use
+ * `durable_job_awaiting` for the same queries, and would scan all of it if its statistics show no awaiting job.
+ */
+export const isAwaitingKey = sql`
+  j.dedupe_hash is not null and j.unique_hash is null and j.finished_at is null
+  and ${hasState('j.state', 'awaiting')} and ${isMergeableRow('j')}
+`;
+
+/** The columns of a job `j` that a merge reads. */
+export const mergedColumns = new Raw(
+  `j.scope_hash, j.id, j.scope, j.name, j.version, j.queue, j.priority, j.state, j.attempt_count, j.revision,
+   j.created_at, j.next_run_at, j.retry_until, j.dedupe_hash, j.dedupe`,
+);
+
+/** The `from` clause and the rest of a query for the awaiting jobs `j` of these keys. */
+export function awaitingOfKeys(t: Tables, hashes: readonly string[]): Statement {
+  return sql`
+    from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
+    where j.dedupe_hash in (${list(hashes)}) and ${isAwaitingKey} order by j.dedupe_hash
+  `;
+}
+
+/** Those of the keys that have an awaiting job. */
+export function awaitedKeys(t: Tables, hashes: readonly string[]): Statement {
+  return sql`select distinct j.dedupe_hash ${awaitingOfKeys(t, hashes)}`;
+}
+
+/** The jobs that hold these keys. */
+export function holdersOfKeys(t: Tables, hashes: readonly string[]): Statement {
+  return sql`
+    select ${mergedColumns}, j.unique_hash from ${t.job} j ${t.syntax.useIndex('durable_job_unique')}
+    where j.unique_hash in (${list(hashes)})
+  `;
+}
+
+/**
+ * The keys after `after` whose merge was lost: they have an awaiting job, and no started holder, whose end would merge
+ * them. While nothing awaits a key, this reads one page of an empty index.
+ */
+export function unmergedKeys(t: Tables, after: string, limit: number): Statement {
+  return sql`
+    select distinct j.dedupe_hash from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
+    where j.dedupe_hash > ${after} and ${isAwaitingKey}
+      and coalesce((
+        select h.state = 'queued' and h.attempt_count = 0 from ${t.job} h ${t.syntax.useIndex('durable_job_unique')}
+        where h.unique_hash = j.dedupe_hash
+      ), true)
+    order by j.dedupe_hash
+    limit ${limit}
+  `;
+}
+
+/** The snapshots of a key's holder and its awaiting jobs, oldest first. */
+export function listByKey(t: Tables, hash: string): Statement {
+  return sql`
+    select ${snapshotColumns('j')} from ${t.job} j where j.unique_hash = ${hash}
+    union all
+    select * from (select ${snapshotColumns('j')} ${awaitingOfKeys(t, [hash])}) as awaiting
+    order by created_at
+  `;
+}

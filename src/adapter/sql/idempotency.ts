@@ -1,0 +1,112 @@
+import type { Micros } from '../../core/basics/time.ts';
+import { hasState } from './conditions.ts';
+import { sql, type Command, type Statement } from './statement.ts';
+import type { Tables } from './tables.ts';
+
+/** An idempotency key of `job.once()`, and the job key and fencing token of the attempt that requests it. */
+export interface KeyRequest {
+  readonly keyHash: string;
+  readonly key: string;
+  readonly scopeHash: string;
+  readonly id: string;
+  readonly token: string;
+}
+
+/**
+ * Claims a free or expired idempotency key for an attempt that owns its job. A key also counts as free if it is held by
+ * the attempt itself, or under `endedToken`: the fencing token of a holder that the caller knows to have ended.
+ *
+ * This statement doesn't check whether the holder has ended. PostgreSQL sees the latest claim row but reads jobs from
+ * the statement's snapshot, so an attempt that started and claimed the key in the meantime would appear to have ended.
+ */
+export function claimKey(
+  t: Tables,
+  { keyHash, key, scopeHash, id, token }: KeyRequest,
+  endedToken: string | null,
+  expiresAt: Micros,
+  now: Micros,
+): Command {
+  return t.syntax.insertOrUpdate({
+    table: t.idempotency,
+    alias: 'c',
+    key: { key_hash: keyHash },
+    columns: ['key_hash', 'scope', 'key', 'state', 'owner_job_id', 'owner_token', 'claim_expires_at'],
+    row: sql`
+      select ${keyHash}, j.scope, ${key}, 'in_progress', j.id, j.attempt_token, ${expiresAt}
+      from ${t.job} j
+      where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
+    `,
+    set: sql`
+      state = 'in_progress', owner_job_id = ${id}, owner_token = ${token}, claim_expires_at = ${expiresAt},
+      result_expires_at = null, value = null
+    `,
+    where: sql`
+      c.result_expires_at <= ${now} or c.claim_expires_at <= ${now}
+        or (c.state = 'in_progress' and c.owner_token in (${token}, ${endedToken ?? token}))
+    `,
+  });
+}
+
+/**
+ * Reads an idempotency key and whether its holder still owns its job. Returns no row if the requesting attempt no
+ * longer owns its own job.
+ */
+export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest): Statement {
+  return sql`
+    select c.state, c.owner_token, c.claim_expires_at, c.result_expires_at, c.value,
+           exists (
+             select 1 from ${t.job} o
+             where o.scope_hash = ${scopeHash} and o.id = c.owner_job_id and ${hasState('o.state', 'running')} and o.attempt_token = c.owner_token
+           ) as is_held
+    from ${t.job} j
+    left join ${t.idempotency} c on c.key_hash = ${keyHash}
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
+  `;
+}
+
+export function completeKey(
+  t: Tables,
+  { keyHash, scopeHash, id, token }: KeyRequest,
+  value: string | null,
+  expiresAt: Micros,
+): Command {
+  return t.syntax.update({
+    table: t.idempotency,
+    key: ['key_hash'],
+    set: sql`state = 'completed', claim_expires_at = null, result_expires_at = ${expiresAt}, value = ${value}`,
+    where: sql`
+      key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
+      and exists (
+        select 1 from ${t.job} j
+        where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
+      )
+    `,
+  });
+}
+
+export function releaseKey(t: Tables, { keyHash, token }: KeyRequest): Statement {
+  return sql`
+    delete from ${t.idempotency} where key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
+  `;
+}
+
+/**
+ * Deletes expired results and claims. The expiry is checked again on delete, because a key may be claimed after it was
+ * selected; `is true` keeps the plan on the primary key.
+ */
+export function pruneKeys(t: Tables, limit: number, now: Micros): Command {
+  const expired = (at: Statement) => sql`
+    select key_hash from ${t.idempotency} where ${at} <= ${now} order by ${at} limit ${limit}
+  `;
+
+  return t.syntax.delete({
+    table: t.idempotency,
+    key: ['key_hash'],
+    chosen: sql`
+      select key_hash from (${expired(sql`result_expires_at`)}) as results
+      union all select key_hash from (${expired(sql`claim_expires_at`)}) as claims
+      limit ${limit}
+    `,
+    where: sql`(result_expires_at <= ${now} or claim_expires_at <= ${now}) is true`,
+  });
+}

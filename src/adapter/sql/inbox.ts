@@ -1,0 +1,361 @@
+import type { Micros } from '../../core/basics/time.ts';
+import type { InboxFilter, StuckCriteria } from '../../core/contracts/messages/inbox-queries.ts';
+import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
+import type { Delivery } from '../../core/messages/message.ts';
+import { oneOf } from './conditions.ts';
+import { sql, values, type Command, type Statement } from './statement.ts';
+import type { Update } from './syntax.ts';
+import type { Tables } from './tables.ts';
+
+/**
+ * The `last_error` after a lease has expired. It marks the message as a suspect (it may have crashed its process), so
+ * the text must never change: stored rows are compared with it.
+ */
+export const leaseExpiredError =
+  'The lease expired before the callback ended: its process crashed, was blocked or lost the database.';
+
+/** The error that the dead-letter list shows for a message that reached its broker's delivery limit. */
+export const discardedError =
+  "The message reached its queue's delivery limit before it was processed, so the broker discards or dead-letters it " +
+  'instead of redelivering it. Replay it, or publish it again.';
+
+/** A delivery's lease on a message for one consumer. Every write to the row checks the fencing token. */
+export interface Receipt {
+  readonly messageId: string;
+  readonly consumer: string;
+  readonly token: string;
+  readonly leaseUntil: Micros;
+  /** Failures recorded before this delivery. */
+  readonly failureCount: number;
+  readonly lastError: string | null;
+}
+
+/**
+ * The result of trying to lease a message for a consumer. `busy`: another delivery holds the lease, or the retry isn't
+ * due; `until` is when that wait ends, as far as is known.
+ */
+export type Acquired =
+  | { readonly answer: 'acquired'; readonly receipt: Receipt }
+  | { readonly answer: 'busy'; readonly until: Micros }
+  | { readonly answer: 'already_processed' }
+  | { readonly answer: 'dead_lettered'; readonly error?: Error };
+
+/**
+ * Inserts the receipt (inbox row) for a message's first delivery to a consumer. Of two concurrent deliveries, one gets
+ * the row; the other waits and gets none.
+ */
+export function insertReceipt(
+  t: Tables,
+  { messageId, consumer, name, version, contentHash }: Delivery,
+  { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
+  now: Micros,
+): Command {
+  const row = {
+    message_id: messageId,
+    consumer,
+    name,
+    version,
+    content_hash: contentHash,
+    state: 'processing',
+    token,
+    lease_until: leaseUntil,
+    failure_count: 0,
+    received_at: now,
+  };
+
+  return t.syntax.insertNew({
+    table: t.inbox,
+    columns: Object.keys(row),
+    rows: [Object.values(row)],
+    returning: ['failure_count'],
+  });
+}
+
+export function readReceipt({ inbox }: Tables, { messageId, consumer }: Delivery): Statement {
+  return sql`
+    select name, version, content_hash as "contentHash", state, last_error as "lastError",
+      coalesce(lease_until, next_attempt_at) as "busyUntil"
+    from ${inbox}
+    where message_id = ${messageId} and consumer = ${consumer}
+  `;
+}
+
+/**
+ * Acquires a suspect: a message whose lease expired, so it may have crashed its process. The expired lease counts as a
+ * failure; a suspect that was only postponed keeps its count.
+ *
+ * `next_attempt_at` on a `processing` receipt (inbox row) records that its consumer runs no other suspect during this
+ * try. Version 0.2 of this library doesn't isolate suspects, and clears that column when it takes a receipt over.
+ */
+export function takeOverReceipt(
+  t: Tables,
+  delivery: Delivery,
+  { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
+  now: Micros,
+): Command {
+  return updateReceipt(t, delivery, {
+    set: sql`
+      failure_count = failure_count + case when state = 'processing' then 1 else 0 end, last_error = ${leaseExpiredError},
+      state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = ${now}
+    `,
+    where: sql`
+      (state = 'processing' and lease_until <= ${now})
+      or (state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and last_error = ${leaseExpiredError})
+    `,
+    returning: sql`failure_count, last_error`,
+  });
+}
+
+/** Acquires a message whose retry is due, unless it is suspected of crashing its process (see `takeOverReceipt`). */
+export function reclaimReceipt(
+  t: Tables,
+  delivery: Delivery,
+  { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
+  now: Micros,
+): Command {
+  const { name, version, contentHash } = delivery;
+
+  return updateReceipt(t, delivery, {
+    set: sql`state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = null`,
+    where: sql`
+      name = ${name} and version = ${version} and content_hash = ${contentHash}
+      and state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and coalesce(last_error, '') <> ${leaseExpiredError}
+    `,
+    returning: sql`failure_count, last_error`,
+  });
+}
+
+/**
+ * Extends a delivery's lease on a message's inbox row. An expired lease can't be renewed, even if no other delivery has
+ * taken the message.
+ */
+export function renewReceipt(t: Tables, receipt: Receipt, until: Micros, now: Micros): Command {
+  const set = sql`lease_until = ${until}`;
+
+  return updateLeasedReceipt(t, receipt, now, set);
+}
+
+/**
+ * Marks a message's inbox row as processed, in the same transaction as the consumer's writes. If no row is returned,
+ * this delivery has lost its lease and must not commit.
+ */
+export function completeReceipt(t: Tables, receipt: Receipt, now: Micros): Command {
+  const set = sql`state = 'processed', token = null, lease_until = null, next_attempt_at = null, finished_at = ${now}`;
+
+  return updateLeasedReceipt(t, receipt, now, set);
+}
+
+/**
+ * Records that a consumer failed to process a message. Its inbox row is `failed` until `nextAttemptAt`, or
+ * dead-lettered if that is null.
+ */
+export function failReceipt(
+  t: Tables,
+  receipt: Receipt,
+  error: string,
+  nextAttemptAt: Micros | null,
+  now: Micros,
+): Command {
+  const isDead = nextAttemptAt === null;
+
+  const set = sql`
+    state = ${isDead ? 'dead_lettered' : 'failed'}, token = null, lease_until = null,
+    failure_count = failure_count + 1, last_error = ${error},
+    next_attempt_at = ${nextAttemptAt}, finished_at = coalesce(${isDead ? now : null}, finished_at)
+  `;
+
+  return updateLeasedReceipt(t, receipt, now, set);
+}
+
+/**
+ * Releases a delivery's lease on a received message without counting a failure. The message waits in the state `failed`
+ * until `nextAttemptAt`.
+ */
+export function postponeReceipt(t: Tables, receipt: Receipt, nextAttemptAt: Micros, now: Micros): Command {
+  const set = sql`state = 'failed', token = null, lease_until = null, next_attempt_at = ${nextAttemptAt}`;
+
+  return updateLeasedReceipt(t, receipt, now, set);
+}
+
+/**
+ * Dead-letters a suspect: a message that may have crashed its process. It must have reached `maxFailures`, and its
+ * lease must have expired in a try during which its consumer handled no other suspect, which `takeOverReceipt` records
+ * by setting `next_attempt_at`.
+ */
+export function deadLetterSuspect(t: Tables, delivery: Delivery, maxFailures: number, now: Micros): Command {
+  return updateReceipt(t, delivery, {
+    set: sql`
+      state = 'dead_lettered', token = null, lease_until = null, next_attempt_at = null,
+      failure_count = failure_count + 1, finished_at = ${now}
+    `,
+    where: sql`
+      state = 'processing' and lease_until <= ${now}
+      and next_attempt_at is not null and failure_count >= ${maxFailures}
+    `,
+  });
+}
+
+/**
+ * Marks a message that its broker is about to discard: sets `finished_at` on its unfinished inbox row. The state stays,
+ * so the mark survives a process crash during the last delivery, and every version of this library handles a later
+ * delivery as usual.
+ */
+export function markDiscarded(
+  t: Tables,
+  { messageId, consumer, name, version, contentHash }: Delivery,
+  now: Micros,
+): Command {
+  const key = { message_id: messageId, consumer };
+  const row = {
+    ...key,
+    name,
+    version,
+    content_hash: contentHash,
+    state: 'failed',
+    failure_count: 0,
+    next_attempt_at: now,
+    received_at: now,
+    finished_at: now,
+  };
+
+  return t.syntax.insertOrUpdate({
+    table: t.inbox,
+    alias: 'receipt',
+    key,
+    columns: Object.keys(row),
+    row: values([Object.values(row)]),
+    set: sql`finished_at = ${now}`,
+    where: sql`receipt.finished_at is null and receipt.state in ('processing', 'failed')`,
+  });
+}
+
+const receiptKey = ['message_id', 'consumer'];
+
+/** Updates a message's receipt (inbox row) for one consumer. Returns no row unless it meets `where`. */
+function updateReceipt(
+  t: Tables,
+  { messageId, consumer }: Pick<Receipt, 'messageId' | 'consumer'>,
+  { where, ...update }: Pick<Update, 'set' | 'where' | 'returning'>,
+): Command {
+  return t.syntax.update({
+    table: t.inbox,
+    key: receiptKey,
+    where: sql`message_id = ${messageId} and consumer = ${consumer} and (${where})`,
+    ...update,
+  });
+}
+
+/** Updates a receipt only while the delivery holds its lease. */
+function updateLeasedReceipt(t: Tables, receipt: Receipt, now: Micros, set: Statement): Command {
+  const where = sql`token = ${receipt.token} and state = 'processing' and lease_until > ${now}`;
+
+  return updateReceipt(t, receipt, { set, where });
+}
+
+/**
+ * Deletes the receipts (inbox rows) of messages processed before a time. Dead letters are kept for an operator. Each
+ * row is checked again, because a redelivery may have replaced it; `is true` keeps the plan on the primary key.
+ */
+export function deleteReceipts({ inbox, syntax }: Tables, before: Micros, limit: number): Command {
+  const isOld = sql`state = 'processed' and finished_at is not null and finished_at < ${before}`;
+
+  return syntax.delete({
+    table: inbox,
+    key: receiptKey,
+    chosen: sql`select message_id, consumer from ${inbox} where ${isOld} order by finished_at limit ${limit}`,
+    where: sql`(${isOld}) is true`,
+  });
+}
+
+/**
+ * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the most recent first. Each state
+ * is read separately, in the order of the index on `(state, finished_at)`.
+ */
+export function listDeadLettered(
+  { inbox }: Tables,
+  { consumers, names }: InboxFilter,
+  after: MessagePosition | null,
+  limit: number,
+): Statement {
+  // Not every database derives an index range from a row comparison.
+  const position =
+    after === null
+      ? sql``
+      : sql`and finished_at <= ${after.at} and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
+
+  const newest = (state: Statement) => sql`
+    select message_id, consumer, name, version, state, failure_count, last_error, received_at, finished_at
+    from ${inbox}
+    where state = ${state} and finished_at is not null
+      ${oneOf(sql`consumer`, consumers)} ${oneOf(sql`name`, names)} ${position}
+    order by finished_at desc, message_id desc, consumer desc
+    limit ${limit}
+  `;
+
+  return sql`
+    select * from (${newest(sql`'dead_lettered'`)}) as dead
+    union all select * from (${newest(sql`'failed'`)}) as waiting
+    union all select * from (${newest(sql`'processing'`)}) as running
+    order by finished_at desc, message_id desc, consumer desc
+    limit ${limit}
+  `;
+}
+
+/**
+ * Resets the failure count of a message that `listDeadLettered` lists and makes it due now, so that the next delivery
+ * acquires it. Returns no row for any other message.
+ */
+export function reviveReceipt(t: Tables, messageId: string, consumer: string, now: Micros): Command {
+  return updateReceipt(
+    t,
+    { messageId, consumer },
+    {
+      set: sql`
+      state = 'failed', token = null, lease_until = null, failure_count = 0, next_attempt_at = ${now}, finished_at = null
+    `,
+      where: sql`state = 'dead_lettered' or (state <> 'processed' and finished_at is not null)`,
+      returning: sql`name, version, content_hash as "contentHash"`,
+    },
+  );
+}
+
+export function receiptExists({ inbox }: Tables, messageId: string, consumer: string): Statement {
+  return sql`select 1 as found from ${inbox} where message_id = ${messageId} and consumer = ${consumer}`;
+}
+
+/**
+ * Resends an outbox message that was already sent. It keeps `created_at`, by which the messages of one ordering key are
+ * sent in order.
+ */
+export function resendSentMessage(t: Tables, id: string, documentSha256: string, now: Micros): Command {
+  return t.syntax.update({
+    table: t.outbox,
+    key: ['id'],
+    set: sql`state = 'pending', next_send_at = ${now}, failure_count = 0, finished_at = null, receipt = null`,
+    where: sql`id = ${id} and document_sha256 = ${documentSha256} and state = 'sent'`,
+  });
+}
+
+/**
+ * Checks that the inbox is writable. No id is empty, so no row changes, but unlike a read it fails on a standby or
+ * without the UPDATE privilege.
+ */
+export function probeInbox({ inbox }: Tables): Statement {
+  return sql`update ${inbox} set token = null where message_id = '' and consumer = ''`;
+}
+
+/**
+ * Selects the consumer of each unfinished inbox row that has failed too often or is overdue.
+ *
+ * @param recent a bounded part of the inbox, because no index covers unfinished rows
+ */
+export function stuckReceipts(recent: Statement, criteria: StuckCriteria, limit: number): Statement {
+  const dueAt = sql`coalesce(lease_until, next_attempt_at)`;
+
+  return sql`
+    select consumer from (${recent}) as recent
+    where finished_at is null and ${dueAt} >= ${criteria.dueFrom}
+      and (failure_count >= ${criteria.failures} or ${dueAt} < ${criteria.overdueBefore})
+    limit ${limit}
+  `;
+}

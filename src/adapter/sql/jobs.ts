@@ -1,0 +1,181 @@
+import {
+  insertedColumns,
+  insertedNames,
+  insertedValues,
+  jobColumns,
+  snapshotColumns,
+  type NewJobRow,
+} from './job-row.ts';
+import { list, prepared, Raw, sql, type Command, type Statement } from './statement.ts';
+import { joined } from './syntax.ts';
+import type { Tables } from './tables.ts';
+
+/**
+ * Inserts one job, unless its primary key or unique key is taken. It binds plain values instead of the JSON parameter
+ * of `insertJobs`, which halves PostgreSQL's planning time.
+ */
+export function insertJob(t: Tables, row: NewJobRow): Statement {
+  return prepared(sql`
+    insert into ${t.job} (${insertedColumns})
+    select ${list(insertedValues(row))}
+    where not exists (select 1 from ${t.job} j where j.scope_hash = ${row.scope_hash} and j.id = ${row.id})
+      ${row.unique_hash === null ? sql`` : sql`and not exists (select 1 from ${t.job} j where j.unique_hash = ${row.unique_hash})`}
+    on conflict do nothing
+    returning scope_hash, id
+  `);
+}
+
+/** Batches up to this size are prepared, as one statement per size. */
+const maxPreparedRows = 10;
+
+/**
+ * Inserts jobs whose ids are expected to be new. Omitting the `not exists` checks for taken keys that `insertJobs`
+ * makes more than halves the planning work, and `on conflict` still skips a job that exists already. Only for the
+ * library's own transactions, which are READ COMMITTED: under REPEATABLE READ, `on conflict` can raise a serialization
+ * error. If a job exists, others may be skipped too.
+ */
+export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command {
+  const insert = t.syntax.insertNew({
+    table: t.job,
+    columns: insertedNames,
+    rows: rows.map(insertedValues),
+    returning: ['scope_hash', 'id'],
+    maySkipOthers: true,
+  });
+
+  return rows.length <= maxPreparedRows ? prepared(insert) : insert;
+}
+
+interface FailureJobRow {
+  readonly row: NewJobRow;
+  /** The primary key of the job that failed. */
+  readonly original: { readonly scope_hash: string; readonly id: string };
+  /** The JSON of the `failure` column. */
+  readonly failure: string;
+}
+
+/** The columns that come from the original `j`. Copying them in SQL keeps large payloads out of the process. */
+const copied: Partial<Record<keyof NewJobRow, Raw>> = {
+  payload: new Raw('coalesce(j.payload_override, j.payload)'),
+  metadata: new Raw('j.metadata'),
+  trace_parent: new Raw('j.trace_parent'),
+  trace_state: new Raw('j.trace_state'),
+};
+
+const types = new Map(Object.values(jobColumns).map(({ name, type }) => [name, type]));
+
+/**
+ * Inserts failure jobs (`onFailure`). Each has its own branch of a union, which is a primary key lookup whatever the
+ * planner's statistics. Without the casts, PostgreSQL would take a null in a union for text.
+ */
+export function insertFailureJobs(t: Tables, jobs: readonly FailureJobRow[]): Statement {
+  const selects = jobs.map(({ row, original, failure }) => {
+    const columns = insertedNames.map(name => sql`${copied[name] ?? t.syntax.cast(row[name], types.get(name)!)}`);
+
+    return sql`
+      select ${joined(columns, ', ')}, ${t.syntax.cast(failure, 'text')}
+      from ${t.job} j where j.scope_hash = ${original.scope_hash} and j.id = ${original.id}
+    `;
+  });
+
+  return sql`insert into ${t.job} (${insertedColumns}, failure) ${joined(selects, ' union all ')}`;
+}
+
+export function readJob(t: Tables, scopeHash: string, id: string): Statement {
+  return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+}
+
+export type WantedJobs =
+  | { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> }
+  | { readonly holdersOf: readonly NewJobRow[] };
+
+/** Reads jobs by primary key, or those that hold the unique keys of new jobs. `lock` is a `Run.currentRead`. */
+export type ReadStored = (t: Tables, wanted: WantedJobs, lock?: Raw) => Statement;
+
+export const readStored: ReadStored = (t, wanted) =>
+  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.holdersOf);
+
+/** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
+function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
+  return sql`
+    with wanted(scope_hash, id) as (${t.syntax.rows(keys)})
+    select j.scope_hash, j.payload, ${snapshotColumns('j')}
+    from wanted join ${t.job} j on j.scope_hash = wanted.scope_hash and j.id = wanted.id
+  `;
+}
+
+/**
+ * Reads jobs of one scope; the columns are the fields of a `StoredResult`. Each id has its own lookup: for a list,
+ * PostgreSQL scans the whole scope if its statistics show an empty table.
+ */
+export function readResults(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
+  return ids
+    .map(
+      id => sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`,
+    )
+    .reduce((lookups, next) => sql`${lookups} union all ${next}`);
+}
+
+/** Reads the unfinished jobs that hold these unique keys. */
+function readByUniqueHash(t: Tables, rows: readonly NewJobRow[]): Statement {
+  return sql`
+    with wanted(unique_hash) as (${t.syntax.rows(rows.map(row => [row.unique_hash]))})
+    select j.unique_hash, ${snapshotColumns('j')}
+    from wanted join ${t.job} j on j.unique_hash = wanted.unique_hash
+  `;
+}
+
+const attemptColumns = new Raw(
+  'ordinal, executor_id, state, progress, progress_message, failure_reason, error, result_ref, started_at, ended_at',
+);
+
+/**
+ * All attempts of a job, oldest first. The last one may have no row, because of the job's retention option `keep` or
+ * because version 0.2.0 of this library started it; it is then derived from the job's row. Skips rows left by an
+ * earlier job with the same key that was deleted manually.
+ */
+export function readAttempts(t: Tables, scopeHash: string, id: string): Statement {
+  return sql`
+    with job as (
+      select state, keep, attempt_count, attempt_token, executor_id, progress, progress_message, started_at, finished_at
+      from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
+    ),
+    attempts as (
+      select ${attemptColumns} from ${t.attempt} a
+      where scope_hash = ${scopeHash} and job_id = ${id} and not exists (
+        select 1 from job j where a.ordinal > j.attempt_count or (a.ordinal = j.attempt_count and a.token <> j.attempt_token)
+      )
+    )
+    select ${attemptColumns} from attempts
+    union all
+    select attempt_count, executor_id, state, progress, progress_message, null, null, null, started_at, finished_at
+    from job
+    where (state = 'running' or (state = 'succeeded' and keep = 'job')) and started_at is not null
+      and attempt_count not in (select ordinal from attempts)
+    order by ordinal
+  `;
+}
+
+/**
+ * All jobs, or those of one definition, each with its payload or the one that an operator replaced it with. Only
+ * `staged()` of `mikro-orm-jobs/testing` runs this, so no index supports it.
+ */
+export function stagedJobs(
+  t: Tables,
+  definition: { readonly name: string; readonly version: string } | null,
+): Statement {
+  const ofDefinition =
+    definition === null ? sql`` : sql`where name = ${definition.name} and version = ${definition.version}`;
+
+  return sql`
+    select ${snapshotColumns()}, coalesce(payload_override, payload) as payload
+    from ${t.job}
+    ${ofDefinition}
+    order by created_at, scope_hash, id
+  `;
+}
+
+/** Deletes jobs that this transaction has just inserted, so no other transaction has seen them. */
+export function deleteJobs(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Command {
+  return t.syntax.delete({ table: t.job, key: ['scope_hash', 'id'], chosen: t.syntax.rows(keys) });
+}

@@ -1,0 +1,406 @@
+import { microsOf, type Micros } from '../../core/basics/time.ts';
+import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
+import type { OutboxFilter } from '../../core/contracts/messages/outbox-queries.ts';
+import type { FrozenMessage } from '../../core/messages/message.ts';
+import { outboxStates, type OutboxState, type StopCode } from '../../core/messages/outbox-states.ts';
+import { atOrAfter, oneOf } from './conditions.ts';
+import type { Session } from './session.ts';
+import { list, Raw, sql, type Command, type Row, type Statement, type Value } from './statement.ts';
+import type { Tables } from './tables.ts';
+
+type Writer = Pick<Session, 'tables' | 'write'>;
+
+/** The part of `SqlDialect` for the inbox and the outbox. */
+export interface MessageStatements {
+  /** Set if an insert locks the stored row whose key it repeats, until its transaction ends. */
+  readonly locksDuplicates?: true;
+  /** The size of the largest document that the database can store. @default no limit */
+  readonly maxDocumentBytes?: number;
+  /** Tens of thousands of inbox rows at most, among which to find stuck messages. */
+  recentReceipts(tables: Tables): Statement;
+  /** Rows with `key` and `createdAt`, among them that of the newest unfinished message of each ordering key. */
+  newestOfKeys(session: Writer, keys: readonly string[]): Promise<Row[]>;
+  /**
+   * The oldest unfinished message (`key`, `id`, `isDue`) of each of up to `limit` ordering keys after `after`, in the
+   * order of the keys.
+   */
+  firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command;
+  /** The ids of the due messages that have no ordering key, earliest `next_send_at` first. */
+  dueMessageIds(tables: Tables, now: Micros, limit: number): Statement;
+  /** Claims outbox messages for the outbox relay (`jobs.relay()`) and returns them. */
+  claimMessages(session: Writer, claim: MessageClaim): Promise<Row[]>;
+  /**
+   * Records the outcomes of claimed messages. Returns the ids of those that were still held under the claim's fencing
+   * token.
+   */
+  settleMessages(session: Writer, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]>;
+}
+
+export interface NewMessage extends FrozenMessage {
+  readonly createdAt: Micros;
+  /** When it may be sent. Messages with the same `key` are sent in the order of `createdAt`, not of this time. */
+  readonly nextSendAt: Micros;
+}
+
+/**
+ * Inserts messages as `pending` and returns the inserted ids. A duplicate id is skipped, because an error would abort
+ * the transaction on PostgreSQL.
+ */
+export function insertOutboxMessages({ outbox, syntax }: Tables, messages: readonly NewMessage[]): Command {
+  // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
+  const columns = messages.some(({ key }) => key !== null) ? [...always, ofKeys] : always;
+
+  return syntax.insertNew({
+    table: outbox,
+    columns: columns.map(([column]) => column),
+    rows: messages.map(message => columns.map(([, valueOf]) => valueOf(message))),
+    returning: ['id'],
+  });
+}
+
+type Column = readonly [name: string, valueOf: (message: NewMessage) => Value];
+
+const always: readonly Column[] = [
+  ['id', message => message.id],
+  ['destination', message => message.destination],
+  ['name', message => message.name],
+  ['version', message => message.version],
+  ['document', message => message.document],
+  ['document_sha256', message => message.documentSha256],
+  ['state', () => 'pending'],
+  ['lease_epoch', () => 0],
+  ['send_count', () => 0],
+  ['failure_count', () => 0],
+  ['next_send_at', message => message.nextSendAt],
+  ['send_deadline', message => message.sendDeadline],
+  ['correlation_id', message => message.correlationId],
+  ['trace_parent', message => message.traceParent],
+  ['trace_state', message => message.traceState],
+  ['created_at', message => message.createdAt],
+];
+
+const ofKeys: Column = ['ordering_key', message => message.key];
+
+/** Reads the fields that must match when a message is added again with the same id. `ids` must not be empty. */
+export function readOutboxMessages({ outbox, syntax }: Tables, ids: readonly string[], lock = new Raw('')): Statement {
+  return sql`
+    select id, name, version, destination, document_sha256 as "documentSha256"
+    from ${outbox} ${syntax.useIndex('primary')}
+    where id in (${list(ids)}) ${lock}
+  `;
+}
+
+/**
+ * The messages that an outbox relay (`jobs.relay()`, which sends them) claims, and the fencing token and lease that it
+ * sets on them.
+ */
+export type MessageClaim = {
+  readonly token: string;
+  readonly now: Micros;
+  readonly leaseUntil: Micros;
+  /** Maximum jitter: a message with no recorded outcome is due again up to this long after its lease expires. */
+  readonly spread: Micros;
+} & (
+  | { readonly of: 'unordered'; readonly from: Micros; readonly limit: number }
+  | { readonly of: 'ids'; readonly ids: readonly string[] }
+);
+
+/**
+ * The outcome of sending one outbox message: `new_…` holds its new column values. Fields that don't apply are omitted.
+ */
+export interface MessageOutcomeRow {
+  readonly id: string;
+  readonly new_state: OutboxState;
+  readonly new_next_send_at?: Micros;
+  readonly new_stop_code?: StopCode;
+  readonly new_error?: string;
+  readonly new_receipt?: string;
+  readonly new_finished_at?: Micros;
+  /** Added to `failure_count`: 1 if the send failed, otherwise 0. */
+  readonly failures: number;
+  /** Subtracted from `send_count`: 1 if the message can't have reached the receiver, otherwise 0. */
+  readonly unsent: number;
+}
+
+export const outcomeColumns = [
+  'id',
+  'new_state',
+  'new_next_send_at',
+  'new_stop_code',
+  'new_error',
+  'new_receipt',
+  'new_finished_at',
+  'failures',
+  'unsent',
+] as const satisfies ReadonlyArray<keyof MessageOutcomeRow>;
+
+/** The `set` list that records the `MessageOutcomeRow` `o` in its message. */
+export const outcomeAssignments = new Raw(`
+  state = o.new_state, lock_token = null, lease_until = null, next_send_at = coalesce(o.new_next_send_at, next_send_at),
+  stop_code = o.new_stop_code, last_error = coalesce(o.new_error, last_error), receipt = o.new_receipt,
+  finished_at = o.new_finished_at, failure_count = failure_count + o.failures, send_count = send_count - o.unsent
+`);
+
+/** The `last_error` of a message that is claimed again after the lease of the relay that was sending it expired. */
+export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
+
+/** The columns that a claim returns to the relay. */
+export const claimedColumns = new Raw(
+  [
+    'id',
+    'name',
+    'version',
+    'destination',
+    'ordering_key as "key"',
+    'document',
+    'document_sha256 as "documentSha256"',
+    'correlation_id as "correlationId"',
+    'trace_parent as "traceParent"',
+    'trace_state as "traceState"',
+    'send_deadline as "sendDeadline"',
+    'send_count as "sendCount"',
+    'failure_count as "failureCount"',
+    'created_at as "createdAt"',
+    `last_error = '${abandonedError}' as "wasAbandoned"`,
+  ].join(', '),
+);
+
+/**
+ * The oldest unfinished outbox message of each of up to `limit` ordering keys (a key's messages are sent in order)
+ * after `after`, and whether it can be sent. A skip scan: one step per key, regardless of backlog. Keys aren't compared
+ * with `=`, or PostgreSQL may expect few messages and sort them. `cross join` fixes the join order on SQLite, which
+ * would otherwise scan the whole table after an ANALYZE.
+ */
+export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros): Statement {
+  const firstBehind = (key: Statement) => sql`
+    select m.id from ${outbox} m
+    where m.finished_at is null and m.ordering_key > ${key}
+    order by m.ordering_key, m.created_at
+    limit 1
+  `;
+
+  return sql`
+    with recursive firsts(id, ordinal) as (
+      select (${firstBehind({ sql: '?', params: [after] })}), 1
+      union all
+      select (${firstBehind(sql`(select ordering_key from ${outbox} where id = firsts.id)`)}), firsts.ordinal + 1
+      from firsts
+      where firsts.id is not null and firsts.ordinal < ${limit}
+    )
+    select first.ordering_key as "key", first.id as id,
+           first.state <> 'review' and first.next_send_at <= ${now} as "isDue"
+    from firsts
+    cross join ${outbox} first
+    where first.id = firsts.id
+    order by firsts.ordinal
+  `;
+}
+
+/** The ids of the due outbox messages that have no ordering key, earliest `next_send_at` first. */
+export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement {
+  return sql`
+    select id from ${outbox}
+    where ordering_key is null and (state = 'pending' or state = 'sending') and next_send_at <= ${now}
+    order by next_send_at
+    limit ${limit}
+  `;
+}
+
+/** The messages that were sent or discarded before a time. */
+export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: number): Statement {
+  return sql`
+    select id from ${outbox}
+    where (state = 'sent' or state = 'review') and finished_at is not null and finished_at < ${before}
+    limit ${limit}
+  `;
+}
+
+/**
+ * Deletes messages that `finishedMessageIds` selected. `finished_at` is checked again, because replaying a dead letter
+ * may have made a message pending since then.
+ */
+export function deleteMessagesById({ outbox, syntax }: Tables, ids: readonly string[], before: Micros): Command {
+  const chosen = sql`select id from ${outbox} where id in (${list(ids)})`;
+
+  return syntax.delete({ table: outbox, key: ['id'], chosen, where: sql`finished_at < ${before}` });
+}
+
+const listed = new Raw(
+  'id, name, version, destination, ordering_key, state, stop_code, send_count, failure_count, last_error, next_send_at, ' +
+    'send_deadline, receipt, correlation_id, changed_by, created_at, finished_at',
+);
+
+/**
+ * Messages that an operator can act on: not sent, not discarded, and not being sent by an outbox relay
+ * (`jobs.relay()`).
+ */
+const isWaiting = new Raw(`(state = 'pending' or (state = 'review' and finished_at is null))`);
+const isStopped = new Raw(`state = 'review' and finished_at is null`);
+
+/** Lists messages, newest first, with keyset pagination. */
+export function listMessages(
+  { outbox }: Tables,
+  filter: OutboxFilter,
+  after: MessagePosition | null,
+  limit: number,
+): Statement {
+  // Not every database derives an index range from a row comparison.
+  const position =
+    after === null ? sql`` : sql`and created_at <= ${after.at} and (created_at, id) < (${after.at}, ${after.id})`;
+
+  return sql`
+    select ${listed} from ${outbox}
+    where 1 = 1 ${matching(filter)} ${position}
+    order by created_at desc, id desc
+    limit ${limit}
+  `;
+}
+
+export function readMessage({ outbox }: Tables, id: string): Statement {
+  return sql`select ${listed}, document from ${outbox} where id = ${id}`;
+}
+
+/**
+ * Counts the unsent messages and the stopped ones, which wait for an operator in the state `review`. Each count uses
+ * its own index.
+ */
+export function countMessages({ outbox }: Tables): Statement {
+  return sql`
+    select
+      (select count(*) from ${outbox} where state = 'pending' or state = 'sending') as pending,
+      (select count(*) from ${outbox} where ${isStopped}) as review
+  `;
+}
+
+export function firstDue({ outbox }: Tables): Statement {
+  return sql`select (select next_send_at from ${outbox} where state = 'pending' order by next_send_at limit 1) as "firstDueAt"`;
+}
+
+/**
+ * Summarizes the backlog: the first due time, the oldest `pending` and `sending` messages, and the number of stopped
+ * ones. Reads at most `limit` messages of each state: the unsent ones that are due first, and the newest stopped ones.
+ */
+export function unsentMessages(t: Tables, limit: number): Statement {
+  const oldest = (state: OutboxState) => sql`
+    select min(created_at) from (
+      select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${t.syntax.limit(limit)}
+    ) as next_in_line
+  `;
+
+  return sql`
+    select
+      (${firstDue(t)}) as first_due_at,
+      (${oldest('pending')}) as oldest_pending,
+      (${oldest('sending')}) as oldest_sending,
+      (
+        select count(*) from (select 1 from ${t.outbox} where ${isStopped} order by created_at desc limit ${t.syntax.limit(limit)}) as newest
+      ) as stopped
+  `;
+}
+
+export function anyDue({ outbox }: Tables, now: Micros): Statement {
+  const isDue = (state: OutboxState) => sql`
+    exists (select 1 from ${outbox} where state = ${new Raw(`'${state}'`)} and next_send_at <= ${now})
+  `;
+
+  return sql`select ${isDue('pending')} or ${isDue('sending')} as "isAnyDue"`;
+}
+
+/** Counts the messages older than `before` that no relay has ever claimed. */
+export function neverClaimed({ outbox }: Tables, before: Micros): Statement {
+  return sql`
+    select count(*) as count, min(created_at) as since
+    from ${outbox}
+    where state = 'pending' and next_send_at < ${before} and lease_epoch = 0 and created_at < ${before}
+  `;
+}
+
+/**
+ * Counts the messages that match (`matched`), and those of them that can be resent or discarded (`open`). Without `ids`
+ * in the filter, only the latter match.
+ */
+export function countChangeable({ outbox }: Tables, filter: OutboxFilter, to: 'resent' | 'discarded'): Statement {
+  const isOpen = to === 'resent' ? isStopped : isWaiting;
+
+  return sql`
+    select count(*) as matched, coalesce(sum(case when ${isOpen} then 1 else 0 end), 0) as open
+    from ${outbox}
+    where 1 = 1 ${matching(filter)} ${filter.ids === undefined ? sql`and ${isOpen}` : sql``}
+  `;
+}
+
+interface OperatorChange {
+  readonly actor: string | null;
+  readonly limit: number;
+  readonly now: Micros;
+}
+
+/**
+ * Makes stopped messages due now. They keep their id, their document and `created_at`, by which the messages of one
+ * ordering key are sent in order.
+ */
+export function resendMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
+  const set = sql`state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}`;
+
+  return updateMatching(t, set, isStopped, filter, limit);
+}
+
+/** Discards messages permanently, which unblocks later messages with the same ordering key. */
+export function discardMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
+  const set = sql`state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}`;
+
+  return updateMatching(t, set, isWaiting, filter, limit);
+}
+
+/** Each message is checked again, because replaying a dead letter may have made it pending since it was chosen. */
+export function deleteFinishedMessages({ outbox, syntax }: Tables, before: Micros, limit: number): Command {
+  const finished = (state: string) => sql`
+    select id from (
+      select id from ${outbox}
+      where state = ${state} and finished_at is not null and finished_at < ${before}
+      order by finished_at
+      limit ${limit}
+    ) ${new Raw(state)}
+  `;
+
+  return syntax.delete({
+    table: outbox,
+    key: ['id'],
+    chosen: sql`${finished('sent')} union all ${finished('review')} limit ${limit}`,
+    where: sql`(finished_at < ${before}) is true`,
+  });
+}
+
+/**
+ * Updates up to `limit` matching messages. After waiting for a row lock, the database evaluates only the outer
+ * conditions again, so they repeat the filter. `is true` keeps the plan on the primary key.
+ */
+function updateMatching(t: Tables, set: Statement, isOpen: Raw, filter: OutboxFilter, limit: number): Command {
+  const isMatch = sql`${isOpen} ${matching(filter)}`;
+  const found = filter.ids === undefined ? isMatch : sql`(${isMatch}) is true ${oneOf(sql`id`, filter.ids)}`;
+  const chosen = sql`select id from ${t.outbox} where ${found} limit ${limit}`;
+
+  return t.syntax.update({ table: t.outbox, key: ['id'], set, chosen, where: sql`(${isMatch}) is true` });
+}
+
+function matching(filter: OutboxFilter): Statement {
+  const { ids, states, reasons, names, destinations, keys, createdFrom, createdBefore } = filter;
+  const conditions = [
+    oneOf(sql`id`, ids),
+    states === undefined ? sql`` : sql`and ${new Raw(isInState(states))}`,
+    oneOf(sql`stop_code`, reasons),
+    oneOf(sql`name`, names),
+    oneOf(sql`destination`, destinations),
+    oneOf(sql`ordering_key`, keys),
+    createdFrom === undefined ? sql`` : sql`and created_at ${atOrAfter(microsOf(createdFrom))}`,
+    createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
+  ];
+
+  return conditions.reduce((all, condition) => sql`${all} ${condition}`);
+}
+
+/** The states are literals: with bound parameters, SQLite couldn't use the partial indexes. */
+function isInState(states: readonly OutboxState[]): string {
+  const known = outboxStates.filter(state => states.includes(state));
+  return known.length === 0 ? '1 = 0' : `(${known.map(state => `state = '${state}'`).join(' or ')})`;
+}

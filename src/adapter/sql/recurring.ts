@@ -1,0 +1,266 @@
+import type { Micros } from '../../core/basics/time.ts';
+import type { PutBack, RecurringJob, RecurringUpsert, Resumption } from '../../core/contracts/recurring-store.ts';
+import { limitKeysOf } from '../../core/job/limit-key.ts';
+import { scopeHash } from '../../core/job/scope.ts';
+import type { JobState, OnInterrupt } from '../../core/job/states.ts';
+import { storedFieldsOf } from '../../core/job/stored-fields.ts';
+import { declaredMetadata } from '../../core/recurring/declared-schedule.ts';
+import { numberOrNull, snapshotColumns, type RowKey } from './job-row.ts';
+import { oneOf } from './conditions.ts';
+import { Raw, sql, values, type Command, type Row, type Statement } from './statement.ts';
+import type { Tables } from './tables.ts';
+
+const key = ['scope_hash', 'id'];
+
+export const recurringColumns = new Raw(
+  `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
+   lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, last_fire_at, paused,
+   limit_key, failure_limit_key`,
+);
+
+/**
+ * The new `last_fire_at` in `advanceRecurring`, whose row `advanced` has the new values. It never decreases, so an
+ * occurrence fired early by a process whose clock is ahead remains the last one until its time has passed.
+ */
+export const lastFired = new Raw(
+  `case when last_fire_at > advanced.new_last then last_fire_at else coalesce(advanced.new_last, last_fire_at) end`,
+);
+
+/**
+ * Inserts a recurring job or overwrites its settings. It keeps `last_fire_at`, and also `next_fire_at` if cron
+ * expression and time zone are unchanged, so an upsert can't move `next_fire_at` back to an occurrence that has just
+ * been fired.
+ */
+export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): Statement {
+  const { template, missed } = job;
+  const settings = {
+    cron: job.cron,
+    time_zone: job.timeZone,
+    name: template.name,
+    version: template.version,
+    payload: template.payload,
+    queue: template.queue,
+    priority: template.priority,
+    max_attempts: template.maxAttempts,
+    timeout_ms: template.timeoutMs,
+    retry_policy: template.retryPolicy === null ? null : JSON.stringify(template.retryPolicy),
+    lifetime_ms: template.lifetimeMs,
+    on_interrupt: template.onInterrupt,
+    metadata: template.metadata === null ? null : JSON.stringify(template.metadata),
+    missed: typeof missed === 'string' ? missed : 'all',
+    missed_limit: typeof missed === 'string' ? null : missed.upTo,
+    overlap: job.overlap,
+    limit_key: template.limitKey ?? null,
+    failure_limit_key: template.failureLimitKey ?? null,
+    updated_at: now,
+  };
+  const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
+  const row = { ...identity, ...settings, next_fire_at: job.nextFireAt, paused: false, created_at: now };
+
+  return t.syntax.upsert({
+    table: t.recurring,
+    key,
+    columns: Object.keys(row),
+    rows: values([Object.values(row)]),
+    overwrite: Object.keys(settings),
+    merge: (stored, given) => sql`
+      next_fire_at = case
+        when ${stored('cron')} = ${given('cron')} and ${stored('time_zone')} = ${given('time_zone')}
+        then coalesce(${stored('next_fire_at')}, ${given('next_fire_at')})
+        else ${given('next_fire_at')}
+      end
+    `,
+  });
+}
+
+/** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
+export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Command {
+  const kept = t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]));
+
+  return t.syntax.delete({
+    table: t.recurring,
+    key,
+    chosen: sql`select scope_hash, id from ${t.recurring} where scope_hash = ${hash} and id not in (${kept})`,
+    where: sql`
+      not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
+    `,
+  });
+}
+
+/** `chosen` doesn't read the table, because the snapshot of an application's transaction may lack the row. */
+export function removeRecurring(t: Tables, hash: string, id: string): Command {
+  return t.syntax.delete({ table: t.recurring, key, chosen: t.syntax.rows([[hash, id]]) });
+}
+
+export function readRecurring(t: Tables, hash: string, id: string): Statement {
+  return sql`select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r where scope_hash = ${hash} and id = ${id}`;
+}
+
+export function readRecurringWithIds(t: Tables, hash: string, ids: readonly string[]): Statement {
+  return sql`select ${recurringColumns} from ${t.recurring} where scope_hash = ${hash} ${oneOf(sql`id`, ids)}`;
+}
+
+export function listRecurring(t: Tables, hash: string): Statement {
+  return sql`
+    select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
+    where scope_hash = ${hash}
+    order by case when next_fire_at is null then 1 else 0 end, next_fire_at, id
+  `;
+}
+
+/** A keyset page of the recurring jobs of all scopes, in primary key order. */
+export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): Statement {
+  return sql`
+    select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
+    where ${t.syntax.compare(key, '>', [hash, id])}
+    order by scope_hash, id
+    limit ${limit}
+  `;
+}
+
+/**
+ * The recurring jobs that fire next, due or not: the first that isn't due tells the executor when to query again. Uses
+ * the index `durable_recurring_job_due`.
+ */
+export function nextRecurring(t: Tables, limit: number): Statement {
+  return sql`
+    select ${recurringColumns} from ${t.recurring}
+    where not paused and next_fire_at is not null
+    order by next_fire_at, scope_hash, id
+    limit ${limit}
+  `;
+}
+
+/** The cron expressions and time zones in use, each with its latest `next_fire_at`. */
+export function farthestRecurring(t: Tables): Statement {
+  return sql`
+    select cron, time_zone, max(next_fire_at) as next_fire_at from ${t.recurring}
+    where not paused and next_fire_at is not null
+    group by cron, time_zone
+  `;
+}
+
+/**
+ * Rewinds recurring jobs that were advanced too far by a process whose clock was ahead. Skips rows created after `now`,
+ * because then it is this process's clock that is behind.
+ */
+export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutBack, now: Micros): Command {
+  const where = sql`
+    cron = ${cron} and time_zone = ${timeZone} and next_fire_at > ${after} and not paused and created_at <= ${now}
+  `;
+  const chosen = sql`select scope_hash, id from ${t.recurring} where ${where}`;
+
+  return t.syntax.update({ table: t.recurring, key, set: sql`next_fire_at = ${next}`, chosen, where });
+}
+
+export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`paused = ${true}, updated_at = ${now}`,
+    where: sql`scope_hash = ${hash} and id = ${id}`,
+  });
+}
+
+/**
+ * Resumes a recurring job. If it isn't paused, its next occurrence is kept: that may be due and must not be skipped.
+ * Updates nothing if the cron expression or time zone changed after `next` was computed.
+ */
+export function resumeRecurring(
+  t: Tables,
+  hash: string,
+  id: string,
+  { cron, timeZone, next }: Resumption,
+  now: Micros,
+): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`
+      next_fire_at = case when paused then coalesce(${next}, next_fire_at) else next_fire_at end,
+      paused = ${false}, updated_at = ${now}
+    `,
+    where: sql`scope_hash = ${hash} and id = ${id} and cron = ${cron} and time_zone = ${timeZone}`,
+  });
+}
+
+/** Locks and returns a recurring job, to run it outside its schedule. The lock lasts until the transaction ends. */
+export function lockRecurring(t: Tables, hash: string, id: string): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: sql`updated_at = updated_at`,
+    where: sql`scope_hash = ${hash} and id = ${id}`,
+    returning: recurringColumns,
+  });
+}
+
+/** Any one unfinished job that the recurring job has enqueued. */
+export function activeOfRecurring(t: Tables, hash: string, id: string): Statement {
+  return sql`select ${snapshotColumns()} ${activeJobs(t, sql`${hash}`, sql`${id}`)} limit 1`;
+}
+
+/** Selects those of the recurring jobs that have an unfinished job. */
+export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
+  return sql`
+    select asked.column1 as scope_hash, asked.column2 as id
+    from (${t.syntax.rows(keys)}) as asked
+    where ${t.syntax.exists(sql`select 1 ${activeJobs(t, sql`asked.column1`, sql`asked.column2`)}`)}
+  `;
+}
+
+/** Uses `durable_job_recurring_active`. Without partial indexes, sharing one saves every job three index writes. */
+function activeJobs(t: Tables, hash: Statement, id: Statement): Statement {
+  return sql`
+    from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
+    where j.scope_hash = ${hash} and j.recurring_id = ${id} and j.finished_at is null
+      ${t.syntax.indexPrefix('j.unique_hash is null and j.dedupe_hash is null')}
+  `;
+}
+
+function lastJob(t: Tables): Statement {
+  return sql`${ofLastJob(t, 'state')} as last_state, ${ofLastJob(t, 'id')} as last_job_id`;
+}
+
+/** A column of the newest job that the recurring job `r` has enqueued. */
+function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
+  return sql`(
+    select j.${new Raw(column)} from ${t.job} j ${t.syntax.useIndex('durable_job_recurring')}
+    where j.scope_hash = r.scope_hash and j.recurring_id = r.id
+    ${t.syntax.inIndexOrder('j.created_at desc')} limit 1
+  )`;
+}
+
+export function toRecurringJob(row: Row): RecurringJob {
+  const { metadata, retryPolicy, ...others } = storedFieldsOf(row.metadata, row.retry_policy);
+
+  return {
+    scope: row.scope as string,
+    id: row.id as string,
+    cron: row.cron as string,
+    timeZone: row.time_zone as string,
+    template: {
+      scope: row.scope as string,
+      name: row.name as string,
+      version: row.version as string,
+      payload: row.payload as string,
+      queue: row.queue as string,
+      priority: Number(row.priority),
+      maxAttempts: Number(row.max_attempts),
+      onInterrupt: row.on_interrupt as OnInterrupt,
+      timeoutMs: numberOrNull(row.timeout_ms),
+      retryPolicy,
+      lifetimeMs: numberOrNull(row.lifetime_ms),
+      metadata,
+      ...limitKeysOf({ limitKey: row.limit_key, failureLimitKey: row.failure_limit_key }),
+    },
+    missed: row.missed === 'all' ? { upTo: Number(row.missed_limit) } : (row.missed as 'one' | 'none'),
+    overlap: row.overlap as RecurringJob['overlap'],
+    nextFireAt: numberOrNull(row.next_fire_at),
+    lastFireAt: numberOrNull(row.last_fire_at),
+    isPaused: Boolean(row.paused),
+    lastState: (row.last_state ?? null) as JobState | null,
+    lastJobId: (row.last_job_id ?? null) as string | null,
+    ...others,
+  };
+}

@@ -1,0 +1,104 @@
+import { microsOf } from '../../../core/basics/time.ts';
+import { searchedTexts, type JobFilter, type SearchedText } from '../../../core/contracts/queries/job-filter.ts';
+import { scopeHash } from '../../../core/job/scope.ts';
+import { isFinished } from '../../../core/job/states.ts';
+import { atOrAfter, oneOf } from '../conditions.ts';
+import type { DependenciesBy } from '../dependencies.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
+import { hasOwner } from '../batches.ts';
+import type { Tables } from '../tables.ts';
+
+/** A database's substring tests. */
+export interface TextFunctions {
+  /** The substring position function, which returns 0 for no match. */
+  readonly positionOf: Raw;
+  /** The condition that the column contains the text, ignoring case under any locale. */
+  containsText(column: Raw, text: string): Statement;
+}
+
+/**
+ * Translates a filter into conditions that each begin with `and`. Metadata is matched as a substring of its JSON, so a
+ * search must recheck the results: a metadata key made only of punctuation could match the JSON between two other
+ * entries.
+ */
+export function matching(t: Tables, filter: JobFilter, search: TextFunctions & BatchLookups): Statement {
+  const { scope, states, queues, names, reasons, recurringId, batchOf, ids, idPrefix } = filter;
+  const { createdFrom, createdBefore, finishedFrom, finishedBefore, dueAfter, hasFailed } = filter;
+
+  return all([
+    scope === undefined ? sql`` : sql`and scope_hash = ${scopeHash(scope)}`,
+    oneOf(sql`state`, states),
+    // Redundant, but the planner needs it to use the partial index of finished jobs.
+    states?.every(isFinished) ? sql`and finished_at is not null` : sql``,
+    oneOf(sql`queue`, queues),
+    oneOf(sql`name`, names),
+    oneOf(sql`failure_reason`, reasons),
+    recurringId === undefined ? sql`` : sql`and recurring_id = ${recurringId}`,
+    createdFrom === undefined ? sql`` : sql`and created_at ${atOrAfter(microsOf(createdFrom))}`,
+    createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,
+    finishedFrom === undefined ? sql`` : sql`and finished_at ${atOrAfter(microsOf(finishedFrom))}`,
+    finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
+    dueAfter === undefined ? sql`` : sql`and next_run_at > ${microsOf(dueAfter)}`,
+    hasFailed === undefined ? sql`` : hasFailed ? sql`and failure_count > 0` : sql`and failure_count = 0`,
+    oneOf(sql`id`, ids),
+    idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
+    hasLabels(filter, search.positionOf),
+    hasText(filter, search),
+    batchOf === undefined ? sql`` : sql`and ${search.isInBatchOf(t, batchOf)}`,
+  ]);
+}
+
+function hasLabels({ metadata = {} }: JobFilter, positionOf: Raw): Statement {
+  return all(
+    Object.entries(metadata).map(([label, value]) => {
+      return sql`and ${positionOf}(metadata, ${`${JSON.stringify(label)}:${JSON.stringify(value)}`}) > 0`;
+    }),
+  );
+}
+
+function hasText({ text, textIn = searchedTexts }: JobFilter, search: TextFunctions): Statement {
+  if (text === undefined) {
+    return sql``;
+  }
+  const isIn = (column: Raw, searched: string) => sql`or ${search.containsText(column, searched)}`;
+  const escaped = JSON.stringify(text).slice(1, -1);
+  const searches = textIn.flatMap(where => {
+    const { column, isJson } = textColumns[where];
+    return [isIn(column, text), ...(isJson && escaped !== text ? [isIn(column, escaped)] : [])];
+  });
+
+  return sql`and (1 = 0 ${all(searches)})`;
+}
+
+const textColumns: Readonly<Record<SearchedText, { readonly column: Raw; readonly isJson?: true }>> = {
+  id: { column: new Raw('id') },
+  uniqueKey: { column: new Raw('unique_key') },
+  metadata: { column: new Raw('metadata'), isJson: true },
+  error: { column: new Raw('last_error') },
+  payload: { column: new Raw('coalesce(payload_override, payload)'), isJson: true },
+};
+
+/** Whether the filter sets no fields other than `fields`. */
+export function hasOnly(filter: JobFilter, fields: ReadonlyArray<keyof JobFilter>): boolean {
+  return Object.entries(filter).every(([field, value]) => {
+    return value === undefined || (fields as readonly string[]).includes(field);
+  });
+}
+
+function all(conditions: readonly Statement[]): Statement {
+  return conditions.reduce((before, condition) => sql`${before} ${condition}`, sql``);
+}
+
+/** A database's lookups for the filter `batchOf`. */
+export interface BatchLookups {
+  /** The filter as a test of each job, whose columns it names without an alias. */
+  isInBatchOf(t: Tables, ownerId: string): Statement;
+  /** The parts of a `ScannedRange` that finds the members of `batches` (`scope_hash`, `batch_id`) by primary key. */
+  membersOf(t: Tables, batches: Statement): { readonly where: Statement; readonly joinedTo?: Statement };
+}
+
+/** `BatchLookups.isInBatchOf` with a correlated derived table. The columns are renamed, because the subqueries have the same names. */
+export function isInBatchOf(t: Tables, dependenciesBy: DependenciesBy, ownerId: string): Statement {
+  const isMember = hasOwner(t, dependenciesBy, { scopeHash: 'm.hash', id: 'm.member_id' }, sql`o.id = ${ownerId}`);
+  return sql`(select ${isMember} from (select scope_hash as hash, id as member_id) m)`;
+}

@@ -1,0 +1,242 @@
+import { dateOf, type Micros } from '../../../core/basics/time.ts';
+import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
+import type { JobOrder } from '../../../core/contracts/queries/operator-queries.ts';
+import { storedFailureOf } from '../../../core/job/failure-job.ts';
+import type { JobDetails } from '../../../core/job/job-details.ts';
+import type { Keep } from '../../../core/job/keep.ts';
+import { scopeHash } from '../../../core/job/scope.ts';
+import { traceContextOf } from '../../../core/job/trace-context.ts';
+import type { LaneKey, SqlDialect } from '../dialect.ts';
+import { numberOrNull, snapshotColumns, toSnapshot, type RowKey } from '../job-row.ts';
+import { list, Raw, sql, type Row, type Statement } from '../statement.ts';
+import { isStepOf } from '../steps.ts';
+import { unionAll } from '../syntax.ts';
+import type { Tables } from '../tables.ts';
+import { matching, type BatchLookups } from './filters.ts';
+import { fromRange, jobsOfSet, orders, type IndexRange, type SmallSet } from './ranges.ts';
+import type { SearchStatements } from './search-statements.ts';
+
+export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
+  return sql`
+    select queue, name, version, state, count(*) as count
+    ${fromMatching(t, filter, search)}
+    group by queue, name, version, state
+    order by queue, name, version, state
+  `;
+}
+
+export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
+  return sql`
+    select failure_reason, count(*) as count
+    ${fromMatching(t, filter, search)} and failure_reason is not null
+    group by failure_reason
+    order by failure_reason
+  `;
+}
+
+/** The members of a batch are read by key, instead of testing every job of the scope. */
+function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
+  const members = memberSetOf(t, search, filter);
+
+  return members === null
+    ? sql`from ${t.job} where 1 = 1 ${matching(t, filter, search)}`
+    : sql`
+        from (${jobsOfSet(t, members.jobs, '*', Number.MAX_SAFE_INTEGER)}) as members
+        where 1 = 1 ${matching(t, { ...filter, batchOf: undefined }, search)}
+      `;
+}
+
+/** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */
+export function dueByQueue(t: Tables, now: Micros): Statement {
+  return sql`
+    select queue, count(*) as due, min(next_run_at) as first_due_at
+    from ${t.job}
+    where state = 'queued' and next_run_at <= ${now}
+    group by queue
+  `;
+}
+
+/**
+ * Lists executors with their numbers of running jobs. The jobs are counted in one pass: the index of running jobs
+ * begins with the queue, so a count for each executor would scan all of it.
+ */
+export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = false): Statement {
+  return sql`
+    with held as ${t.syntax.materialized} (
+      select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
+    )
+    select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, coalesce(held.running, 0) as running,
+      ${skipsMetadata ? sql`null` : sql`e.metadata`} as metadata
+    from ${t.executor} e left join held on held.executor_id = e.id
+    where ${!onlyActive} or e.state = 'active'
+    order by e.started_at desc, e.id
+  `;
+}
+
+/**
+ * The primary key, the sort columns, and the fields by which dead letters (failed jobs) are grouped. The error is
+ * truncated to the 300 characters that the grouping compares, plus one for a line break.
+ */
+const columns = new Raw(
+  'scope_hash, scope, id, name, version, state, failure_reason, substr(last_error, 1, 301) as last_error, metadata, created_at, next_run_at, finished_at',
+);
+
+/** Wraps the search queries to return only a few columns per job: an error alone may have thousands of characters. */
+export function briefSearch(search: SearchStatements): SearchStatements {
+  const briefly = (found: Statement, order: JobOrder) => {
+    return sql`select ${columns} from (${found}) as found order by ${orders[order]}`;
+  };
+
+  return {
+    ...search,
+    created: (...asked) => briefly(search.created(...asked), 'created'),
+    ended: (...asked) => briefly(search.ended(...asked), 'ended'),
+    due: async (...asked) => briefly(await search.due(...asked), 'due'),
+    readSmallSet: (t, set, order, part) =>
+      sql`select ${columns} from (${search.readSmallSet(t, set, order, part)}) as found order by ${order}`,
+  };
+}
+
+/** The first `limit` jobs of an index range. */
+export interface RangeHead extends IndexRange {
+  readonly limit: number;
+}
+
+/**
+ * One row per range, with its `position` in `ranges`. An exact range is counted in its index alone.
+ *
+ * @param matching conditions that begin with `and`
+ */
+export function countEachRange(t: Tables, ranges: readonly RangeHead[], matching: Statement): Statement {
+  return unionAll(
+    ranges.map((range, index) => {
+      const count = countInRange(t, range, range.isExact ? sql`` : matching, { offset: 0, limit: range.limit });
+      return sql`select ${new Raw(String(index))} as position, looked_at, matches from (${count}) as of_range`;
+    }),
+  );
+}
+
+/**
+ * Counts the jobs of the ranges (`looked_at`), and those that meet `matching` (`matches`), by state, by whether they
+ * are due after `now`, and by whether they have failed. It reads their rows, because no index has `failure_count`.
+ */
+export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: Statement, now: Micros): Statement {
+  const parts = ranges.map(range => {
+    return sql`select * from (
+      select state, next_run_at > ${now} as is_later, failure_count > 0 as has_failed, (1 = 1 ${matching}) as is_match
+      ${fromRange(t, range)}
+      limit ${t.syntax.limit(range.limit)}
+    ) as part`;
+  });
+
+  return sql`
+    select state, is_later, has_failed, count(*) as looked_at, count(case when is_match then 1 end) as matches
+    from (${unionAll(parts)}) as parts
+    group by state, is_later, has_failed
+  `;
+}
+
+/** The jobs of a lane that are due after `now`, earliest first. */
+export function laterInLane({ queue, name, version, priority }: LaneKey, now: Micros): IndexRange {
+  return {
+    index: 'durable_job_claim',
+    where: sql`
+      queue = ${queue} and name = ${name} and version = ${version} and priority = ${priority} and state = 'queued'
+      and next_run_at > ${now}
+    `,
+    order: 'next_run_at',
+    isExact: false,
+  };
+}
+
+/**
+ * Counts the jobs in a slice of an index range (`looked_at`), and those that meet `matching` (`matches`).
+ *
+ * @param matching conditions that begin with `and`
+ */
+export function countInRange(
+  t: Tables,
+  range: IndexRange,
+  matching: Statement,
+  { offset, limit }: { readonly offset: number; readonly limit: number },
+): Statement {
+  return sql`
+    select count(*) as looked_at, count(case when is_match then 1 end) as matches
+    from (
+      select (1 = 1 ${matching}) as is_match
+      ${fromRange(t, range)}
+      limit ${t.syntax.limit(limit)} offset ${offset}
+    ) as part
+  `;
+}
+
+/** The members of the batches of one job. */
+interface MemberSet {
+  readonly jobs: SmallSet;
+  /** Selects their number as `total`, including those that were deleted. */
+  readonly size: Statement;
+}
+
+/** The filter `batchOf` as an access path. Null without a scope, within which ids are indexed. */
+export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }: JobFilter): MemberSet | null {
+  if (scope === undefined || batchOf === undefined) {
+    return null;
+  }
+
+  const hash = scopeHash(scope);
+  // By kind, because a condition on `batch_id` would offer the planner the index of all batches.
+  const batches = sql`
+    select s.scope_hash, s.batch_id, s.total from ${t.step} s where ${isStepOf(t, [hash, batchOf])} and s.kind = 'batch'
+  `;
+
+  return {
+    jobs: [{ index: 'primary', order: null, ...lookups.membersOf(t, batches) }],
+    size: sql`select coalesce(sum(total), 0) as total from (${batches}) batches`,
+  };
+}
+
+export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
+  return sql`
+    select ${snapshotColumns()}, payload, payload_override, result, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep, failure
+    from ${t.job}
+    where scope_hash = ${scopeHash} and id = ${id}
+  `;
+}
+
+export function toDetails(row: Row): JobDetails {
+  const retryUntil = numberOrNull(row.retry_until);
+  const failure = storedFailureOf(row.failure);
+
+  return Object.freeze({
+    ...toSnapshot(row),
+    payload: row.payload as string,
+    repairedPayload: row.payload_override as string | null,
+    ...(row.result !== null && { result: row.result as string }),
+    trace: traceContextOf({ traceParent: row.trace_parent, traceState: row.trace_state }),
+    timeoutMs: numberOrNull(row.timeout_ms),
+    retryUntil: retryUntil === null ? null : dateOf(retryUntil),
+    // With `keep: 'job'`, a succeeded job still has its `executor_id`.
+    executorId: row.state === 'running' ? (row.executor_id as string) : null,
+    ...(row.keep !== null && { keep: row.keep as Keep }),
+    ...(failure !== null && { failure }),
+  });
+}
+
+/** Reads the parent ids of the given jobs of a scope, by primary key. */
+export function dependenciesOf(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
+  return sql`select job_id, parent_id from ${t.dependency} where scope_hash = ${scopeHash} and job_id in (${list(ids)})`;
+}
+
+/** Reads the jobs with one of the ids in one of the scopes, by primary key. */
+export function jobsWithId(t: Tables, scopes: readonly string[], ids: readonly string[]): Statement {
+  return sql`select ${snapshotColumns()} from ${t.job} where scope_hash in (${list(scopes)}) and id in (${list(ids)})`;
+}
+
+/**
+ * The `onlyIf` filter, which a job must still match for an operator action to change it, as a condition that begins
+ * with `and`; empty without a filter. `is true` hides its terms from the planner, which could otherwise scan a partial
+ * index instead of looking up the keys.
+ */
+export function conditionOf(t: Tables, onlyIf: JobFilter | undefined, { search }: SqlDialect): Statement {
+  return onlyIf === undefined ? sql`` : sql`and (1 = 1 ${matching(t, onlyIf, search)}) is true`;
+}

@@ -1,0 +1,86 @@
+import type { Micros } from '../../core/basics/time.ts';
+import type { SqlDialect } from './dialect.ts';
+import type { RowKey } from './job-row.ts';
+import { Raw, sql, type Command, type Statement } from './statement.ts';
+import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './steps.ts';
+import type { Tables } from './tables.ts';
+
+/** Reads what `readRecipientJob`, `readStepUsage` and `readSignalStep` read, in one statement. */
+export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name: string): Statement {
+  const [scopeHash, id] = job;
+
+  return sql`
+    select j.name, j.state, j.created_at, step.*, used.*
+    from ${t.job} j
+    cross join (${readStepUsage(t, dialect, isStepOf(t, job))}) used
+    left join (${readSignalStep(t, isStepOf(t, job), name)}) step on 1 = 1
+    where j.scope_hash = ${scopeHash} and j.id = ${id}
+  `;
+}
+
+export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey): Statement {
+  return sql`select name, state, created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+}
+
+/** Reads a job's `StepUsage`. */
+export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: Statement): Statement {
+  const bytes = byteLength(sql`s.value`);
+
+  return sql`
+    select count(case when s.state = 'sent' then 1 end) as unread,
+           coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
+           coalesce(sum(${bytes}), 0) as bytes
+    from ${t.step} s where ${isOfJob}
+  `;
+}
+
+/** Reads a job's step with this name. `step_value` only tells whether there is a value. */
+export function readSignalStep(t: Tables, isOfJob: Statement, name: string): Statement {
+  return sql`
+    select s.kind as step_kind, s.state as step_state, case when s.value is not null then '' end as step_value
+    from ${t.step} s where ${isOfJob} and s.name = ${name}
+  `;
+}
+
+/** Stores a signal that the job doesn't wait for yet. A duplicate key would abort the caller's transaction. */
+export function insertSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+  return t.syntax.insertNew({
+    table: t.step,
+    columns: [...stepKeyColumns, 'kind', 'state', 'value', 'total', 'created_at', 'updated_at'],
+    rows: [[step.scopeHash, step.jobId, step.jobCreatedAt, step.name, 'signal', 'sent', value, 0, now, now]],
+    returning: ['name'],
+  });
+}
+
+/** Stores a signal in the job's open wait. The wait's timeout competes for the same row. */
+export function deliverSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+  return t.syntax.update({
+    table: t.step,
+    alias: 's',
+    key: stepKeyColumns,
+    set: sql`state = 'sent', value = ${value}, updated_at = ${now}`,
+    where: sql`${hasStepKey(step)} and (s.state = 'open') is true`,
+  });
+}
+
+/**
+ * Makes a job due if this step of it is open, and returns it. A running job keeps the time when it suspends. A finished
+ * job is updated too, for the lock: a retry must not find the step open while the caller's transaction changes it.
+ *
+ * @param currentRead see `Run.currentRead`
+ */
+export function wakeJob(t: Tables, step: StepKey, now: Micros, currentRead = new Raw('')): Command {
+  return t.syntax.update({
+    table: t.job,
+    key: ['scope_hash', 'id'],
+    set: sql`
+      next_run_at = case when next_run_at > ${now} and finished_at is null then ${now} else next_run_at end,
+      revision = revision + 1
+    `,
+    where: sql`
+      scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
+      and (select s.state from ${t.step} s where ${hasStepKey(step)} ${currentRead}) = 'open'
+    `,
+    returning: sql`state, queue, name, version`,
+  });
+}

@@ -1,0 +1,215 @@
+import type { Micros } from '../../core/basics/time.ts';
+import type { AttemptRef } from '../../core/contracts/attempt.ts';
+import type { Checkpoint, StepKind, StepState, StoredStep } from '../../core/job/steps/step.ts';
+import { hashedKey, type RowKey } from './job-row.ts';
+import { list, prepared, Raw, sql, type Command, type Row, type Statement } from './statement.ts';
+import { isOpenBatch, withPendingMembers } from './batches.ts';
+import type { Tables } from './tables.ts';
+
+/** The statements of steps and batches that differ between databases. */
+export interface StepStatements {
+  /** Inserts or updates a step, if the attempt owns the job. Returns the job's cancel request if it did. */
+  writeCheckpoint(tables: Tables, write: CheckpointWrite): Command;
+  /** The rows of `batches` (see `openBatches`) as `ProbedBatch`es, ordered by `batch_id`. */
+  probe(tables: Tables, batches: Statement): Command;
+  /** Stores where the next probe begins. It only saves work, so it doesn't wait for a lock. */
+  savePosition(tables: Tables, batchId: string, memberId: string): Command;
+  /** Deletes the steps `s` that meet a condition on their primary key. */
+  delete(tables: Tables, where: Statement): Statement;
+}
+
+/** The statements of PostgreSQL and SQLite. @param rowLock see `SqlDialect.rowLock` */
+export function standardSteps(rowLock: Raw): StepStatements {
+  const skipLocked = new Raw(rowLock.sql === '' ? '' : 'for update skip locked');
+
+  return {
+    writeCheckpoint: (t, write) => writeCheckpoint(t, write, rowLock),
+    probe: withPendingMembers,
+    delete: (t, where) => sql`delete from ${t.step} as s where ${where}`,
+    savePosition: (t, batchId, memberId) => sql`
+      update ${t.step} set value = ${memberId}
+      where ${isOpenBatch(batchId)} and exists (select 1 from ${t.step} where ${isOpenBatch(batchId)} ${skipLocked})
+    `,
+  };
+}
+
+/** The primary key of a step. */
+export interface StepKey {
+  readonly scopeHash: string;
+  readonly jobId: string;
+  readonly jobCreatedAt: Micros;
+  readonly name: string;
+}
+
+export const stepKeyColumns = ['scope_hash', 'job_id', 'job_created_at', 'name'];
+
+/** The condition that the step `s` has this key. */
+export function hasStepKey({ scopeHash, jobId, jobCreatedAt, name }: StepKey): Statement {
+  return sql`s.scope_hash = ${scopeHash} and s.job_id = ${jobId} and s.job_created_at = ${jobCreatedAt} and s.name = ${name}`;
+}
+
+/** The condition that the step `s` belongs to this job, and not to a deleted one with the same key. */
+export function isStepOf(t: Tables, [scopeHash, id]: RowKey, createdAt?: Micros): Statement {
+  const stored = sql`(select created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id})`;
+
+  return sql`s.scope_hash = ${scopeHash} and s.job_id = ${id} and s.job_created_at = ${createdAt ?? stored}`;
+}
+
+export function toStoredStep(row: Row): StoredStep {
+  return {
+    name: row.name as string,
+    kind: row.kind as StepKind,
+    state: row.state as StepState,
+    value: row.value as string | null,
+    deadline: row.deadline === null ? null : Number(row.deadline),
+    total: Number(row.total),
+    batchId: row.batch_id as string | null,
+    createdAt: Number(row.created_at),
+    updatedAt: Number(row.updated_at),
+  };
+}
+
+export interface CheckpointWrite {
+  readonly attempt: AttemptRef;
+  readonly step: Checkpoint;
+  /** The state that a stored step must have. */
+  readonly from: StepState;
+  /** Whether the handler's writes commit with it. */
+  readonly isInTransaction: boolean;
+  readonly now: Micros;
+}
+
+/**
+ * See `StepStatements.writeCheckpoint`.
+ *
+ * Without `rowLock`, the job could be recovered between this statement and its commit, and the next attempt would run
+ * the step again. Only a checkpoint without other writes may find itself already stored: it is repeated when the
+ * answer to its commit is lost.
+ */
+function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw): Statement {
+  const { attempt, step, from, isInTransaction, now } = write;
+  const [scopeHash, id] = hashedKey(attempt);
+  const isRepeated = sql`
+    s.kind = excluded.kind and s.state = excluded.state and coalesce(s.value, '') = coalesce(excluded.value, '')
+  `;
+
+  return prepared(sql`
+    insert into ${t.step} as s (
+      scope_hash, job_id, job_created_at, name, kind, state, value, deadline, total, batch_id, created_at, updated_at
+    )
+    select j.scope_hash, j.id, j.created_at, ${step.name}, ${step.kind}, ${step.state}, ${step.value},
+           cast(${step.deadline} as bigint), cast(${step.total} as integer), ${step.batchId},
+           cast(${now} as bigint), cast(${now} as bigint)
+    from ${t.job} j
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and j.attempt_token = ${attempt.token}
+      ${isInTransaction ? sql`and j.cancel_requested_at is null` : sql``}
+    ${locksJob(write) ? rowLock : sql``}
+    on conflict (scope_hash, job_id, job_created_at, name) do update
+    set state = excluded.state, value = excluded.value, deadline = excluded.deadline, total = excluded.total,
+        batch_id = excluded.batch_id, updated_at = excluded.updated_at
+    where s.state = ${from} ${isInTransaction ? sql`` : sql`or (${isRepeated})`}
+    returning (
+      select cancel_requested_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
+    ) as cancel_requested_at
+  `);
+}
+
+/**
+ * Opening a wait for a signal blocks on a sender's uncommitted row, and would deadlock if it held the job and that
+ * sender went on to change it. It needs no lock, because it records no outcome.
+ */
+export function locksJob({ step, isInTransaction }: CheckpointWrite): boolean {
+  return isInTransaction || step.kind !== 'signal' || step.state !== 'open';
+}
+
+/** A job's steps, oldest first, or only the one with this name. */
+export function readSteps(t: Tables, job: RowKey, name: string | undefined): Statement {
+  return prepared(sql`
+    select s.name, s.kind, s.state, s.value, s.deadline, s.total, s.batch_id, s.created_at, s.updated_at
+    from ${t.step} s
+    where ${isStepOf(t, job)} ${name === undefined ? sql`order by s.created_at, s.name` : sql`and s.name = ${name}`}
+  `);
+}
+
+/** Makes the running attempt the first of the job's `maxAttempts`. */
+export function renewBudget(t: Tables, attempt: AttemptRef, retryUntil: Micros | null): Command {
+  return updateRunningJob(
+    t,
+    attempt,
+    sql`attempt_limit = attempt_count + max_attempts - 1, failure_count = 0, retry_until = ${retryUntil}`,
+  );
+}
+
+/** Sets the due time that the snooze of a waiting job keeps. */
+export function armJob(t: Tables, attempt: AttemptRef, deadline: Micros): Command {
+  return updateRunningJob(t, attempt, sql`next_run_at = ${deadline}`);
+}
+
+/** Raises `revision`, so that a transition that has read the job before decides again. */
+function updateRunningJob(t: Tables, attempt: AttemptRef, assignments: Statement): Command {
+  const [scopeHash, id] = hashedKey(attempt);
+
+  return prepared(
+    t.syntax.update({
+      table: t.job,
+      key: ['scope_hash', 'id'],
+      set: sql`${assignments}, revision = revision + 1`,
+      where: sql`scope_hash = ${scopeHash} and id = ${id} and attempt_token = ${attempt.token}`,
+    }),
+  );
+}
+
+/** @param currentRead see `Run.currentRead` */
+export function readStepNames(t: Tables, job: RowKey, currentRead = new Raw('')): Statement {
+  return sql`select s.name from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
+}
+
+/** The condition that the step `s` is one of the named steps that a redo deletes: all but batches. */
+export function isForgotten(t: Tables, job: RowKey, names: readonly string[]): Statement {
+  return sql`${isStepOf(t, job)} and s.name in (${list(names)}) and s.kind <> 'batch'`;
+}
+
+/** Returns the named batches to their state before the wait. They keep their members. */
+export function reopenBatches(t: Tables, job: RowKey, names: readonly string[], now: Micros): Command {
+  return t.syntax.update({
+    table: t.step,
+    alias: 's',
+    key: stepKeyColumns,
+    set: sql`state = 'open', value = null, deadline = null, updated_at = ${now}`,
+    where: sql`${isStepOf(t, job)} and s.name in (${list(names)}) and s.kind = 'batch'`,
+  });
+}
+
+/** The job of a step. It may have been deleted, and another may have its key. */
+export interface StepOwner extends Row {
+  readonly scope_hash: string;
+  readonly id: string;
+  readonly created_at: Micros;
+}
+
+/**
+ * Reads the next `limit` steps in key order, and returns their jobs in that order, each with its number of `steps` on
+ * this page and whether it `is_deleted`.
+ */
+export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): Statement {
+  const isAfter = t.syntax.compare(['scope_hash', 'job_id', 'job_created_at'], '>', [
+    after.scope_hash,
+    after.id,
+    after.created_at,
+  ]);
+
+  return sql`
+    select p.scope_hash, p.job_id as id, p.job_created_at as created_at, count(*) as steps,
+           (
+             (select j.created_at from ${t.job} j where j.scope_hash = p.scope_hash and j.id = p.job_id) = p.job_created_at
+           ) is not true as is_deleted
+    from (
+      select scope_hash, job_id, job_created_at from ${t.step} ${t.syntax.useIndex('primary')}
+      where ${isAfter}
+      order by scope_hash, job_id, job_created_at
+      limit ${t.syntax.limit(limit)}
+    ) p
+    group by p.scope_hash, p.job_id, p.job_created_at
+    order by p.scope_hash, p.job_id, p.job_created_at
+  `;
+}
