@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { lastIdCharacter } from '../../../src/adapter/sql/search/search-statements.ts';
-import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/postgresql-search.ts';
+import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/search.ts';
 import { sqliteSearch } from '../../../src/adapter/sql/sqlite/sqlite-search.ts';
 import { sql, values, runnerOf, type Statement } from '../../../src/adapter/sql/statement.ts';
 import { jobEntities } from '../../../src/entities/index.ts';

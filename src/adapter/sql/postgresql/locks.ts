@@ -26,3 +26,9 @@ export function hasKey(row: string, keys: string, idColumn = 'id'): Raw {
 export function keyLimit(count: number): Statement {
   return sql`case when ${count}::int <= 10 then ${count}::int else (select ${count}::int) end`;
 }
+
+/** The end of a `for update` clause: wait for rows that another transaction has locked (`wait`), or skip them (`pass`). */
+export type LockWaitPolicy = Raw;
+
+export const wait: LockWaitPolicy = new Raw('');
+export const pass: LockWaitPolicy = new Raw('skip locked');

@@ -1,15 +1,15 @@
-import { isRealKey } from '../../../../core/job/limit.ts';
-import { jobsInTurns, keepOfStarted } from '../../claims/keyed.ts';
-import type { KeyClaim, KeyFragments, KeyStatements, ProposedKey } from '../../claims/key-statements.ts';
-import { standardKeyStatements } from '../../limit-keys.ts';
-import { prepared, Raw, sql, type Statement } from '../../statement.ts';
-import type { Tables } from '../../tables.ts';
-import { startDueJobs } from './claim-jobs.ts';
-import { batchSettings, freeCapacityOf } from './claim-within-limit.ts';
-import { lockQueues } from './lock-queues.ts';
-import { startedJobs } from './started-jobs.ts';
+import { isRealKey } from '../../../core/job/limit.ts';
+import { executorMayStart, isStartable, queueMayStart } from '../claims/conditions.ts';
+import type { KeyClaim, KeyFragments, KeyStatements, ProposedKey } from '../claims/key-statements.ts';
+import { jobsInTurns, keepOfStarted, keyRuleOf } from '../claims/keyed.ts';
+import { hasState } from '../conditions.ts';
+import type { Start } from '../dialect.ts';
+import { standardKeyStatements } from '../limit-keys.ts';
+import { prepared, Raw, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { batchSettings, freeCapacityOf, lockQueues, startDueJobs, startedJobs } from './claim.ts';
 
-export const keyFragments: KeyFragments = {
+const keyFragments: KeyFragments = {
   rowId: new Raw('ctid'),
   least: new Raw('least'),
   jsonArray: new Raw('json_build_array'),
@@ -93,4 +93,23 @@ function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement): Statem
     with ${jobsInTurns(t, keyFragments, claim, isLocked)},
     ${startedJobs(t, startDueJobs(t, claim, due, sql`, keep = ${keepOfStarted}`))}
   `);
+}
+
+/** Starts one job by key. The update itself checks state, due time, attempts, queue and limit key, so only one caller wins. */
+export function startJob(t: Tables, start: Start): Statement {
+  const { scopeHash, id, executorId, token, now, lockedQueue } = start;
+  const { mayStart, keep } = keyRuleOf(t, keyFragments, start);
+
+  const update = sql`
+    update ${t.job} j
+    set state = 'running', attempt_token = ${token}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
+        started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1,
+        keep = ${keep}
+    where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'queued')}
+      and j.next_run_at <= ${now} and ${isStartable('j')}
+      and ${queueMayStart(t, new Raw('j.queue'), sql`q.name = ${lockedQueue ?? ''}`)}
+      and ${mayStart} and ${executorMayStart(t, executorId)}
+  `;
+
+  return sql`with ${startedJobs(t, update)}`;
 }

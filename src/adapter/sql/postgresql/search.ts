@@ -1,15 +1,20 @@
 import { regExpSource } from '../../../core/input/text-search.ts';
-import { beforeAllLanes } from '../dialect.ts';
 import { isBatch } from '../dependencies.ts';
+import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-row.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
-import type { Tables } from '../tables.ts';
-import { dueTimes, lastIdCharacter, scopeHashes, type SearchStatements } from '../search/search-statements.ts';
-import { dependenciesBy, fromDependencies } from './dependencies-by.ts';
-import { nextDueJobs } from './next-due-jobs.ts';
-import { nextLanes } from './next-lanes.ts';
 import { isInBatchOf } from '../search/filters.ts';
 import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
+import {
+  dueTimes,
+  lastIdCharacter,
+  scopeHashes,
+  type DuePage,
+  type SearchStatements,
+} from '../search/search-statements.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+import { dependenciesBy, fromDependencies } from './dependencies.ts';
+import { nextLanes } from './poll.ts';
 
 /**
  * A planner hint that is no limit at run time. PostgreSQL plans a subquery with a LIMIT separately from the outer
@@ -131,3 +136,45 @@ const maxIdLength = 128;
 function waitingLanes(t: Tables): Statement {
   return sql`lane(lane_queue, lane_name, lane_version, lane_priority) as (${nextLanes(t, beforeAllLanes, allLanes)})`;
 }
+
+/**
+ * A page of queued jobs, earliest due first. The end of the page is found in the index alone, so only the page's rows
+ * are read from the table. Each lane (queue, name, version and priority) is read with an order and a limit; otherwise
+ * PostgreSQL scans the whole table for a lane that makes up most of it. The end is only a due time: if it included the
+ * creation time, the scan would pass over all jobs with that due time (200 ms for a million).
+ *
+ * @param waitingLanes the CTE `lane`: the lanes with queued jobs
+ */
+function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, limit }: DuePage): Statement {
+  const cursor = sql`(${after?.at ?? 0}, ${after?.createdAt ?? 0})`;
+  const laterTimes = sql`
+    select next_run_at from ${t.job}
+    where ${inLane} and (next_run_at, created_at) > ${cursor}
+    order by next_run_at, created_at
+  `;
+
+  return sql`
+    with ${waitingLanes},
+    first_lanes as (
+      select lane.* from lane cross join lateral (${laterTimes} limit 1) as head
+      where true ${lanes}
+      order by next_run_at limit ${limit}
+    ),
+    page_end as (
+      select next_run_at from first_lanes cross join lateral (${laterTimes} limit ${limit}) as times
+      order by next_run_at limit 1 offset ${limit - 1}
+    )
+    select scope_hash, ${snapshotColumns()}
+    from lane cross join lateral (
+      select * from ${t.job}
+      where ${inLane} and (next_run_at, created_at) >= ${cursor} ${afterCursor('due', after)}
+        and next_run_at <= coalesce((select next_run_at from page_end), ${Number.MAX_SAFE_INTEGER})
+      order by next_run_at, created_at fetch first (${limit}) rows with ties
+    ) as part
+    where true ${lanes}
+    order by ${orders.due}
+    limit ${limit}
+  `;
+}
+
+const inLane = sql`queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued'`;

@@ -1,6 +1,6 @@
-import type { LaneKey } from '../dialect.ts';
-import type { Tables } from '../tables.ts';
+import type { LaneKey, QueuedRange } from '../dialect.ts';
 import { sql, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
 
 /**
  * The lanes (distinct combinations of queue, name, version and priority) that follow `after` in the index
@@ -33,4 +33,22 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
     )
     select queue, name, version, priority from lanes where ordinal > 0
   `;
+}
+
+/** Joins the first queued job `j` of the first range that has one. The outer LIMIT leaves the later ranges unread. */
+export function joinFirstQueued(t: Tables, ranges: readonly QueuedRange[]): Statement {
+  const firsts = ranges.map(
+    ({ when, where }) => sql`(
+      select j.queue, j.name, j.version, j.priority, j.next_run_at, j.created_at,
+        j.cancel_requested_at, j.attempt_count, j.attempt_limit
+      from ${t.job} j
+      where (${when}) and ${where} and j.state = 'queued'
+      order by j.queue, j.name, j.version, j.priority desc, j.next_run_at, j.created_at
+      limit 1
+    )`,
+  );
+
+  return sql`cross join lateral (
+    select * from (${firsts.reduce((all, first) => sql`${all} union all ${first}`)}) as firsts limit 1
+  ) j`;
 }

@@ -1,12 +1,12 @@
 import type { Micros } from '../../../core/basics/time.ts';
 import type { Keep } from '../../../core/job/keep.ts';
-import type { ResultRow, Successes } from '../dialect.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
-import { inScope, keyLimit } from './key-joins.ts';
+import { hasState } from '../conditions.ts';
 import { isParent } from '../dependencies.ts';
+import type { ResultRow, Successes } from '../dialect.ts';
 import { prepared, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { hasState } from '../conditions.ts';
+import { inScope, keyLimit } from './locks.ts';
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with the retention option

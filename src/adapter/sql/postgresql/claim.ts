@@ -1,9 +1,71 @@
-import type { Micros } from '../../../../core/basics/time.ts';
-import type { Tables } from '../../tables.ts';
-import type { Claim, Lane, LanePosition } from '../../dialect.ts';
-import { Raw, sql, type Statement } from '../../statement.ts';
-import { hasState } from '../../conditions.ts';
-import { andSuspicionAtMost, andUnkeyed, queueMayStart } from '../../claims/conditions.ts';
+import { v4 as uuidV4 } from 'uuid';
+import type { Micros } from '../../../core/basics/time.ts';
+import { recordStarts } from '../attempts.ts';
+import { andSuspicionAtMost, andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../claims/conditions.ts';
+import { hasState } from '../conditions.ts';
+import type { Claim, Lane, LanePosition } from '../dialect.ts';
+import { attemptColumnNames, attemptColumns } from '../job-row.ts';
+import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/**
+ * The literal LIMITs of the prepared claim statements. A literal LIMIT gives the planner a row estimate, and a bound
+ * LIMIT outside it sets the batch size: with only a bound one, the generic plan expects a tenth of all due jobs.
+ * Surplus rows aren't locked, because rows are locked as they are fetched. Small claims have their own statement,
+ * because the plan for a large one would sort all of a small table.
+ */
+const plannedFor = [100, 500];
+
+/**
+ * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). Rows are locked with
+ * SKIP LOCKED, so concurrent claims neither collide nor wait.
+ *
+ * @param freeCapacity a query for a further limit on the number of jobs
+ */
+export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): Statement {
+  const planned = plannedFor.find(most => claim.limit <= most);
+  const update = startDueJobs(
+    t,
+    claim,
+    sql`select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`,
+  );
+  const statement = sql`
+    with due as (${lockDueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))}),
+    ${startedJobs(t, update)}
+  `;
+
+  return planned === undefined ? statement : prepared(statement);
+}
+
+/**
+ * The update that starts locked jobs.
+ *
+ * @param due a query for their `ctid`
+ * @param also further assignments, each beginning with a comma
+ */
+export function startDueJobs(
+  t: Tables,
+  { executorId, now }: Pick<Claim, 'executorId' | 'now'>,
+  due: Statement,
+  also = sql``,
+): Statement {
+  return sql`
+    update ${t.job} j
+    set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
+        started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1${also}
+    where j.ctid = any(array(${due}))
+      and ${hasState('j.state', 'queued')} and ${isStartable('j')}
+      and ${executorMayStart(t, executorId)}
+  `;
+}
+
+/**
+ * A fencing token in UUIDv4 format for each job `j` of a claim: 24 random characters shared by the claim, then 12
+ * hex digits of the row's `ctid`. Takes a third of the time of `gen_random_uuid` per row.
+ */
+function claimToken(): Statement {
+  return sql`${uuidV4().slice(0, 24)} || encode(tidsend(j.ctid), 'hex')`;
+}
 
 /**
  * Locks up to `limit` due jobs of the given lanes (a lane is one queue, name, version and priority) with SKIP LOCKED,
@@ -12,7 +74,7 @@ import { andSuspicionAtMost, andUnkeyed, queueMayStart } from '../../claims/cond
  *
  * @param atMost a literal that is at least `limit`, for the planner's row estimates
  */
-export function lockDueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
+function lockDueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
   return claim.lanes.length === 1
     ? sql`select ctid from (${lockInLane(t, claim, atMost)}) due limit ${claim.limit}`
     : sql`select ctid from (${lockInLanes(t, claim, atMost)}) due limit ${hidden(claim.limit)}`;
@@ -138,4 +200,62 @@ function toRecord({ queue, name, version, hasConcurrencyLimit, first = beginning
     next_run_at: first.nextRunAt,
     created_at: first.createdAt,
   };
+}
+
+/**
+ * The end of a statement that starts jobs: writes their attempt rows and returns the jobs.
+ *
+ * @param update an update of the jobs `j`
+ */
+export function startedJobs(t: Tables, update: Statement): Statement {
+  return sql`
+    started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, limit_key, ctid as row_id),
+    attempts as (${recordStarts(t, sql`started j where true`)})
+    select ${attemptColumnNames}, limit_key, row_id from started
+  `;
+}
+
+/**
+ * The statements of a transaction that claims from the lanes of one queue with a concurrency limit. None needs the
+ * result of another, so they can be sent together. The claim counts the running jobs itself. Only at READ COMMITTED
+ * does its snapshot include the claims that were committed during the wait for the lock.
+ *
+ * The server commits these statements even if the process has exited meanwhile, which leaves jobs `interrupted` that
+ * never began. So a long wait for the lock fails with a lock timeout.
+ */
+export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
+  return [
+    ...batchSettings,
+    lockQueues(t, [queue]),
+    { ...claimJobs(t, claim, freeCapacityOf(t, queue)), isPrepared: false },
+  ];
+}
+
+export const batchSettings = [
+  sql`set transaction isolation level read committed`,
+  sql`set local lock_timeout = '500ms'`,
+];
+
+/** How many more jobs of a locked queue may run. Null, which is no limit, if the concurrency limit has been removed. */
+export function freeCapacityOf(t: Tables, queue: string): Statement {
+  return sql`
+    select greatest(0, q.max_running - (select count(*) from ${t.job} j where j.queue = q.name and j.state = 'running'))
+    from ${t.queue} q
+    where q.name = ${queue} and q.max_running is not null
+  `;
+}
+
+/**
+ * Locks the rows of queues with a concurrency limit, in name order. Running jobs must be counted in a separate
+ * statement: this one's snapshot predates the lock (measured: 11 jobs ran under a limit of 3).
+ */
+export function lockQueues(t: Tables, names: readonly string[]): Statement {
+  return sql`
+    with limited(name) as (${values(names.map(name => [name]))})
+    select q.name, q.paused, q.max_running
+    from ${t.queue} q
+    where q.name in (select name from limited)
+    order by q.name
+    for update
+  `;
 }

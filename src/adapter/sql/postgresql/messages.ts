@@ -1,0 +1,120 @@
+import { hasState } from '../conditions.ts';
+import {
+  abandonedError,
+  claimedColumns,
+  outcomeAssignments,
+  type MessageClaim,
+  type MessageOutcomeRow,
+} from '../outbox.ts';
+import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
+
+/**
+ * Claims outbox messages for a relay (`jobs.relay()`, which sends them). Uses SKIP LOCKED, so concurrent relays neither
+ * collide nor wait. A message that is still `sending` was abandoned by its relay, which counts as a failure. The next
+ * due time is jittered, so that a message that crashes its process is retried apart from the rest of its batch.
+ */
+export function claimMessages(t: Tables, claim: MessageClaim): Statement {
+  const { token, leaseUntil, spread } = claim;
+
+  return prepared(sql`
+    update ${t.outbox}
+    set state = 'sending', lock_token = ${token}, lease_until = ${leaseUntil},
+        next_send_at = cast(${leaseUntil} + random() * ${spread} as bigint),
+        lease_epoch = lease_epoch + 1, send_count = send_count + 1,
+        last_error = case when state = 'sending' then ${abandonedError} else last_error end,
+        failure_count = failure_count + case when state = 'sending' then 1 else 0 end
+    where id = any(array(${chosen(t, claim)}))
+    returning ${claimedColumns}
+  `);
+}
+
+/** The LIMIT is a literal: with a bound one, the generic plan expects a tenth of all due messages. */
+function chosen(t: Tables, claim: MessageClaim): Statement {
+  return claim.of === 'ids'
+    ? sql`
+        select id from ${t.outbox}
+        where id = any(array(select json_array_elements_text(${JSON.stringify(claim.ids)}::json)))
+          and ${hasState('state', 'pending', 'sending')} and next_send_at <= ${claim.now}
+        for update skip locked
+      `
+    : sql`
+        select id from ${t.outbox}
+        where ordering_key is null and (state = 'pending' or state = 'sending')
+          and next_send_at <= ${claim.now} and next_send_at >= ${claim.from}
+        order by next_send_at
+        limit ${new Raw(String(Number(claim.limit)))}
+        for update skip locked
+      `;
+}
+
+/**
+ * Records the outcomes of sending the messages that an outbox relay (`jobs.relay()`) has claimed. `limit` is a planner
+ * hint that prevents a full table scan. Token and state are join conditions: as filters, the planner would expect one
+ * matching message, and compare every held message with every outcome.
+ */
+export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
+  return prepared(sql`
+    update ${t.outbox} m
+    set ${outcomeAssignments}
+    from (
+      select *, ${token}::text as held_token, 'sending' as held_state
+      from json_to_recordset(${JSON.stringify(rows)}::json) as x(
+        id varchar, new_state varchar, new_next_send_at bigint, new_stop_code varchar, new_error text, new_receipt text,
+        new_finished_at bigint, failures integer, unsent integer
+      )
+      limit ${rows.length}
+    ) o
+    where m.id = o.id and m.lock_token = o.held_token and m.state = o.held_state
+    returning m.id
+  `);
+}
+
+/**
+ * The creation time of the newest unfinished outbox message of each ordering key, at one index lookup per key
+ * regardless of backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
+ * So for a key without messages, the row of a smaller key may be returned.
+ */
+export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
+  return sql`
+    with keys(ordering_key) as (${values(keys.map(key => [key]))})
+    select newest.ordering_key as "key", newest.created_at as "createdAt"
+    from keys
+    cross join lateral (
+      select m.ordering_key, m.created_at
+      from ${outbox} m
+      where m.finished_at is null and m.ordering_key <= keys.ordering_key
+      order by m.ordering_key desc, m.created_at desc
+      limit 1
+    ) newest
+  `;
+}
+
+/** The number of table pages to read: about 20,000 receipts (inbox rows). */
+const pages = new Raw('500');
+
+/**
+ * Selects recently written receipts without an index. Reads the last pages of the table, and those around the receipt
+ * that was processed last: after pruning, new rows fill the freed pages. PostgreSQL 13 has no TID range scan and would
+ * read everything, so there it returns nothing if the table has more than 500 pages.
+ */
+export function recentReceipts({ inbox }: Tables): Statement {
+  const size = sql`pg_relation_size(${inbox.sql}::text::regclass) / current_setting('block_size')::int`;
+  const tail = sql`greatest(0, ${size} - ${pages})`;
+  const lastProcessed = sql`(
+    select (ctid::text::point)[0]::bigint from ${inbox}
+    where state = 'processed' and finished_at is not null
+    order by finished_at desc limit 1
+  )`;
+  const between = (from: Statement, to: Statement) => sql`
+    select * from ${inbox}
+    where ctid >= (select format('(%s,0)', ${from})::tid) and ctid < (select format('(%s,0)', ${to})::tid)
+      and (select current_setting('server_version_num')::int >= 140000 or ${size} <= ${pages})
+  `;
+
+  return sql`
+    ${between(tail, sql`${tail} + 2 * ${pages}`)}
+    union all
+    ${between(sql`greatest(0, ${lastProcessed} - ${pages})`, sql`least(${tail}, coalesce(${lastProcessed}, 0) + ${pages})`)}
+  `;
+}
