@@ -4,7 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { isStaleSnapshot, isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import type { Session } from '../sql/session.ts';
-import { withShortBusyTimeout } from '../sql/sqlite/with-short-busy-timeout.ts';
+import { withShortBusyTimeout } from '../sql/sqlite/setup.ts';
 import { sql } from '../sql/statement.ts';
 
 /** About 30 s in total: each try waits 10 ms for the lock (`withShortBusyTimeout`), then pauses for `pauseMs`. */

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { lastIdCharacter } from '../../../src/adapter/sql/search/search-statements.ts';
 import { postgresqlSearch } from '../../../src/adapter/sql/postgresql/search.ts';
-import { sqliteSearch } from '../../../src/adapter/sql/sqlite/sqlite-search.ts';
+import { sqliteSearch } from '../../../src/adapter/sql/sqlite/search.ts';
 import { sql, values, runnerOf, type Statement } from '../../../src/adapter/sql/statement.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { createOrm, dropOrm, forEachDriver, isMysql, type TestOrm } from '../../support/orm.ts';

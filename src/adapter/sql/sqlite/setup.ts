@@ -1,5 +1,15 @@
 import type { DatabaseSetup } from '../dialect.ts';
-import { prepared, Raw, sql, type Run } from '../statement.ts';
+import { prepared, Raw, sql, values, type Run, type Statement } from '../statement.ts';
+import type { TableName } from '../tables.ts';
+
+/** SQLite has no privileges, so none is denied. */
+export function describeTables(tables: readonly TableName[]): Statement {
+  return sql`
+    with sought(name) as (${values(tables.map(({ name }) => [name]))})
+    select sought.name, (select group_concat(c.name) from pragma_table_info(sought.name) c) as columns, null as denied
+    from sought
+  `;
+}
 
 /**
  * Runs one of the library's transactions with a busy timeout of 10 ms, after which it fails and is retried.

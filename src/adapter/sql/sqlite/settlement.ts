@@ -1,12 +1,12 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Successes } from '../dialect.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
+import { hasState } from '../conditions.ts';
 import { isParent } from '../dependencies.ts';
+import type { Successes } from '../dialect.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
-import { columnOf } from './patch-jobs.ts';
-import { hasState } from '../conditions.ts';
+import { columnOf } from './jobs.ts';
 
 /**
  * Writes the attempts' rows as `succeeded`. Runs before `settleSuccesses`, and only for the retention option

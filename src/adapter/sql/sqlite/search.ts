@@ -1,14 +1,14 @@
 import { caseVariants } from '../../../core/input/text-search.ts';
-import { beforeAllLanes } from '../dialect.ts';
 import { isBatch } from '../dependencies.ts';
+import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-row.ts';
+import { isInBatchOf } from '../search/filters.ts';
+import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
+import { dueTimes, rangeScans, scopeHashes, type SearchStatements } from '../search/search-statements.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { dependenciesBy } from './dependencies-by.ts';
-import { nextLanes } from './next-lanes.ts';
-import { isInBatchOf } from '../search/filters.ts';
-import { dueTimes, rangeScans, scopeHashes, type SearchStatements } from '../search/search-statements.ts';
-import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
+import { dependenciesBy } from './dependencies.ts';
+import { nextLanes } from './claim.ts';
 
 /** `indexed by` forces the index. Otherwise SQLite sorts the whole table for one page: 6.7 s with a million jobs. */
 export const sqliteSearch: SearchStatements = {

@@ -1,9 +1,10 @@
 import type { Micros } from '../../../core/basics/time.ts';
-import type { Tables } from '../tables.ts';
-import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
-import { childrenOf } from './children-of.ts';
 import { hasState } from '../conditions.ts';
-import { sql, type Statement } from '../statement.ts';
+import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
+import type { DependenciesBy } from '../dialect.ts';
+import type { RowKey } from '../job-row.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
+import type { Tables } from '../tables.ts';
 
 /**
  * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
@@ -67,5 +68,27 @@ function verdicts(t: Tables): Statement {
     where j.scope_hash = c.scope_hash and j.id = c.id and ${hasState('j.state', 'awaiting')}
       and d.scope_hash = j.scope_hash and d.job_id = j.id
     group by j.scope_hash, j.id
+  `;
+}
+
+/** The keys of the jobs that depend on `parents`, each once. `cross join` fixes the join order. */
+export function childrenOf(t: Tables, parents: readonly RowKey[]): Statement {
+  return sql`
+    select distinct d.scope_hash, d.job_id
+    from (${values(parents)}) as parents cross join ${t.dependency} d
+    where d.scope_hash = parents.column1 and d.parent_id = parents.column2
+      and ${isParent(t, { scopeHash: 'parents.column1', id: 'parents.column2' })}
+  `;
+}
+
+export const dependenciesBy: DependenciesBy = (t, by, { scopeHash, id }) => sql`
+  from ${t.dependency} d
+  where d.scope_hash = ${new Raw(scopeHash)} and d.${new Raw(by)} = ${new Raw(id)}
+`;
+
+/** Deletes the dependencies of these jobs on their parents. */
+export function deleteDependencies(t: Tables, jobs: readonly RowKey[]): Statement {
+  return sql`
+    delete from ${t.dependency} where (scope_hash, job_id) in (${values(jobs)})
   `;
 }
