@@ -6,8 +6,7 @@ import type { WritingSession } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
 import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf } from './by-key.ts';
-import { lockWithin } from './time-limit.ts';
+import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf, lockWithin } from './fragments.ts';
 
 /** With many more keys in a statement, MySQL gives up on index ranges, and scans and locks the table. */
 const maxKeys = 5000;

@@ -1,26 +1,27 @@
 import { IsolationLevel } from '@mikro-orm/core';
 import type { JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
 import { list, Raw, sql } from '../statement.ts';
-import { byPrimaryKey } from './by-key.ts';
-import { claimJobs } from './claims/claim-jobs.ts';
-import { nextLanes, pollLanes } from './claims/lanes.ts';
-import { startJob } from './claims/start-jobs.ts';
-import { advanceRecurring } from './advance-recurring.ts';
-import { mysqlMerge } from './mysql-merge.ts';
-import { mysqlSteps } from './mysql-steps.ts';
-import { mysqlMessages } from './mysql-messages.ts';
-import { mysqlKeys } from './keys/mysql-keys.ts';
-import { deleteDependencies, deleteFinishedJobs, deleteSteps } from './delete-jobs.ts';
+import { byPrimaryKey, inlineValue, withTimeLimit } from './fragments.ts';
+import { claimJobs, nextLanes, pollLanes, startJob } from './claim.ts';
+import {
+  advanceRecurring,
+  deleteDependencies,
+  deleteFinishedJobs,
+  deleteSteps,
+  insertJobs,
+  mysqlMerge,
+  readJobs,
+  readStored,
+  writeJobs,
+} from './jobs.ts';
+import { mysqlSteps } from './steps.ts';
+import { mysqlMessages } from './messages.ts';
+import { mysqlKeys } from './keys.ts';
 import { childrenOf, dependenciesBy, resolveJobs, touchParents } from './dependencies.ts';
-import { accessTo, describeTables } from './describe-tables.ts';
+import { accessTo, describeTables, setup } from './setup.ts';
 import { mayEndTransaction } from './error-codes.ts';
-import { insertJobs, readStored } from './insert-jobs.ts';
-import { readJobs, writeJobs } from './patch-jobs.ts';
-import { mysqlSearch } from './search/mysql-search.ts';
-import { settleSuccesses } from './settle-successes.ts';
-import { withTimeLimit } from './time-limit.ts';
-import { setup } from './setup.ts';
-import { inlineValue } from './text-literal.ts';
+import { mysqlSearch } from './search.ts';
+import { settleSuccesses } from './settlement.ts';
 
 /**
  * MySQL and MariaDB, in the SQL that both have. A write is one transaction of several statements: it locks its rows,

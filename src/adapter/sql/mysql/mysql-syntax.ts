@@ -1,9 +1,7 @@
 import { isUniqueViolation } from '../database-errors.ts';
 import { counted, Raw, sql, values, type Run, type Statement, type Value } from '../statement.ts';
 import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
-import { byPrimaryKey, hasKeyOf } from './by-key.ts';
-import { jsonTable } from './json-table.ts';
-import { slicesBySize } from './slices-by-size.ts';
+import { byPrimaryKey, hasKeyOf, jsonTable, slicesBySize } from './fragments.ts';
 
 /** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
 export const mysqlSyntax: Syntax = {

@@ -1,7 +1,6 @@
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey } from './by-key.ts';
-import { withSetting } from './time-limit.ts';
+import { byPrimaryKey, withSetting } from './fragments.ts';
 
 /** The primary key of a job as one value, which a scalar subquery can return. */
 export function rowIdOf(job: string): Raw {

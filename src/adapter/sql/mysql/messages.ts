@@ -11,10 +11,7 @@ import {
 import { list, sql, type Raw, type Row, type Run, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyOf } from './by-key.ts';
-import { jsonRecords } from './json-table.ts';
-import { readLatest } from './read-latest.ts';
-import { slicesBySize } from './slices-by-size.ts';
+import { byPrimaryKey, hasKeyOf, jsonRecords, readLatest, slicesBySize } from './fragments.ts';
 
 /** Reading this many index entries takes about as long as a round trip. */
 const keyPageSize = 250;

@@ -4,11 +4,9 @@ import { isParent } from '../dependencies.ts';
 import type { SettledTokens, Successes } from '../dialect.ts';
 import { sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, isOneOfJobs, jobKeysOf } from './by-key.ts';
-import { keyOfRowId } from './claims/start-jobs.ts';
-import { jsonRecords } from './json-table.ts';
+import { byPrimaryKey, isOneOfJobs, jobKeysOf, jsonRecords, slicesBySize } from './fragments.ts';
+import { keyOfRowId } from './claim.ts';
 import { deleteByKey } from './mysql-syntax.ts';
-import { slicesBySize } from './slices-by-size.ts';
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.

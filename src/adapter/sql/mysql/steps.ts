@@ -1,10 +1,10 @@
+import { isOpenBatch, pendingMember } from '../batches.ts';
 import { hashedKey } from '../job-row.ts';
 import { sql, type Row, type Run, type Statement } from '../statement.ts';
-import { isOpenBatch, pendingMember } from '../batches.ts';
 import { hasStepKey, locksJob, stepKeyColumns, type CheckpointWrite, type StepStatements } from '../steps.ts';
 import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyOf } from './by-key.ts';
+import { byPrimaryKey, hasKeyOf } from './fragments.ts';
 
 export const mysqlSteps: StepStatements = {
   writeCheckpoint: (t, write) => run => writeCheckpoint(run, t, write),
