@@ -1,7 +1,7 @@
-import type { OwnSession } from '../adapter/connection/own-session.ts';
+import type { OwnSession } from '../adapter/connection/sessions.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
 import type { SendingDialect } from '../adapter/store/outbox/write-messages.ts';
-import type { AcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
+import type { AcquireTimeout } from '../adapter/connection/run.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';

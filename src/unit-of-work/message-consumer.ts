@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { withAcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
+import { withAcquireTimeout } from '../adapter/connection/run.ts';
 import { errorText, loggableError } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';

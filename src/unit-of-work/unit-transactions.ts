@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { withAcquireTimeout } from '../adapter/connection/acquire-timeout.ts';
+import { withAcquireTimeout } from '../adapter/connection/run.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import { AmbientTransactionError } from '../core/basics/errors.ts';
 import { AsyncVariable } from '../core/loops/async-variable.ts';

@@ -1,9 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { GroupCommit } from '../../src/adapter/connection/group-commit.ts';
-import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
-import { OwnSession } from '../../src/adapter/connection/own-session.ts';
+import { GroupCommit, OwnConnections } from '../../src/adapter/connection/own-connections.ts';
+import { OwnSession } from '../../src/adapter/connection/sessions.ts';
 import { sqlDialectOf } from '../../src/adapter/sql/sql-dialect-of.ts';
 import { sql, type Run } from '../../src/adapter/sql/statement.ts';
 import { ConnectionTimeoutError } from '../../src/core/basics/errors.ts';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { QueryTooSlowError } from '../../src/core/contracts/control-errors.ts';
 import { sql } from '../../src/adapter/sql/statement.ts';
-import { withStatementTimeout } from '../../src/adapter/connection/statement-timeout.ts';
+import { withStatementTimeout } from '../../src/adapter/connection/sessions.ts';
 import { postgresqlDialect } from '../../src/adapter/sql/postgresql/postgresql-dialect.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { createJobs, openJobs, type TestJobs } from '../support/builders.ts';

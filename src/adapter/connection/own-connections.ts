@@ -1,13 +1,16 @@
 import type { EntityManager } from '@mikro-orm/core';
+import { AsyncResource } from 'node:async_hooks';
+import { uptime } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
-import { GroupCommit } from './group-commit.ts';
-import type { PreparedStatements } from './prepared-statements.ts';
-import { SessionTransactions } from './pools/session-transaction.ts';
-import { runOn, runWithAcquireHook } from './run.ts';
-import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
-import type { Command, Row, Run } from '../sql/statement.ts';
+import { isTransient } from '../sql/database-errors.ts';
+import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
+import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
+import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
+import type { PreparedStatements } from './prepared-statements.ts';
 
 /** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
 interface Connections {
@@ -115,5 +118,231 @@ export class OwnConnections {
 
   get #connections(): Connections {
     return this.em.getConnection('write') as unknown as Connections;
+  }
+}
+
+type Work<T> = (run: Run) => Promise<T>;
+
+interface Entry {
+  /** Cancels the call's timeout for getting a connection. Throws if the call has already timed out. */
+  readonly onAcquired: () => void;
+  /** The call's async context, so that the application's query hooks see the request that a statement belongs to. */
+  readonly context: AsyncResource;
+  readonly work: Work<unknown>;
+  readonly resolve: (result: never) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The maximum number of transactions per commit. The group holds the only connection while it runs. */
+const maxGroupSize = 10;
+
+/**
+ * Group commit for single-writer databases: concurrent transactions share one commit, because on disk a commit takes
+ * longer than claiming a job or storing its outcome. They run sequentially, in call order. If one fails, all are rolled
+ * back and each is rerun alone. If the database is busy, all are rejected and their callers retry.
+ */
+export class GroupCommit {
+  readonly #transaction: <T>(work: Work<T>) => Promise<T>;
+  readonly #waiting: Entry[] = [];
+  #sending: Promise<void> | null = null;
+
+  constructor(transaction: <T>(work: Work<T>) => Promise<T>) {
+    this.#transaction = transaction;
+  }
+
+  run<T>(work: Work<T>, onAcquired: () => void): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const context = new AsyncResource('GroupCommit');
+      const workInContext = (run: Run) => context.runInAsyncScope(work, undefined, run);
+      this.#waiting.push({ onAcquired, context, work: workInContext, resolve, reject });
+      this.#sending ??= this.#sendAll();
+    });
+  }
+
+  async #sendAll(): Promise<void> {
+    while (this.#waiting.length > 0) {
+      await nextTurn();
+      // The begin and the commit run in the context of the group's first transaction.
+      await this.#waiting[0]!.context.runInAsyncScope(() => this.#sendGroup());
+    }
+    this.#sending = null;
+  }
+
+  async #sendGroup(): Promise<void> {
+    const waitingAtStart = Math.min(this.#waiting.length, maxGroupSize);
+    const group: Entry[] = [];
+    let step = 'begin' as 'begin' | 'work' | 'commit';
+
+    try {
+      const results = await this.#transaction(async run => {
+        step = 'work';
+        // Include the entries that arrived during the wait for the connection.
+        group.push(...this.#waiting.splice(0, maxGroupSize).filter(admit));
+        const results: unknown[] = [];
+        for (const { work } of group) {
+          results.push(await work(run));
+        }
+        step = 'commit';
+
+        return results;
+      });
+      group.forEach(({ resolve }, index) => resolve(results[index] as never));
+    } catch (error) {
+      if (step === 'begin') {
+        // Reject all that were waiting, because one by one each would wait as long again for a `begin` that fails.
+        // Entries that arrived later stay queued.
+        rejectAll(this.#waiting.splice(0, waitingAtStart), error);
+      } else if (step === 'work' && group.length > 1 && !isTransient(error)) {
+        await this.#runEach(group);
+      } else {
+        // A failed commit has an unknown outcome, so the work must not be rerun here.
+        rejectAll(group, error);
+      }
+    }
+  }
+
+  async #runEach(group: readonly Entry[]): Promise<void> {
+    for (const { work, resolve, reject } of group) {
+      await this.#transaction(work).then(result => resolve(result as never), reject);
+    }
+  }
+}
+
+function rejectAll(entries: readonly Entry[], error: unknown): void {
+  entries.forEach(({ reject }) => reject(error));
+}
+
+function admit({ onAcquired, reject }: Entry): boolean {
+  try {
+    onAcquired();
+    return true;
+  } catch (error) {
+    reject(error);
+    return false;
+  }
+}
+
+/** A checked-out connection. */
+interface Held {
+  readonly run: Run;
+  readonly since: Micros;
+  readonly release: () => Promise<void>;
+  timer?: NodeJS.Timeout;
+}
+
+const commit = sql`commit`;
+const rollback = sql`rollback`;
+/** Background work counts as busy after this many transactions with less than `longestGap` between them. */
+const busyAfter = 20;
+const longestGap: Micros = 100_000;
+const keepIdleMs = 2;
+/** After this time a connection returns to the pool, where the application may be waiting for it. */
+const longestHold: Micros = 100_000;
+
+/**
+ * Runs transactions that change session variables. A connection returns to the pool as it was, or closed. Busy
+ * background work passes its connection straight to its next transaction, which saves two round trips of six.
+ */
+class SessionTransactions {
+  readonly #em: EntityManager;
+  readonly #statements: SessionTransaction;
+  readonly #idle = new Set<Held>();
+  #streak = 0;
+  #lastEndedAt: Micros = 0;
+
+  constructor(em: EntityManager, statements: SessionTransaction) {
+    this.#em = em;
+    this.#statements = statements;
+  }
+
+  /** @param onAcquired given for the application's calls, which always check out a connection of their own */
+  async run<T>(work: (run: Run) => Promise<T>, onAcquired?: () => void): Promise<T> {
+    const isBusy = onAcquired === undefined && this.#countTransaction() > busyAfter;
+    const reused = isBusy ? this.#takeIdle() : undefined;
+    const held = reused ?? (await this.#checkOut(onAcquired));
+    let result: T;
+
+    try {
+      if (reused === undefined) await held.run(this.#statements.begin);
+      result = await confined(held.run, work);
+      await held.run(commit);
+    } catch (error) {
+      await this.#giveBack(held, rollback);
+      throw error;
+    }
+
+    this.#lastEndedAt = uptime.now();
+    if (isBusy && isYoung(held)) {
+      this.#idle.add(held);
+      held.timer = setTimeout(() => this.#idle.delete(held) && void this.#giveBack(held), keepIdleMs);
+    } else {
+      await this.#giveBack(held);
+    }
+    return result;
+  }
+
+  #countTransaction(): number {
+    return (this.#streak = uptime.now() - this.#lastEndedAt < longestGap ? this.#streak + 1 : 0);
+  }
+
+  #takeIdle(): Held | undefined {
+    const held = [...this.#idle].find(isYoung);
+    if (held !== undefined) {
+      this.#idle.delete(held);
+      clearTimeout(held.timer);
+    }
+
+    return held;
+  }
+
+  async #checkOut(onAcquired?: () => void): Promise<Held> {
+    const { connection, release } = await checkOut(this.#em);
+    try {
+      onAcquired?.();
+    } catch (error) {
+      await release();
+      throw error;
+    }
+
+    return { run: runOn(this.#em, connection, null), since: uptime.now(), release };
+  }
+
+  /** Never rejects. Nothing is restored after a failed rollback, because restoring autocommit would commit. */
+  async #giveBack({ run, release }: Held, first?: typeof rollback): Promise<void> {
+    // A statement would make MikroORM 7 reopen a closed ORM, whose connections are closed anyway.
+    const send: Run = statement => (isConnected(this.#em) ? run(statement) : Promise.resolve([]));
+
+    try {
+      if (first !== undefined) await send(first);
+      await send(this.#statements.restore);
+    } catch {
+      // This statement fails when it succeeds, and also if the connection is lost already.
+      await send(this.#statements.disconnect).catch(() => {});
+    }
+    await release();
+  }
+}
+
+function isYoung({ since }: Held): boolean {
+  return uptime.now() - since < longestHold;
+}
+
+/** Lets no statement outlast `work`, because the restore would commit one that follows the rollback. */
+async function confined<T>(run: Run, work: (run: Run) => Promise<T>): Promise<T> {
+  const sent: Array<Promise<unknown>> = [];
+  let isOpen = true;
+
+  try {
+    return await work(
+      runnerOf(async statement => {
+        if (!isOpen) throw new Error('The statement was not executed, because its transaction has ended.');
+        const rows = run(statement);
+        sent.push(rows);
+        return rows;
+      }),
+    );
+  } finally {
+    isOpen = false;
+    await Promise.allSettled(sent);
   }
 }

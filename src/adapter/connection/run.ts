@@ -1,12 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { ConnectionTimeoutError, SchemaMissingError } from '../../core/basics/errors.ts';
 import type { Kysely } from '../patches/native-client.ts';
-import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
-import { withConnection } from './pools/with-connection.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { runnerOf, type Row, type Run, type Statement } from '../sql/statement.ts';
+import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
 
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {
@@ -138,4 +137,133 @@ function withNumbers(rows: Row[]): Row[] {
   }
 
   return rows;
+}
+
+interface Connections {
+  ensureConnection(): Promise<void>;
+  /** MikroORM 7 */
+  getClient?(): { connection(): { execute<T>(work: (connection: unknown) => Promise<T>): Promise<T> } };
+  /** MikroORM 6 */
+  getKnex(): { readonly client: KnexClient };
+}
+
+interface KnexClient {
+  acquireConnection(): Promise<object>;
+  releaseConnection(connection: object): Promise<void>;
+}
+
+/** Checks out one connection, without a transaction. MikroORM's driver takes it in the place of a transaction. */
+async function withConnection<T>(em: EntityManager, work: (connection: unknown) => Promise<T>): Promise<T> {
+  const connections = em.getConnection('write') as unknown as Connections;
+  await connections.ensureConnection();
+  if (connections.getClient !== undefined) {
+    return connections.getClient().connection().execute(work);
+  }
+
+  const { client } = connections.getKnex();
+  const connection = await client.acquireConnection();
+  const pinned = { transacting: true, acquireConnection: async () => connection, releaseConnection: async () => {} };
+
+  try {
+    return await work({ client: Object.assign(Object.create(client) as object, pinned) });
+  } finally {
+    await client.releaseConnection(connection);
+  }
+}
+
+/** Like `withConnection`, for a connection that outlives the call. */
+export function checkOut(em: EntityManager): Promise<{ connection: unknown; release: () => Promise<void> }> {
+  return new Promise((resolve, reject) => {
+    const released: Promise<void> = withConnection(em, connection => {
+      return new Promise<void>(done => resolve({ connection, release: () => (done(), released) }));
+    }).catch(reject);
+  });
+}
+
+/** How long to wait for a pooled connection, and the call (such as `submit()`) that the timeout error names. */
+export interface AcquireTimeout {
+  readonly ms: number;
+  readonly operation: string;
+  /** Schedules `onTimeout` after `ms` and returns a function that cancels it. @default a Node timer */
+  readonly setTimer?: (ms: number, onTimeout: () => void) => () => void;
+}
+
+/**
+ * Applies a timeout to acquiring a connection, but not to the work on it, such as a lock wait. Without it, a call would
+ * wait forever while the application holds the only connection with `em.begin()` on a forked EntityManager, a
+ * transaction that the library can't detect. `start` calls `onAcquired` as soon as it has its connection. After the
+ * timeout `onAcquired` throws, so that no statement is sent for a call that has already been rejected.
+ *
+ * @throws ConnectionTimeoutError
+ */
+export function withAcquireTimeout<T>(
+  { ms, operation, setTimer = setNodeTimer }: AcquireTimeout,
+  start: (onAcquired: () => void) => Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let isAcquired = false;
+    let timeoutError: ConnectionTimeoutError | null = null;
+    const cancel = setTimer(ms, () => {
+      if (!isAcquired) {
+        timeoutError = new ConnectionTimeoutError(operation);
+        reject(timeoutError);
+      }
+    });
+
+    const onAcquired = () => {
+      isAcquired = true;
+      cancel();
+      if (timeoutError !== null) {
+        throw timeoutError;
+      }
+    };
+    start(onAcquired).then(resolve, reject).finally(cancel);
+  });
+}
+
+function setNodeTimer(ms: number, onTimeout: () => void): () => void {
+  const timeout = setTimeout(onTimeout, ms);
+  return () => clearTimeout(timeout);
+}
+
+interface Connection {
+  readonly connected?: boolean;
+  /** Emptied by `orm.close()`. Tells a closed ORM from one that hasn't connected yet: `connected` is false in both. */
+  readonly options: object;
+  /** MikroORM 6 */
+  getKnex?(): { readonly client: { readonly pool?: { readonly destroyed: boolean } } };
+}
+
+/**
+ * Throws if the ORM is closed. MikroORM 7 would reconnect for any statement, and the new connections would keep the
+ * process alive.
+ *
+ * @throws Error
+ */
+export function assertOrmOpen(em: EntityManager): void {
+  if (isClosed(em)) {
+    throw new Error('The ORM is closed: make this call, and await it, before `orm.close()`.');
+  }
+}
+
+export function isClosed(em: EntityManager): boolean {
+  const { connected, options } = em.getConnection('write') as unknown as Connection;
+  return isKnexPoolClosed(em) || (connected === false && !('dbName' in options));
+}
+
+/** Whether the ORM is open. A statement after `close()` would make MikroORM 7 reconnect. */
+export function isConnected(em: EntityManager): boolean {
+  const connection = em.getConnection('write') as unknown as Connection;
+  return connection.connected !== false && !isKnexPoolClosed(em);
+}
+
+/**
+ * Whether a MikroORM 6 ORM is closed or closing, that is, its knex pool is destroyed or gone. A call in flight at that
+ * moment never settles, and a call made while the pool is draining waits for a minute.
+ */
+function isKnexPoolClosed(em: EntityManager): boolean {
+  const connection = em.getConnection('write') as unknown as Connection;
+  const knex = connection.getKnex?.();
+
+  return knex !== undefined && (knex.client.pool?.destroyed ?? true);
 }

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
 import { poolSizeOf } from '../patches/client-pool.ts';
-import { assertOrmOpen } from '../connection/closed-orm.ts';
+import { assertOrmOpen } from '../connection/run.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { isInHandlerOf } from './lazy-forks.ts';
 

@@ -8,7 +8,7 @@ import { hasUnflushed } from './pending-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import { MikroOrmStepEntities } from './step-entities.ts';
 import { sql, type Run } from '../sql/statement.ts';
-import { TransactionSession } from '../connection/transaction-session.ts';
+import { TransactionSession } from '../connection/sessions.ts';
 import { withContext } from './with-context.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { warnOfNewContext } from '../patches/warn-of-new-context.ts';

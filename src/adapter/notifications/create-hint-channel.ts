@@ -7,9 +7,9 @@ import { runDetached } from '../../core/loops/run-detached.ts';
 import { Notifications } from './notifications.ts';
 import { connectListener } from './connect-listener.ts';
 import { nativeClientOf } from '../patches/native-client.ts';
-import { isConnected } from '../connection/closed-orm.ts';
+import { isConnected } from '../connection/run.ts';
 import { runnerOf, type Row, type Run } from '../sql/statement.ts';
-import type { OwnSession } from '../connection/own-session.ts';
+import type { OwnSession } from '../connection/sessions.ts';
 
 /** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
 interface LocalHints {

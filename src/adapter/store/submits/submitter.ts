@@ -3,7 +3,7 @@ import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { hasGeneratedId, type Submission } from '../../../core/job/submission.ts';
 import { isOrdered } from '../../../core/stores/key-order.ts';
 import { SubmitBatcher, type SubmitBatcherDeps } from './submit-batcher.ts';
-import type { OwnSession } from '../../connection/own-session.ts';
+import type { OwnSession } from '../../connection/sessions.ts';
 
 interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
   readonly session: OwnSession;

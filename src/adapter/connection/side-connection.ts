@@ -1,10 +1,10 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { uptime } from '../../../core/basics/clock.ts';
-import { msBetween } from '../../../core/basics/time.ts';
-import type { Row, Statement } from '../../sql/statement.ts';
-import { beforeClose } from '../../patches/before-close.ts';
-import { isPlainOptions } from '../../patches/native-client.ts';
-import { runOn } from '../run.ts';
+import { uptime } from '../../core/basics/clock.ts';
+import { msBetween } from '../../core/basics/time.ts';
+import { beforeClose } from '../patches/before-close.ts';
+import { isPlainOptions } from '../patches/native-client.ts';
+import type { Row, Statement } from '../sql/statement.ts';
+import { runOn } from './run.ts';
 
 /** The connection API of MikroORM: `getClient` in version 7, `getKnex` in version 6. */
 interface Connection {

@@ -1,0 +1,402 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ConnectionTimeoutError, SchemaMissingError, TransactionEndedError } from '../../core/basics/errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { QueryTooSlowError } from '../../core/contracts/control-errors.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { guardOf } from '../patches/guard-transactions.ts';
+import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
+import { mayBeOldServer } from '../patches/pg-clients.ts';
+import { markJoined } from '../patches/refuse-after-rollback.ts';
+import {
+  isCancelledStatement,
+  isPoolTimeout,
+  isPreparedStatementRejected,
+  isStaleSnapshot,
+  isTransient,
+} from '../sql/database-errors.ts';
+import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
+import { sessionWithin, type RunBatch, type Session } from '../sql/session.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
+import { withShortBusyTimeout } from '../sql/sqlite/setup.ts';
+import { Raw, runnerOf, sql, type Command, type Row, type Run, type Statement } from '../sql/statement.ts';
+import { ownTablesOf, tablesOf, type Tables } from '../sql/tables.ts';
+import { assertNotAborted } from '../transactions/aborted-transaction.ts';
+import { isOpen, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { assertOrmOpen, runOn, withAcquireTimeout, withErrorMapping, type AcquireTimeout } from './run.ts';
+import type { OwnConnections } from './own-connections.ts';
+import { readAside } from './side-connection.ts';
+import { kyselyConnectionOf, onConnection, type PreparedStatements } from './prepared-statements.ts';
+
+/**
+ * Runs the library's SQL on connections that it takes from the ORM's pool, independent of the application's
+ * transactions. Each transaction is READ COMMITTED regardless of the application's default, and is retried after a
+ * transient error.
+ */
+export class OwnSession implements Session {
+  readonly isTransaction = false;
+  readonly #tables: Tables | undefined;
+  readonly #connections: OwnConnections;
+  readonly #random: () => number;
+  readonly #acquireTimeout: AcquireTimeout | undefined;
+
+  /** @param tables defaults to the ORM's own tables, resolved on each access */
+  constructor(connections: OwnConnections, random: () => number, acquireTimeout?: AcquireTimeout, tables?: Tables) {
+    this.#tables = tables;
+    this.#connections = connections;
+    this.#random = random;
+    this.#acquireTimeout = acquireTimeout;
+  }
+
+  get tables(): Tables {
+    return this.#tables ?? ownTablesOf(this.#connections.em);
+  }
+
+  /**
+   * The session's tables with schema-qualified names, for use in application transactions, which may set a different
+   * `search_path`.
+   *
+   * @param run sends the lookup query; the result is cached
+   */
+  locatedTables(run = this.read): Promise<Tables> {
+    return this.#connections.locate(this.tables, run);
+  }
+
+  /**
+   * A copy of this session whose calls time out if they get no pooled connection. On MikroORM 6, single statements use
+   * the pool's own timeout instead.
+   */
+  withAcquireTimeout(acquireTimeout: AcquireTimeout): OwnSession {
+    return new OwnSession(this.#connections, this.#random, acquireTimeout, this.#tables);
+  }
+
+  /** A copy of this session for the tables of another schema. */
+  on(tables: Tables): OwnSession {
+    return new OwnSession(this.#connections, this.#random, this.#acquireTimeout, tables);
+  }
+
+  readonly read: Run = statement => {
+    // On PostgreSQL a read doesn't depend on the database settings (`setup()`), and must not query them: reads made to
+    // send a notification aren't awaited, so the application's `orm.close()` could run between the two statements.
+    return this.#connections.dialect.hasOneWriter
+      ? this.#send(statement, ({ hasWaitingRead }) => hasWaitingRead)
+      : this.#withRetry(onAcquired => this.#connections.run(statement, onAcquired));
+  };
+
+  readonly write: Run = command =>
+    this.#send(command, ({ needsTransaction }) =>
+      typeof command === 'function' ? !command.canAutocommit : needsTransaction,
+    );
+
+  readonly atomically = <T,>(work: (run: Run) => Promise<T>): Promise<T> => {
+    return this.#withRetry(async onAcquired =>
+      this.#connections.transaction(work, await this.#connections.setup(), onAcquired),
+    );
+  };
+
+  async batchRunner(): Promise<RunBatch | null> {
+    const { em, prepared } = this.#connections;
+    assertOrmOpen(em);
+    await freeLostConnections(em);
+    const send = await batchSenderOf(em, prepared);
+
+    if (send === null) {
+      return null;
+    }
+
+    const run = (build: Parameters<RunBatch>[0]) => this.#withRetry(onAcquired => send.run(build, onAcquired));
+    return Object.assign(run, { buildsOnConnection: send.buildsOnConnection });
+  }
+
+  inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
+    return new TransactionSession(em, this.#connections.prepared, tables);
+  }
+
+  /**
+   * Call this before opening a transaction in which the application's code runs, because this method may need a
+   * connection, and that transaction could hold the only one.
+   *
+   * @returns the first step of that transaction: on a SQLite file, it takes the write lock
+   */
+  async prepareTransaction(): Promise<(transaction: EntityManager, signal: AbortSignal) => Promise<void>> {
+    const { em, dialect, logger } = this.#connections;
+    if (!dialect.hasOneWriter) {
+      await freeLostConnections(em);
+    } else if (em.config.get('dbName') !== ':memory:') {
+      const setup = await retryTransient(() => this.#connections.setup(), this.#random);
+      return (transaction, signal) =>
+        takeWriteLock(this.inTransaction(transaction, this.tables), setup, signal, logger);
+    }
+
+    return async () => {};
+  }
+
+  #send(statement: Command, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {
+    return this.#withRetry(async onAcquired => {
+      const setup = await this.#connections.setup();
+      return inTransaction(setup)
+        ? this.#connections.transaction(run => run(statement), setup, onAcquired)
+        : this.#connections.run(statement, onAcquired);
+    });
+  }
+
+  #withRetry<T>(work: (onAcquired?: () => void) => Promise<T>): Promise<T> {
+    return retryTransient(() => this.#withTimeout(work), this.#random);
+  }
+
+  async #withTimeout<T>(start: (onAcquired?: () => void) => Promise<T>): Promise<T> {
+    assertOrmOpen(this.#connections.em);
+    if (this.#acquireTimeout === undefined) {
+      return start();
+    }
+
+    try {
+      return await withAcquireTimeout(this.#acquireTimeout, start);
+    } catch (error) {
+      throw isPoolTimeout(error) ? new ConnectionTimeoutError(this.#acquireTimeout.operation, { cause: error }) : error;
+    }
+  }
+}
+
+const shareLock = new Raw('lock in share mode');
+
+/**
+ * A session bound to an EntityManager's open transaction. It never retries, because the caller owns the transaction.
+ */
+export class TransactionSession implements Session {
+  readonly tables: Tables;
+  readonly isTransaction = true;
+  readonly #em: EntityManager;
+  readonly #prepared: PreparedStatements | null;
+  readonly #run: Run;
+  readonly #transaction: DriverTransaction;
+
+  constructor(em: EntityManager, prepared: PreparedStatements | null, tables = tablesOf(em)) {
+    this.tables = tables;
+    this.#em = em;
+    this.#prepared = prepared;
+    this.#transaction = em.getTransactionContext() as DriverTransaction;
+    this.#run = runOn(em, this.#transaction, prepared);
+    // A transaction without a guard began before `new Jobs()`, at an unknown isolation level.
+    if (sqlDialectOf(em).mayEndTransaction !== undefined && guardOf(this.#transaction)?.hasSnapshot !== false) {
+      Object.assign(this.write, { currentRead: shareLock, readCommitted: (read: Statement) => readAside(em, read) });
+    }
+  }
+
+  readonly write: Run = runnerOf(async statement => {
+    assertNotAborted(this.#em);
+    const guard = guardOf(this.#transaction);
+    guard?.assertNotAborted();
+    if (!isOpen(this.#transaction)) {
+      throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
+    }
+
+    markJoined(this.#transaction);
+    try {
+      return await this.#run(statement);
+    } catch (error) {
+      // MikroORM wraps the refusal of a statement that was queued behind the failed one.
+      if ((error as { readonly code?: unknown }).code === 'TRANSACTION_ENDED') guard?.assertNotAborted();
+      throw error;
+    }
+  });
+
+  readonly read: Run = this.write;
+
+  readonly atomically = <T,>(work: (run: Run) => Promise<T>): Promise<T> => work(this.write);
+
+  inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
+    return new TransactionSession(em, this.#prepared, tables);
+  }
+}
+
+interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
+  /** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
+  run(build: () => readonly Statement[], onAcquired?: () => void): Promise<Row[]>;
+}
+
+type QueryCallback = (error: Error | null, results: ReadonlyArray<{ readonly rows: Row[] }>) => void;
+
+/** The part of a `pg` pool used here. */
+interface Pool {
+  readonly Client?: { readonly Query?: new (query: { text: string; callback: QueryCallback }) => object };
+}
+
+/**
+ * Sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
+ * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
+ * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
+ */
+async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
+  if (!('getClient' in em.getConnection('write'))) {
+    // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
+    const run: SendBatch['run'] = (build, onAcquired) => {
+      onAcquired?.();
+      const send = runOn(em, undefined, null);
+      return withErrorMapping(async () => (await send(joined(build()))).at(-1) as unknown as Row[]);
+    };
+    return { run, buildsOnConnection: false };
+  }
+
+  const connection = kyselyConnectionOf(em);
+  const Query = ((await nativeClientOf(em)) as Pool | undefined)?.Client?.Query;
+  if (connection === null || Query === undefined) {
+    return null;
+  }
+
+  // Kysely drops the rows of a query with several statements, so they are taken from `pg`'s callback.
+  const send = (raw: RawConnection, { sql, params }: Statement) => {
+    const text = em.getPlatform().formatQuery(sql, params);
+    return new Promise<Row[]>((resolve, reject) => {
+      const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
+      raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
+    });
+  };
+
+  const run: SendBatch['run'] = (build, onAcquired) => {
+    let statements: readonly Statement[];
+    const batch = () => afterOnQuery(em, joined((statements = build())));
+
+    return withErrorMapping(() =>
+      onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
+        // Text that the application's `onQuery` hook adds would be missing from prepared statements.
+        return prepared?.sendBatch && whole.sql === joined(statements).sql
+          ? prepared.sendBatch(raw, statements, calls => send(raw, joined(calls)))
+          : send(raw, whole);
+      }),
+    );
+  };
+  return { run, buildsOnConnection: true };
+}
+
+function joined(statements: readonly Statement[]): Statement {
+  return { sql: statements.map(({ sql }) => sql).join(';'), params: statements.flatMap(({ params }) => params) };
+}
+
+function afterOnQuery(em: EntityManager, { sql, params }: Statement): Statement {
+  const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
+  return { sql: onQuery(sql, params), params };
+}
+
+const maxTries = 40;
+const baseDelayMs = 5;
+const maxDelayMs = 200;
+
+/**
+ * Runs one of the library's own transactions, and retries it with backoff for up to about six seconds after:
+ *
+ * - a deadlock, a serialization failure, or a SQLite file that another process is writing to
+ * - a rejected prepared statement, which is sent as plain SQL from then on
+ * - a write to a server that is no longer the primary
+ *
+ * Never used for the application's transactions.
+ *
+ * @param random returns a number from 0 to 1, as jitter that keeps competing transactions from colliding again
+ */
+async function retryTransient<T>(work: () => Promise<T>, random: () => number): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work();
+    } catch (error) {
+      if (attempt >= maxTries || !(isTransient(error) || isPreparedStatementRejected(error) || mayBeOldServer(error))) {
+        throw error;
+      }
+    }
+
+    await sleep(random() * Math.min(maxDelayMs, baseDelayMs * 2 ** attempt));
+  }
+}
+
+/** About 30 s in total: each try waits 10 ms for the lock (`withShortBusyTimeout`), then pauses for `pauseMs`. */
+const maxLockTries = 2000;
+const pauseMs = 5;
+/**
+ * Warn after about 5 s. The waiting transaction holds the only connection, so no other statement of this process can
+ * run into the lock and report it.
+ */
+const warnAtTry = 333;
+
+/**
+ * Takes SQLite's write lock as the first statement of a transaction, because MikroORM has no `begin immediate`. A
+ * transaction that reads first fails at its first write if another process is writing, or has written since. Waits for
+ * about 30 s, in short tries that leave the event loop free, and then throws the driver's `SQLITE_BUSY`.
+ */
+async function takeWriteLock(
+  { write, tables }: Session,
+  setup: DatabaseSetup,
+  signal: AbortSignal,
+  logger: Logger | undefined,
+): Promise<void> {
+  const noChange = sql`delete from ${tables.queue} where 1 = 0`;
+
+  for (let tries = 1; ; tries++) {
+    try {
+      await withShortBusyTimeout(write, run => run(noChange), { ...setup, hasWaitingCommit: false });
+      return;
+    } catch (error) {
+      // A `jobs.unitOfWork` call that enqueues no job and sends no message must work without the library's tables.
+      if (error instanceof SchemaMissingError) {
+        return;
+      }
+      // An `afterTransactionStart` subscriber of the application may have read already. Its snapshot is then stale if
+      // another process has written since, and retrying can't help.
+      if (!isTransient(error) || isStaleSnapshot(error) || tries === maxLockTries) {
+        throw error;
+      }
+      if (tries === warnAtTry) {
+        logger?.warn(
+          { event: 'write_lock_busy', error },
+          "another process has held SQLite's write lock for 5 s; all database work of this process waits for it",
+        );
+      }
+    }
+
+    await sleep(pauseMs);
+    signal.throwIfAborted();
+  }
+}
+
+/**
+ * Wraps a session so that each read has a server-side statement timeout: at most 3 s, and none on SQLite. The setting
+ * ends with the transaction or statement, so it doesn't affect the application's next statement on the connection, even
+ * behind a pooler.
+ *
+ * @param operation the name used in the timeout error
+ */
+export function withStatementTimeout(session: Session, dialect: SqlDialect, operation: string): Session {
+  const { timeouts, withTimeout } = dialect;
+  const explain = (error: unknown): never => {
+    throw isCancelledStatement(error) ? new QueryTooSlowError(operation, { cause: error }) : error;
+  };
+
+  if (withTimeout !== undefined) {
+    return withReads(session, { read: runnerOf(query => session.read(withTimeout(query)).catch(explain)) });
+  }
+  if (timeouts.statement === null) {
+    return session;
+  }
+
+  const together = <T,>(work: (within: Session) => Promise<T>): Promise<T> => {
+    return session
+      .atomically(async run => {
+        await run(timeouts.statement!);
+        return work(sessionWithin(session, run));
+      })
+      .catch(explain);
+  };
+
+  return withReads(session, { read: statement => together(({ read }) => read(statement)), together });
+}
+
+function withReads(session: Session, reads: Pick<Session, 'read' | 'together'>): Session {
+  return {
+    ...reads,
+    get tables() {
+      return session.tables;
+    },
+    isTransaction: session.isTransaction,
+    write: session.write,
+    atomically: session.atomically,
+    inTransaction: (em, tables) => session.inTransaction(em, tables),
+  };
+}
