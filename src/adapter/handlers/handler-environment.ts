@@ -1,27 +1,28 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { Logger } from '../../core/basics/logger.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
-import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
-import { poolSizeOf } from '../patches/client-pool.ts';
+import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
+import { assertOrmOpen, isClosed } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
-import { beforeClose } from '../patches/before-close.ts';
-import { isClosed } from '../connection/run.ts';
-import { freeLostConnections } from '../patches/free-lost-connections.ts';
-import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import { AbandonableStatements } from '../patches/abandonable-statements.ts';
 import { AbandonableTransactions } from '../patches/abandonable-transactions.ts';
-import { HandlerForks } from './lazy-forks.ts';
-import { hasUnflushed } from './pending-changes.ts';
-import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { MikroOrmStepEntities } from './step-entities.ts';
+import { beforeClose } from '../patches/before-close.ts';
+import { poolSizeOf } from '../patches/client-pool.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
+import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
-import type { Logger } from '../../core/basics/logger.ts';
-import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
+import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
+import { HandlerForks, isInHandlerOf } from './lazy-forks.ts';
+import { hasUnflushed } from './pending-changes.ts';
+import { cancelOptions, settledTransaction } from './settled-transaction.ts';
+import { MikroOrmStepEntities } from './step-entities.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
 
@@ -176,4 +177,22 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
       }
     }
   }
+}
+
+const budgets = new WeakMap<object, ConnectionBudget>();
+
+/**
+ * Returns the budget that divides the pool's connections among job handlers and message callbacks. There is one per
+ * ORM, because all `Jobs` instances on an ORM share its pool.
+ */
+export function connectionBudgetOf(em: EntityManager, { hasOneWriter }: SqlDialect): ConnectionBudget {
+  const size = async () => {
+    // Asking for the pool would reopen a closed ORM.
+    assertOrmOpen(em);
+    return hasOneWriter ? 'single' : poolSizeOf(em);
+  };
+  const budget = budgets.get(em.getDriver()) ?? new ConnectionBudget({ size, isInHandler: () => isInHandlerOf(em) });
+  budgets.set(em.getDriver(), budget);
+
+  return budget;
 }
