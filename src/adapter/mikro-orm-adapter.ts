@@ -21,7 +21,7 @@ import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts'
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
 import { MikroOrmTestBench } from './handlers/test-bench.ts';
 import { withContext } from './handlers/lazy-forks.ts';
-import { createHintChannel } from './notifications/create-hint-channel.ts';
+import { createHintChannel } from './notifications/notifications.ts';
 import type { SqlDialect } from './sql/dialect.ts';
 import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';

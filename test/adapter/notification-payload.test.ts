@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { hintsOf, payloadOf } from '../../src/adapter/notifications/notification-payload.ts';
+import { hintsOf, payloadOf } from '../../src/adapter/notifications/notifications.ts';
 import { latestInstant } from '../../src/core/basics/time.ts';
 import type { NotifiedLane } from '../../src/core/contracts/due-lane.ts';
 import type { Hint } from '../../src/core/contracts/store-hint.ts';

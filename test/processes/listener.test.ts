@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import net from 'node:net';
-import { connectListener, disconnect } from '../../src/adapter/notifications/connect-listener.ts';
-import { Listener } from '../../src/adapter/notifications/listener.ts';
+import { connectListener, disconnect, Listener } from '../../src/adapter/notifications/listener.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';

@@ -1,12 +1,105 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { randomUUID } from 'node:crypto';
 import { uptime } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { sha256 } from '../../core/basics/sha256.ts';
-import { msBetween } from '../../core/basics/time.ts';
-import type { Hint } from '../../core/contracts/store-hint.ts';
+import { byteLength, isStorable } from '../../core/basics/text.ts';
+import { earliestInstant, latestInstant, msBetween } from '../../core/basics/time.ts';
+import type { NotifiedLane } from '../../core/contracts/due-lane.ts';
+import type { Hint, HintListener } from '../../core/contracts/store-hint.ts';
+import { runDetached } from '../../core/loops/run-detached.ts';
+import { mergedLanes } from '../../core/stores/due-lanes.ts';
+import { dueHint, NotificationChannel } from '../../core/stores/notification-channel.ts';
+import { isConnected } from '../connection/run.ts';
+import type { OwnSession } from '../connection/sessions.ts';
 import type { PostgresqlClient } from '../patches/client-pool.ts';
-import { sql, type Run, type Statement } from '../sql/statement.ts';
-import { Listener } from './listener.ts';
-import { hintsOf, payloadOf } from './notification-payload.ts';
+import { nativeClientOf } from '../patches/native-client.ts';
+import { runnerOf, sql, type Row, type Run, type Statement } from '../sql/statement.ts';
+import { connectListener, Listener } from './listener.ts';
+
+/** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
+interface LocalHints {
+  readonly listeners: Set<HintListener>;
+  /** The sender id in NOTIFY payloads. A NOTIFY with this id is ignored: `listeners` have already had it directly. */
+  readonly sender: string;
+}
+
+const localHints = new WeakMap<object, LocalHints>();
+
+interface Pool {
+  /** Whether `end()` has been called. */
+  readonly ending: boolean;
+  query(sql: string): Promise<{ readonly rows: Row[] }>;
+}
+
+/**
+ * Creates the channel for an ORM's hints: best-effort notifications that wake executors and outbox relays. They reach
+ * all `Jobs` instances on the ORM and, with LISTEN/NOTIFY, other processes.
+ *
+ * @param notifications false if LISTEN/NOTIFY is unsupported or disabled
+ */
+export function createHintChannel(
+  em: EntityManager,
+  session: OwnSession,
+  notifications: { readonly connectionString: string | null } | false,
+  logger: Logger,
+): NotificationChannel {
+  const { listeners, sender } = localHintsOf(em);
+  const hints = new NotificationChannel(logger, listeners);
+
+  if (notifications !== false) {
+    hints.connect(
+      new Notifications({
+        run: () => (isConnected(em) ? onPool(em, session.read) : null),
+        connect: stopped => connectListener(em, notifications.connectionString, stopped),
+        sender,
+        onHint: hint => hints.deliver(hint),
+        // Inside the committing code's context, finding the ORM's own tables would fork an EntityManager.
+        table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
+        logger,
+      }),
+    );
+  }
+
+  return hints;
+}
+
+function localHintsOf(em: EntityManager): LocalHints {
+  const driver = em.getDriver();
+  const hints = localHints.get(driver) ?? { listeners: new Set(), sender: randomUUID() };
+  localHints.set(driver, hints);
+
+  return hints;
+}
+
+/**
+ * Sends fire-and-forget statements directly on the application's `pg` pool. Kysely (seen with 0.29.6) never releases a
+ * connection that was still connecting when `orm.close()` was called, so the close would hang. A statement that fails
+ * because the pool is closing is dropped silently.
+ *
+ * @param otherwise the fallback if the driver exposes no pool (MikroORM 6, an application-supplied Kysely)
+ */
+function onPool(em: EntityManager, otherwise: Run): Run {
+  const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };
+
+  return runnerOf(async statement => {
+    const pool = (await nativeClientOf(em)) as Pool | undefined;
+
+    if (pool === undefined) {
+      return otherwise(statement);
+    }
+
+    try {
+      return (await pool.query(platform.formatQuery(statement.sql, statement.params))).rows;
+    } catch (error) {
+      if (pool.ending) {
+        return [];
+      }
+      throw error;
+    }
+  });
+}
 
 interface NotificationsDeps {
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
@@ -164,4 +257,114 @@ export class Notifications {
  */
 function notify(channel: string, payload: string): Statement {
   return sql`select pg_notify(${channel}, ${payload}), set_config('synchronous_commit', 'off', true)`;
+}
+
+/**
+ * The NOTIFY payload. `from` lets the sender ignore its own notifications. The other fields say what happened: jobs are
+ * `due`, `recurring` jobs changed, a queue with a concurrency limit has `room`, an outbox `message` can be sent, or
+ * running jobs got a `cancel` request.
+ */
+interface Notification {
+  readonly from: string;
+  readonly due?: true;
+  /** The lanes of all jobs that `due` announces. Without it they may be anywhere. Versions before 1.0 ignore it. */
+  readonly lanes?: readonly NotifiedLane[] | undefined;
+  readonly recurring?: true;
+  readonly room?: true;
+  readonly message?: true;
+  readonly cancel: readonly JobKey[];
+}
+
+const flags = ['recurring', 'room', 'message'] as const;
+/** NOTIFY takes up to 8,000 bytes. */
+const maxPayloadBytes = 7900;
+const maxInt32 = 2_147_483_647;
+
+/**
+ * Combines hints into one NOTIFY payload. If it is too long, the lanes are dropped, so executors poll. If it still is,
+ * so are the cancel requests: a job's executor learns of them when it next renews its lease.
+ */
+export function payloadOf(sender: string, hints: readonly Hint[]): string {
+  const due = hints.filter(hint => hint.kind === 'due');
+  const withoutLanes: Notification = {
+    from: sender,
+    cancel: hints.flatMap(hint => (hint.kind === 'cancel' ? [hint.key] : [])),
+    ...(due.length > 0 && { due: true }),
+    ...Object.fromEntries(flags.filter(flag => hints.some(({ kind }) => kind === flag)).map(flag => [flag, true])),
+  };
+  const areLanesKnown = due.length > 0 && due.every(({ lanes }) => lanes !== undefined);
+  const lanes = areLanesKnown ? mergedLanes(due.flatMap(hint => hint.lanes!)) : undefined;
+
+  return (
+    ifFitting({ ...withoutLanes, lanes }) ?? ifFitting(withoutLanes) ?? JSON.stringify({ ...withoutLanes, cancel: [] })
+  );
+}
+
+/**
+ * The hints in a NOTIFY payload, or none if `receiver` has sent it. Never throws and ignores what is malformed, because
+ * any database user can send a NOTIFY.
+ */
+export function hintsOf(payload: string | undefined, receiver: string): Hint[] {
+  const fields = fieldsOf(parsed(payload));
+  if (fields.from === receiver) {
+    return [];
+  }
+
+  const cancelled = Array.isArray(fields.cancel) ? fields.cancel.filter(isKey) : [];
+  return [
+    ...(fields.due ? [dueHint(lanesOf(fields.lanes) ?? 'anywhere')] : []),
+    ...flags.filter(flag => fields[flag]).map(kind => ({ kind })),
+    ...cancelled.map(key => ({ kind: 'cancel' as const, key })),
+  ];
+}
+
+function ifFitting(notification: Notification): string | null {
+  const payload = JSON.stringify(notification);
+  return byteLength(payload) <= maxPayloadBytes ? payload : null;
+}
+
+function parsed(payload: string | undefined): unknown {
+  try {
+    return JSON.parse(payload ?? '{}');
+  } catch {
+    return null;
+  }
+}
+
+function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return (value ?? {}) as Record<string, unknown>;
+}
+
+/** Null unless every lane is valid: a claim sends them to the database, and a skipped lane's jobs would wait. */
+function lanesOf(given: unknown): NotifiedLane[] | null {
+  const lanes = Array.isArray(given) ? given.map(laneOf) : [];
+  return lanes.length > 0 && lanes.every(lane => lane !== null) ? lanes : null;
+}
+
+/** Copies only the known fields. */
+function laneOf(given: unknown): NotifiedLane | null {
+  const { queue, name, version, priority, count, since, until } = fieldsOf(given);
+  const isValid =
+    isName(queue) &&
+    isName(name) &&
+    isName(version) &&
+    isInteger(priority, -maxInt32, maxInt32) &&
+    isInteger(count, 1, maxInt32) &&
+    isInteger(since, earliestInstant, latestInstant) &&
+    isInteger(until, since, latestInstant);
+
+  return isValid ? { queue, name, version, priority, count, since, until } : null;
+}
+
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && value.length > 0 && value.length <= 255 && isStorable(value);
+}
+
+function isInteger(value: unknown, min: number, max: number): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
+}
+
+function isKey(key: unknown): key is JobKey {
+  const { scope, id } = fieldsOf(key);
+  return typeof scope === 'string' && typeof id === 'string';
 }
