@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Utils } from '@mikro-orm/core';
 import { missingPatches } from '../../src/adapter/patches/missing-patches.ts';
-import { kyselyStatusOf } from '../../src/adapter/patches/probe-kysely.ts';
+import { kyselyStatusOf } from '../../src/adapter/patches/native-client.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';

@@ -3,10 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ConnectionTimeoutError, SchemaMissingError, TransactionEndedError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { QueryTooSlowError } from '../../core/contracts/control-errors.ts';
-import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { freeLostConnections, mayBeOldServer } from '../patches/free-lost-connections.ts';
 import { guardOf } from '../patches/guard-transactions.ts';
 import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
-import { mayBeOldServer } from '../patches/pg-clients.ts';
 import { markJoined } from '../patches/refuse-after-rollback.ts';
 import {
   isCancelledStatement,

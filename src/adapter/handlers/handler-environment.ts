@@ -8,8 +8,7 @@ import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
 import { assertOrmOpen, isClosed } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
-import { AbandonableStatements } from '../patches/abandonable-statements.ts';
-import { AbandonableTransactions } from '../patches/abandonable-transactions.ts';
+import { AbandonableStatements, AbandonableTransactions } from '../patches/abandoned-handlers.ts';
 import { beforeClose } from '../patches/before-close.ts';
 import { poolSizeOf } from '../patches/client-pool.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';

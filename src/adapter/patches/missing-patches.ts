@@ -1,8 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { isSqlite } from './free-lost-connections.ts';
-import { isPlainOptions, nativeClientOf } from './native-client.ts';
-import { hasMethods, kyselyStatusOf } from './probe-kysely.ts';
+import { hasMethods, isPlainOptions, kyselyStatusOf, nativeClientOf } from './native-client.ts';
 
 const consequences = {
   transactions: 'a write that races with a rollback can be committed',

@@ -8,7 +8,7 @@ import {
   rootOf,
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
-import { derivingMethods, kyselyStatusOf } from './probe-kysely.ts';
+import { derivingMethods, kyselyStatusOf } from './native-client.ts';
 
 type Command = (savepointName?: string) => { execute(): Promise<unknown> };
 

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { CallerDeps } from './caller-transaction.ts';
-import { watchSavepoint } from '../patches/watch-savepoint.ts';
+import { watchSavepoint } from '../patches/savepoints.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { enclosingTransaction } from '../transactions/staging-transaction.ts';
 import { trackCall } from '../transactions/unhandled-rejections.ts';

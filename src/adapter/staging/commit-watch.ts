@@ -2,7 +2,7 @@ import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikr
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { pendingCalls } from '../transactions/serialize.ts';
-import { watchSavepoint } from '../patches/watch-savepoint.ts';
+import { logSavepoints, watchSavepoint } from '../patches/savepoints.ts';
 import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,
@@ -14,7 +14,6 @@ import {
 } from '../transactions/open-transaction.ts';
 import type { PostCommitWork } from '../store/post-commit-work.ts';
 import type { Tables } from '../sql/tables.ts';
-import { logSavepoints } from '../patches/log-savepoints.ts';
 import { assertNoSavepointConflict } from '../transactions/savepoint-log.ts';
 
 /**
