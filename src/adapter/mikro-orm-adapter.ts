@@ -27,12 +27,16 @@ import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';
 import { sqlDialectOf } from './sql/sql-dialect-of.ts';
 import type { Tables } from './sql/tables.ts';
-import { addMessage } from './staging/add-message.ts';
-import { callInTransaction } from './staging/call-in-transaction.ts';
-import { storeInTransaction, transactionParts, type CallerDeps } from './staging/caller-transaction.ts';
+import {
+  addMessage,
+  callInTransaction,
+  controlInTransaction,
+  stage,
+  storeInTransaction,
+  transactionParts,
+  type CallerDeps,
+} from './staging/stage.ts';
 import { CommitWatch } from './staging/commit-watch.ts';
-import { controlInTransaction } from './staging/control-in-transaction.ts';
-import { stage } from './staging/stage.ts';
 import { Continuations } from './store/continuations.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/mikro-orm-job-store.ts';

@@ -1,13 +1,29 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { TransactionControl } from '../../control/control.ts';
+import { jobControlOf } from '../../control/jobs/job-control.ts';
+import { recurringControlOf } from '../../control/recurring/recurring-control.ts';
+import type { ControlStores, WithStores } from '../../control/with-stores.ts';
 import { emitStaged } from '../../core/events/emit-job-events.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import type { CallerDeps } from './caller-transaction.ts';
-import { queueCall } from './queue-call.ts';
-import { insertOrGet } from '../store/submits/insert-or-get.ts';
+import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
+import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { guardCall } from '../patches/guard-transactions.ts';
+import { watchSavepoint } from '../patches/savepoints.ts';
+import type { Tables } from '../sql/tables.ts';
+import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
+import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
+import { assertStorable, writeMessages } from '../store/outbox/write-messages.ts';
 import { postCommitWorkOf } from '../store/post-commit-work.ts';
-import { stagingTransaction } from '../transactions/staging-transaction.ts';
-import type { Effect } from '../transactions/savepoint-log.ts';
+import type { StoreDeps } from '../store/store-deps.ts';
+import { insertOrGet } from '../store/submits/insert-or-get.ts';
+import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordCall, type Effect, type EffectsOf } from '../transactions/savepoint-log.ts';
+import { serialize } from '../transactions/serialize.ts';
+import { enclosingTransaction, stagingTransaction } from '../transactions/staging-transaction.ts';
+import { trackCall } from '../transactions/unhandled-rejections.ts';
+import type { CommitWatch } from './commit-watch.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
@@ -38,4 +54,199 @@ export async function stage(
 
 function effectOf({ job: { scope, id, name }, created }: StageResult): Effect {
   return { subject: `the job "${id}" (${name})`, key: `job ${scope.length} ${scope}${id}`, isWritten: created };
+}
+
+/**
+ * Implements `jobs.outbox.add()`: stores an outgoing message in the application's open transaction. The outbox relays
+ * (`jobs.relay()`), which publish it, are notified after the outermost commit.
+ */
+export async function addMessage(
+  callers: CallerDeps,
+  given: EntityManager,
+  message: Message,
+  options?: OutboxOptions,
+): Promise<void> {
+  const { em: own, parts, commits } = callers;
+  const frozen = freezeMessage(message, options);
+  assertStorable(frozen, parts.dialect);
+  const em = stagingTransaction(given, own, {
+    operation: 'outbox.add()',
+    call: 'jobs.outbox.add(em, …)',
+    otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
+  });
+
+  const insert = async () => {
+    const createdAt = parts.creationClock.next();
+    const session = parts.session.inTransaction(em);
+    const messages = [{ ...frozen, createdAt }];
+    const inserted = await writeMessages({ ...session, dialect: parts.dialect }, messages, parts.creationClock.now());
+    commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
+
+    return inserted > 0;
+  };
+  const subject = `the outbox message "${frozen.id}"`;
+
+  await queueCall(callers, em, insert, isWritten => [{ subject, key: subject, isWritten }]);
+}
+
+type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events'>>;
+
+/** The answers with which each operation reports a write. */
+const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
+  'cancel()': ['cancelled', 'requested'],
+  'retry()': ['queued', 'awaiting'],
+  'resurrect()': ['queued', 'awaiting'],
+  'markSucceeded()': ['succeeded'],
+  'repair()': ['repaired'],
+  'reschedule()': ['rescheduled'],
+  'runNow()': ['due'],
+  'signal()': ['sent'],
+  'recurring.upsert()': [undefined],
+  'recurring.remove()': [true],
+};
+
+/**
+ * Implements `jobs.scope(…).in(em)`: job operations such as `cancel()` in the application's open transaction. Executors
+ * and event listeners are notified after the outermost commit.
+ */
+export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): TransactionControl {
+  const { em: own, parts, commits, events } = callers;
+  const inTransaction: WithTransactionStores = async (operation, work) => {
+    const em = stagingTransaction(given, own, {
+      operation: `in(em).${operation}`,
+      call: 'jobs.scope(…).in(em)',
+      otherwise: 'Outside a transaction, omit `in(em)`.',
+    });
+    const jobs = storeInTransaction(parts, commits, em);
+    const recurring = new MikroOrmRecurringStore(transactionParts(parts, commits, em));
+    const eventsAfterCommit = {
+      isHeard: events.isHeard,
+      emit: (event: Parameters<EventStream['emit']>[0]) => commits.afterCommit(em, () => events.emit(event)),
+    };
+
+    return queueCall(
+      callers,
+      em,
+      () => work({ jobs, recurring, events: eventsAfterCommit }),
+      answer => effectsOf(operation, answer),
+    );
+  };
+  const withStores: WithTransactionStores = (operation, work) => {
+    return callInTransaction(callers, given, () => inTransaction(operation, work));
+  };
+  const control = jobControlOf(scope, withStores);
+  const all = recurringControlOf(control.scope, withStores, parts.clock);
+  const recurring = Object.freeze({ upsert: all.upsert.bind(all), remove: all.remove.bind(all) });
+
+  return Object.freeze({ ...control, recurring });
+}
+
+function effectsOf(operation: string, answer: unknown): Effect[] {
+  return writingAnswers[operation]?.includes(answer)
+    ? [{ subject: `the change of \`in(em).${operation}\``, key: Symbol(), isWritten: true }]
+    : [];
+}
+
+/**
+ * Runs a call such as `jobs.stage()` so that, if it rejects and nobody handles that (a forgotten `await`), the
+ * enclosing transaction can't commit. This holds even if the call fails before any SQL.
+ */
+export function callInTransaction<T>(
+  { em: own, commits }: CallerDeps,
+  given: EntityManager,
+  call: () => Promise<T>,
+): Promise<T> {
+  const em = enclosingTransaction(given, own);
+  if (em === undefined) {
+    return call();
+  }
+
+  commits.watch(em);
+  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  watchSavepoint(transaction);
+
+  return trackCall(transaction, call());
+}
+
+/**
+ * Runs the statements of a call in the open transaction of `em`, after those of earlier calls. Call it synchronously, so
+ * that `commit()` waits for a call that wasn't awaited.
+ *
+ * @param effectsOf what the transaction must not commit without
+ */
+function queueCall<T>(
+  { em: own, parts }: CallerDeps,
+  em: EntityManager,
+  work: () => Promise<T>,
+  effectsOf: EffectsOf<T>,
+): Promise<T> {
+  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  const { mayEndTransaction } = parts.dialect;
+  const call = () => recordCall(transaction, work, effectsOf);
+
+  return serialize(transaction, async () => {
+    await freeLostConnections(own, transaction);
+    return mayEndTransaction === undefined ? call() : guardCall(transaction, mayEndTransaction, call);
+  });
+}
+
+/**
+ * What `jobs.stage()`, `jobs.outbox.add()` and `jobs.scope(…).in(em)` need to work in a transaction that the
+ * application has opened. `commits` defers their notifications and events until that transaction commits.
+ */
+export interface CallerDeps {
+  /** The ORM's global EntityManager, used to detect an EntityManager of another ORM. */
+  readonly em: EntityManager;
+  readonly parts: StoreDeps;
+  readonly commits: CommitWatch;
+  readonly events: EventStream;
+}
+
+/**
+ * Creates a store in the open transaction of an EntityManager. Jobs that depend on a job that finishes in it are queued
+ * or cancelled after the commit.
+ *
+ * @param tables defaults to the tables in the EntityManager's schema
+ */
+export function storeInTransaction(
+  parts: StoreDeps,
+  commits: CommitWatch,
+  transaction: EntityManager,
+  tables?: Tables,
+): MikroOrmJobStore {
+  const inside = transactionParts(parts, commits, transaction, tables);
+
+  return new MikroOrmJobStore({
+    ...inside,
+    deferUntilCommit: left => commits.addPostCommitWork(transaction, inside.session.tables, left),
+  });
+}
+
+/**
+ * Copies `parts` so that a store built from them runs its SQL in `transaction`. Notifications and events are deferred
+ * until the commit, because other connections can't see the changes before then.
+ */
+export function transactionParts(
+  parts: StoreDeps,
+  commits: CommitWatch,
+  transaction: EntityManager,
+  tables?: Tables,
+): StoreDeps {
+  const { hints, emitResolved } = parts;
+  const session = parts.session.inTransaction(transaction, tables);
+
+  return {
+    ...parts,
+    session,
+    emitResolved: emitResolved && (jobs => commits.afterCommit(transaction, () => emitResolved(jobs))),
+    hints: {
+      reach: hints.reach,
+      subscribe: listener => hints.subscribe(listener),
+      send: hint => {
+        return hint.kind === 'cancel' || hint.kind === 'recurring'
+          ? commits.afterCommit(transaction, () => hints.send(hint))
+          : commits.addPostCommitWork(transaction, session.tables, { lanes: 'anywhere' });
+      },
+    },
+  };
 }
