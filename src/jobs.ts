@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { assertNoAmbientTransaction } from './adapter/transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction } from './adapter/transactions/open-transaction.ts';
 import { checkRegistered, warnIfEntityListsDiffer } from './adapter/sql/registered.ts';
 import { acceptedBy } from './core/job/accepted-submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';

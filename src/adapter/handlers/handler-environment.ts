@@ -17,7 +17,7 @@ import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
-import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/ambient-transaction.ts';
+import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/open-transaction.ts';
 import { HandlerForks, isInHandlerOf } from './lazy-forks.ts';
 import { hasUnflushed } from './pending-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';

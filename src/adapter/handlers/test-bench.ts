@@ -20,9 +20,11 @@ import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.t
 import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
 import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
 import type { StoreDeps } from '../store/store-deps.ts';
-import { assertNoAmbientTransaction } from '../transactions/ambient-transaction.ts';
-import { hasOpenTransaction } from '../transactions/open-transaction.ts';
-import { stagingTransaction } from '../transactions/staging-transaction.ts';
+import {
+  assertNoAmbientTransaction,
+  hasOpenTransaction,
+  stagingTransaction,
+} from '../transactions/open-transaction.ts';
 import { hasUnflushed } from './pending-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import { MikroOrmStepEntities } from './step-entities.ts';

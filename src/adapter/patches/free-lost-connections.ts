@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { registerDatabase } from '../transactions/aborted-transaction.ts';
+import { registerDatabase } from '../transactions/open-transaction.ts';
 import { isThreadClient, isThreadPool, watchThreadClient, type ThreadClient } from './mysql-clients.ts';
 import { hasHiddenPool, kyselyStatusOf, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
 

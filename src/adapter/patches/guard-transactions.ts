@@ -1,7 +1,6 @@
 import { DriverException, IsolationLevel, type EntityManager } from '@mikro-orm/core';
 import { markEnded, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
-import { pendingCalls } from '../transactions/serialize.ts';
-import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
+import { pendingCalls, throwUnhandled } from '../transactions/pending-calls.ts';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 
 type MayEndTransaction = (error: unknown) => boolean;

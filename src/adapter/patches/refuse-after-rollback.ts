@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
-import { assertNotAbortedInKysely } from '../transactions/aborted-transaction.ts';
 import {
+  assertNotAbortedInKysely,
   isRolledBack,
   markRolledBack,
   parentOf,

@@ -1,9 +1,8 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { mergedLanes } from '../../core/stores/due-lanes.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
-import { pendingCalls } from '../transactions/serialize.ts';
+import { pendingCalls, throwUnhandled } from '../transactions/pending-calls.ts';
 import { logSavepoints, watchSavepoint } from '../patches/savepoints.ts';
-import { throwUnhandled } from '../transactions/unhandled-rejections.ts';
 import {
   isRolledBack,
   markEnded,

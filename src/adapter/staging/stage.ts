@@ -18,11 +18,9 @@ import { assertStorable, writeMessages } from '../store/outbox/write-messages.ts
 import { postCommitWorkOf } from '../store/post-commit-work.ts';
 import type { StoreDeps } from '../store/store-deps.ts';
 import { insertOrGet } from '../store/submits/insert-or-get.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { enclosingTransaction, stagingTransaction, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { recordCall, type Effect, type EffectsOf } from '../transactions/savepoint-log.ts';
-import { serialize } from '../transactions/serialize.ts';
-import { enclosingTransaction, stagingTransaction } from '../transactions/staging-transaction.ts';
-import { trackCall } from '../transactions/unhandled-rejections.ts';
+import { serialize, trackCall } from '../transactions/pending-calls.ts';
 import type { CommitWatch } from './commit-watch.ts';
 
 /**

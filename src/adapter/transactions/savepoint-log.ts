@@ -1,6 +1,6 @@
 import { SavepointConflictError } from '../../core/basics/errors.ts';
 import { isRolledBack, parentOf, rootOf, type DriverTransaction } from './open-transaction.ts';
-import { serialize } from './serialize.ts';
+import { serialize } from './pending-calls.ts';
 
 /** Something that a call has reported as stored. */
 export interface Effect {
