@@ -39,11 +39,11 @@ import {
 import { CommitWatch } from './staging/commit-watch.ts';
 import { Continuations } from './store/continuations.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
-import { MikroOrmJobStore } from './store/mikro-orm-job-store.ts';
-import { MikroOrmOutboxStore } from './store/outbox/mikro-orm-outbox-store.ts';
-import { mikroOrmStores, type MikroOrmStores } from './store/mikro-orm-stores.ts';
+import { MikroOrmJobStore } from './store/job-store.ts';
+import { MikroOrmOutboxStore } from './store/outbox-store.ts';
+import { mikroOrmStores, type MikroOrmStores } from './store/stores.ts';
 import type { StoreDeps } from './store/store-deps.ts';
-import { Submitter } from './store/submits/submitter.ts';
+import { Submitter } from './store/submits.ts';
 import { guardTransactions } from './patches/guard-transactions.ts';
 import { missingPatches } from './patches/missing-patches.ts';
 import { refuseLostCommits } from './patches/refuse-after-rollback.ts';

@@ -1,6 +1,6 @@
 import type { OwnSession } from '../adapter/connection/sessions.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
-import type { SendingDialect } from '../adapter/store/outbox/write-messages.ts';
+import type { SendingDialect } from '../adapter/store/write-messages.ts';
 import type { AcquireTimeout } from '../adapter/connection/run.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';

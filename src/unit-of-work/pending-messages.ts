@@ -5,7 +5,7 @@ import {
   writeMessages,
   type PendingMessage,
   type SendingDialect,
-} from '../adapter/store/outbox/write-messages.ts';
+} from '../adapter/store/write-messages.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';

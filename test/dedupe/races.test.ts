@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../../src/adapter/sql/session.ts';
 import { runnerOf, sql, type Run } from '../../src/adapter/sql/statement.ts';
-import { Merges } from '../../src/adapter/store/dedupe/merges.ts';
+import { Merges } from '../../src/adapter/store/dedupe.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
 import { scopeHash } from '../../src/core/job/scope.ts';
 import type { Submission } from '../../src/core/job/submission.ts';

@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { insertOrGet } from '../../src/adapter/store/submits/insert-or-get.ts';
+import { insertOrGet } from '../../src/adapter/store/inserts.ts';
 import { CreationClock, type Clock } from '../../src/core/basics/clock.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { adapterOf } from '../support/adapter.ts';

@@ -15,10 +15,10 @@ import { toSnapshot } from '../sql/job-row.ts';
 import { stagedJobs } from '../sql/jobs.ts';
 import { sql, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
-import { MikroOrmLimitKeyStore } from '../store/limit-keys/mikro-orm-limit-key-store.ts';
-import { MikroOrmIdempotencyStore } from '../store/mikro-orm-idempotency-store.ts';
-import { MikroOrmJobStore } from '../store/mikro-orm-job-store.ts';
-import { MikroOrmRecurringStore } from '../store/mikro-orm-recurring-store.ts';
+import { MikroOrmLimitKeyStore } from '../store/limit-key-store.ts';
+import { MikroOrmIdempotencyStore } from '../store/idempotency-store.ts';
+import { MikroOrmJobStore } from '../store/job-store.ts';
+import { MikroOrmRecurringStore } from '../store/recurring-store.ts';
 import type { StoreDeps } from '../store/store-deps.ts';
 import {
   assertNoAmbientTransaction,

@@ -11,7 +11,7 @@ import {
   rootOf,
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
-import type { PostCommitWork } from '../store/post-commit-work.ts';
+import type { PostCommitWork } from '../store/store-deps.ts';
 import type { Tables } from '../sql/tables.ts';
 import { assertNoSavepointConflict } from '../transactions/savepoint-log.ts';
 

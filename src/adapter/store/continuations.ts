@@ -16,11 +16,10 @@ import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates } from '../sql/dependencies.ts';
 import type { JobStateRow, SqlDialect } from '../sql/dialect.ts';
-import { Merges } from './dedupe/merges.ts';
-import { postCommitWorkOf, type PostCommitWork } from './post-commit-work.ts';
-import { WaitingOwners } from './steps/waiting-owners.ts';
-import type { TransitionDeps } from './store-deps.ts';
-import type { ChangedJob } from './transitions/apply-transitions.ts';
+import { Merges } from './dedupe.ts';
+import { postCommitWorkOf, type PostCommitWork, type TransitionDeps } from './store-deps.ts';
+import { WaitingOwners } from './batches.ts';
+import type { ChangedJob } from './transitions.ts';
 
 /**
  * The states of a parent job that let its children (the jobs that depend on it) be queued or cancelled. An interrupted

@@ -1,12 +1,16 @@
 import type { Clock, CreationClock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import type { DueLanes } from '../../core/contracts/due-lane.ts';
 import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
-import type { Hints } from '../../core/stores/notification-channel.ts';
+import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import type { Session } from '../sql/session.ts';
+import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
+import { hashedKey, type RowKey } from '../sql/job-row.ts';
+import type { Session } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
 import type { HeldAttempts } from './held-attempts.ts';
-import type { PostCommitWork } from './post-commit-work.ts';
 
 /**
  * What the code that changes job states (cancel, retry, storing an outcome) needs. `session` runs its SQL on pooled
@@ -38,4 +42,50 @@ export interface StoreDeps extends TransitionDeps {
   readonly creationClock: CreationClock;
   /** The attempts that executors of this process are running. */
   readonly held: HeldAttempts;
+}
+
+/**
+ * Runs a transaction that locks rows every executor needs, such as recurring jobs or a queue with a concurrency limit,
+ * with an `idle_in_transaction_session_timeout` of at most 15 s. Otherwise, if the process froze or its machine
+ * vanished, PostgreSQL would hold the locks until TCP times out and block all other executors.
+ */
+export function withIdleTimeout<T>(session: Session, dialect: SqlDialect, work: (run: Run) => Promise<T>): Promise<T> {
+  return session.atomically(async run => {
+    // Don't change the timeouts of the application's transaction.
+    if (dialect.timeouts.idle !== null && !session.isTransaction) {
+      await run(dialect.timeouts.idle);
+    }
+
+    return work(run);
+  });
+}
+
+/** What to do after a transaction that changed jobs commits: merge, resolve dependencies and notify executors. */
+export interface PostCommitWork {
+  /** Jobs that wait for their parents (the jobs they depend on). The parents' states are checked again. */
+  readonly awaiting: readonly RowKey[];
+  /** Jobs that have ended. Any jobs that wait for them are queued or cancelled. */
+  readonly ended: readonly RowKey[];
+  /** The hashes of the `dedupe` keys that got an awaiting job. */
+  readonly unmerged: readonly string[];
+  /** The hashes of the `dedupe` keys of jobs that have finished. */
+  readonly released: readonly string[];
+  /** The lanes (queue + name + version + priority) in which jobs became due. */
+  readonly lanes: DueLanes;
+}
+
+/**
+ * The post-commit work for new jobs. Awaiting jobs are rechecked after the commit, because a parent may finish in a
+ * concurrent transaction, and neither transaction sees the other.
+ */
+export function postCommitWorkOf(created: readonly JobSnapshot[]): PostCommitWork {
+  const awaiting = created.filter(({ state }) => state === 'awaiting');
+
+  return {
+    awaiting: awaiting.filter(job => !isMergeable(job)).map(hashedKey),
+    ended: [],
+    unmerged: awaiting.filter(isMergeable).map(job => dedupeHashOf(job)!),
+    released: [],
+    lanes: dueLanesOf(created),
+  };
 }

@@ -6,7 +6,7 @@ import { OwnConnections } from '../../../src/adapter/connection/own-connections.
 import { OwnSession, TransactionSession } from '../../../src/adapter/connection/sessions.ts';
 import { preparedStatementsOf } from '../../../src/adapter/connection/prepared-statements.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';
-import { MikroOrmJobStore } from '../../../src/adapter/store/mikro-orm-job-store.ts';
+import { MikroOrmJobStore } from '../../../src/adapter/store/job-store.ts';
 import type { SqlDialect } from '../../../src/adapter/sql/dialect.ts';
 import { sqlDialectOf } from '../../../src/adapter/sql/sql-dialect-of.ts';
 import { CreationClock } from '../../../src/core/basics/clock.ts';

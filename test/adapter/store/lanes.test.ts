@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { firstLimitOf, nextLimitOf } from '../../../src/adapter/store/lanes/count-together.ts';
+import { firstLimitOf, nextLimitOf } from '../../../src/adapter/store/lane-queries.ts';
 import { anExecutor, someSubmissions, useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { insertMany } from './many-jobs.ts';

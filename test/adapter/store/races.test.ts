@@ -2,7 +2,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
-import { insertOrGet } from '../../../src/adapter/store/submits/insert-or-get.ts';
+import { insertOrGet } from '../../../src/adapter/store/inserts.ts';
 import { CreationClock } from '../../../src/core/basics/clock.ts';
 import { adapterOf } from '../../support/adapter.ts';
 import { aClaim, aSubmission, someSubmissions, type TestJobs } from '../../support/builders.ts';

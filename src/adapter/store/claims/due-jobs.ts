@@ -1,4 +1,6 @@
 import type { Clock } from '../../../core/basics/clock.ts';
+import type { JobKey } from '../../../core/basics/job-key.ts';
+import type { Micros } from '../../../core/basics/time.ts';
 import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { StoreHint } from '../../../core/contracts/store-hint.ts';
@@ -8,32 +10,35 @@ import type {
   PollAnswer,
   QueueClaimRequest,
 } from '../../../core/contracts/store.ts';
-import type { Micros } from '../../../core/basics/time.ts';
+import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { setAside } from '../../../core/transitions/executor-transitions.ts';
+import { unstartableJobs } from '../../sql/claims/poll.ts';
+import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
+import type { Session } from '../../sql/session.ts';
+import { prepared } from '../../sql/statement.ts';
+import type { Continuations } from '../continuations.ts';
 import {
   cacheAfter,
   cacheExpiry,
+  DefinedLimits,
+  dueInOrder,
+  earliest,
+  hasCapacity,
   isCacheable,
   isFresh,
   isRequestedBy,
   lanesOfNext,
   maxLanes,
+  QueueLaneCache,
+  toLane,
   type LaneCache,
-} from './lane-cache.ts';
-import { dueInOrder, earliest, hasCapacity, toLane, type PolledLane } from './polled-lane.ts';
-import type { Session } from '../../sql/session.ts';
-import type { SqlDialect } from '../../sql/dialect.ts';
-
-import { prepared } from '../../sql/statement.ts';
-import { DefinedLimits } from '../limits/defined-limits.ts';
-import { KeyedClaims } from '../limits/keyed-claims.ts';
-import { soonest } from '../limits/lane-keys.ts';
+  type PolledLane,
+} from './lanes.ts';
+import { KeyedClaims } from './keyed-claims.ts';
+import { soonest } from './key-finder.ts';
 import type { StoreDeps } from '../store-deps.ts';
-import type { Continuations } from '../continuations.ts';
-import { claimFromOneQueue } from './from-one-queue.ts';
-import { LaneClaims, type Claimed } from './lane-claims.ts';
-import { LimitedQueues } from './limited-queues.ts';
-import { QueueLaneCache } from './queue-lane-cache.ts';
-import { unblockLanes } from './unblock-lanes.ts';
+import { applyTransitions, FailureJobs, isWritten, writtenRows } from '../transitions.ts';
+import { LaneClaims, LimitedQueues, type Claimed } from './lane-claims.ts';
 
 type QueueLimits = Pick<PollAnswer, 'isHeldBack' | 'limitedDueAt'>;
 
@@ -276,4 +281,79 @@ export class DueJobs {
 
     return claims;
   }
+}
+
+/**
+ * Claims from the first queue of `slotsByQueue` that yields jobs. One queue per claim keeps the claim atomic: no job is
+ * `running` while the statement for another queue waits for a lock, or fails.
+ *
+ * @param lanes the poll query's lanes that have capacity, of all requested queues
+ * @returns null if a queue yielded nothing, but the poll query left out its lower priorities
+ */
+async function claimFromOneQueue(
+  request: QueueClaimRequest,
+  lanes: readonly PolledLane[],
+  now: Micros,
+  claim: (request: ClaimRequest, due: readonly PolledLane[]) => Promise<Pick<ClaimAnswer, 'attempts'>>,
+): Promise<Pick<ClaimAnswer, 'attempts' | 'nextDueAt'> | null> {
+  let isCutoff = false;
+
+  for (const [queue, slots] of request.slotsByQueue!) {
+    const limit = Math.min(request.limit, slots);
+    const isInQueue = (lane: PolledLane) => lane.queue === queue;
+    const due = dueInOrder(lanes.filter(isInQueue), now, limit);
+    const { attempts } = due.length === 0 ? { attempts: [] } : await claim({ ...request, limit }, due);
+    if (attempts.length > 0) {
+      return { attempts, nextDueAt: attempts.length < slots ? now : earliest(lanes.filter(lane => !isInQueue(lane))) };
+    }
+    isCutoff ||= due.some(lane => lane.isCutoff);
+  }
+
+  return isCutoff ? null : { attempts: [], nextDueAt: earliest(lanes) };
+}
+
+const maxLoggedJobs = 10;
+
+/**
+ * Fails or cancels the jobs at the head of these lanes (queue + name + version + priority) that a manual SQL edit has
+ * queued with no attempts left or with a cancel request.
+ *
+ * @returns whether any job was changed
+ */
+async function unblockLanes(
+  deps: StoreDeps,
+  continuations: Continuations,
+  lanes: readonly PolledLane[],
+  now: Micros,
+): Promise<boolean> {
+  const { session, logger } = deps;
+  let isChanged = false;
+
+  for (const lane of lanes) {
+    const found = (await session.read(unstartableJobs(session.tables, lane, now))) as Array<JobKeyRow & JobKey>;
+    const { decisions } = await applyTransitions(deps, found, {
+      decide: job => setAside(job, now),
+      // In a row that was inserted by SQL, the stored hash may not be that of the scope.
+      primaryKeyOf: row => [row.scope_hash, row.id],
+      onConflict: 'skip',
+      failureJobs: new FailureJobs(deps),
+    });
+    const changed = decisions.filter(isWritten);
+    if (changed.length > 0) {
+      const { queue, name, version } = lane;
+      const jobs = changed
+        .slice(0, maxLoggedJobs)
+        .map(({ item: { scope, id }, result }) => ({ scope, id, state: result }));
+      logger.warn(
+        { event: 'jobs_set_aside', queue, name, version, count: changed.length, jobs },
+        'queued jobs had no attempts left or a cancel request, and are now failed or cancelled; use resurrect() instead of SQL to run them again',
+      );
+      await continuations.afterChange(writtenRows(changed).map(row => ({ ...row, is_parent: true })));
+      // SQLite's statements don't yield to the event loop.
+      await nextTurn();
+      isChanged = true;
+    }
+  }
+
+  return isChanged;
 }

@@ -1,0 +1,213 @@
+import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import type { BatchStore } from '../../core/contracts/step-store.ts';
+import { scopeHash } from '../../core/job/scope.ts';
+import { isFinished, type JobState } from '../../core/job/states.ts';
+import { batchCountsOf } from '../../core/job/steps/step-rules.ts';
+import type { BatchCounts, Checkpoint } from '../../core/job/steps/step.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
+import { dueHint } from '../../core/stores/notification-channel.ts';
+import type { JobRecord, Transition, TransitionContext } from '../../core/transitions/transition.ts';
+import {
+  batchesAfter,
+  batchesAmong,
+  batchesWithIds,
+  countMembers,
+  insertMembers,
+  pendingMember,
+  type BatchKey,
+  type ProbedBatch,
+} from '../sql/batches.ts';
+import { isPermissionDenied } from '../sql/database-errors.ts';
+import { missingParents } from '../sql/dependencies.ts';
+import { rowKeyOf, type RowKey } from '../sql/job-row.ts';
+import { sql, type Command, type Row } from '../sql/statement.ts';
+import type { TransitionDeps } from './store-deps.ts';
+import { applyTransitions, writtenRows } from './transitions.ts';
+
+const membersPerInsert = 1000;
+
+/** Stores the members of a batch as its dependencies, so that every way in which a job ends already looks for them. */
+export class MikroOrmBatchStore implements BatchStore {
+  readonly #deps: Pick<TransitionDeps, 'session' | 'dialect'>;
+
+  constructor(deps: Pick<TransitionDeps, 'session' | 'dialect'>) {
+    this.#deps = deps;
+  }
+
+  async addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number> {
+    const { write, tables } = this.#deps.session;
+    let added = 0;
+    for (const some of slicesOf(ids, membersPerInsert)) {
+      added += (await write(insertMembers(tables, scopeHash(scope), batchId, some))).length;
+    }
+
+    return added;
+  }
+
+  async findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined> {
+    const { read, tables } = this.#deps.session;
+    const hash = scopeHash(scope);
+    for (const some of slicesOf(ids, membersPerInsert)) {
+      const members = some.map(id => [hash, 'batch', id] as const);
+      const flawed = await read(missingParents(tables, members, read.currentRead));
+      const unkept = flawed.find(({ flaw }) => flaw !== 'mergeable');
+      if (unkept !== undefined) return unkept.parent_id as string;
+    }
+
+    return undefined;
+  }
+
+  async count(scope: string, { batchId, total }: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts> {
+    const { read, tables } = this.#deps.session;
+    const rows = batchId === null ? [] : await read(countMembers(tables, keyOf(scope, batchId)));
+
+    return batchCountsOf(
+      total,
+      rows.map(({ state, count }) => [state as JobState, Number(count)]),
+    );
+  }
+
+  async hasPendingMember(scope: string, batchId: string): Promise<boolean> {
+    const { session, dialect } = this.#deps;
+    // A job that was running before it became a member may be ending in a transaction that hasn't seen the batch, and
+    // so will wake nobody. The open transaction of a test would keep the locks and their timeout.
+    if (!session.isTransaction) {
+      await dialect.touchParents(session, [[scopeHash(scope), batchId]]);
+    }
+
+    return (await session.read(pendingMember(session.tables, keyOf(scope, batchId)))).length > 0;
+  }
+}
+
+function keyOf(scope: string, batchId: string): BatchKey {
+  return { scopeHash: sql`${scopeHash(scope)}`, id: sql`${batchId}` };
+}
+
+/** Batches per statement. */
+const pageSize = 200;
+/** Up to this many members, reading them all again is cheaper than a statement that saves the probe's position. */
+const smallBatch = 100;
+
+/**
+ * Makes a job due when the last member of the batch that it waits for has ended. Every process probes after its own
+ * commit, so of two members that end at once, the later probe sees both.
+ *
+ * A probe doesn't read the members that an earlier one has passed. If one of those is retried, the owner wakes early,
+ * counts its members and waits again.
+ */
+export class WaitingOwners {
+  readonly #deps: TransitionDeps;
+
+  constructor(deps: TransitionDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Wakes the owners whose batches these jobs have completed.
+   *
+   * @returns whether jobs depend on them too
+   */
+  async afterEnd(ended: readonly RowKey[]): Promise<boolean> {
+    const { session, dialect, deferUntilCommit } = this.#deps;
+    const rows = await session.read(batchesAmong(dialect.childrenOf(session.tables, ended)));
+    const batchIds = rows.flatMap(row => (row.batch_id as string | null) ?? []);
+
+    if (deferUntilCommit === undefined) {
+      await this.#tryWake(batchIds);
+    } else if (batchIds.length > 0) {
+      deferUntilCommit({ ended });
+    }
+
+    return rows.length > batchIds.length;
+  }
+
+  /** Makes up for wake-ups that were lost: after a crash, a lock timeout, or in a process of an older version. */
+  async sweep(): Promise<void> {
+    const { session, dialect, clock } = this.#deps;
+
+    for (let after = ''; ; await nextTurn()) {
+      const probe = dialect.steps.probe(session.tables, batchesAfter(session.tables, after, pageSize, clock.now()));
+      const page = (await readIfMigrated(this.#deps, probe)) as ProbedBatch[];
+      await this.#wakeCompleted(page);
+      if (page.length < pageSize) {
+        return;
+      }
+      after = page.at(-1)!.batch_id;
+    }
+  }
+
+  /** Doesn't reject after a commit, because the members have ended whether or not their owners wake. */
+  async #tryWake(batchIds: readonly string[]): Promise<void> {
+    const { session, dialect, clock, logger } = this.#deps;
+    try {
+      for (const some of slicesOf(batchIds, pageSize)) {
+        const probe = dialect.steps.probe(session.tables, batchesWithIds(session.tables, some, clock.now()));
+        await this.#wakeCompleted((await session.read(probe)) as ProbedBatch[]);
+      }
+    } catch (error) {
+      if (session.isTransaction) {
+        throw error;
+      }
+      logger.warn(
+        { event: 'batch_wake_failed', error },
+        'could not wake the job that waits for a batch; the next maintenance run will wake it',
+      );
+    }
+  }
+
+  async #wakeCompleted(batches: readonly ProbedBatch[]): Promise<void> {
+    await this.#wake(batches.filter(({ scope, pending }) => scope !== null && pending === null));
+    await this.#savePositions(batches);
+  }
+
+  /** An owner that stays locked, for example by an application's transaction, is left to the sweep. */
+  async #wake(completed: readonly ProbedBatch[]): Promise<void> {
+    const keys = completed.map(({ scope, job_id: id }) => ({ scope: scope!, id }));
+    const owners = [...new Map(keys.map(key => [rowKeyOf(key), key])).values()];
+    const { decisions } = await applyTransitions(this.#deps, owners, { decide: makeDue, onConflict: 'wait briefly' });
+
+    const queued = writtenRows(decisions).filter(({ state }) => state === 'queued');
+    if (queued.length > 0) {
+      this.#deps.hints.send(dueHint(lanesToPollFor(queued)));
+    }
+  }
+
+  async #savePositions(batches: readonly ProbedBatch[]): Promise<void> {
+    const { session, dialect } = this.#deps;
+
+    for (const { batch_id: batchId, total, position, pending } of batches) {
+      if (pending !== null && pending !== position && total > smallBatch) {
+        await session.write(dialect.steps.savePosition(session.tables, batchId, pending));
+      }
+    }
+  }
+}
+
+/** A running job is about to suspend, and its snooze keeps this time. */
+function makeDue({ state, nextRunAt }: JobRecord, { now }: TransitionContext): Transition<null> {
+  return isFinished(state) || nextRunAt <= now ? { result: null } : { result: null, job: { nextRunAt: now } };
+}
+
+/**
+ * Reads steps for maintenance. Returns no rows if their table or the role's privileges on it are missing, as in a
+ * database that was set up for an earlier release. It looks for the table first only in an open transaction, which a
+ * failed statement would abort: otherwise an idle executor would send more than one statement every three seconds.
+ */
+export async function readIfMigrated(
+  { session, dialect }: Pick<TransitionDeps, 'session' | 'dialect'>,
+  command: Command,
+): Promise<Row[]> {
+  const { read, tables, isTransaction } = session;
+  if (isTransaction) {
+    return (await dialect.hasTable(read, tables.step, 'select')) ? read(command) : [];
+  }
+
+  return read(command).catch((error: unknown) => {
+    if (error instanceof SchemaMissingError || isPermissionDenied(error)) {
+      return [];
+    }
+    throw error;
+  });
+}

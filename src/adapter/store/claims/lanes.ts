@@ -1,0 +1,280 @@
+import type { Micros } from '../../../core/basics/time.ts';
+import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
+import type { LimitedDefinition } from '../../../core/contracts/limit-store.ts';
+import type { QueueClaimRequest } from '../../../core/contracts/store.ts';
+import type { Limit } from '../../../core/job/limit.ts';
+import type { Lane, LanePosition } from '../../sql/dialect.ts';
+import type { Row } from '../../sql/statement.ts';
+
+/**
+ * A row of the query with which executors poll for jobs: a lane (queue + name + version + priority) with queued jobs,
+ * and its queue's settings.
+ */
+export interface PolledLane extends Lane {
+  /** The due and creation times of the lane's first job: the one due earliest, and among those the oldest. */
+  readonly first: LanePosition;
+  /** Whether the first job is due but can't be started, because it has no attempts left or has a cancel request. */
+  readonly isBlocked: boolean;
+  /** Whether the poll query left out the lower priorities of this queue and definition. */
+  readonly isCutoff: boolean;
+  readonly isPaused: boolean;
+  readonly maxRunning: number | null;
+  /** The number of running jobs in the queue. Counted only if it has a concurrency limit. */
+  readonly running: number;
+}
+
+export function toLane(row: Row): PolledLane {
+  return {
+    queue: row.queue as string,
+    name: row.name as string,
+    version: row.version as string,
+    priority: Number(row.priority),
+    first: positionOf(row),
+    isBlocked: Boolean(row.is_blocked),
+    isCutoff: Boolean(row.is_cutoff),
+    isPaused: Boolean(row.paused),
+    hasConcurrencyLimit: row.max_running !== null,
+    maxRunning: row.max_running === null ? null : Number(row.max_running),
+    running: Number(row.running),
+  };
+}
+
+export function positionOf(row: Row): LanePosition {
+  return { nextRunAt: Number(row.next_run_at), createdAt: Number(row.created_at) };
+}
+
+/**
+ * The lanes with a due job, in `byFirstJob` order. Priorities below a cutoff are dropped, because lanes that the poll
+ * query left out may precede them. If a concurrency limit keeps the cutoff's queue from filling a claim of `limit`
+ * jobs, only that queue's lanes are dropped: other queues would starve while slots are free.
+ */
+export function dueInOrder(lanes: readonly PolledLane[], now: Micros, limit: number): PolledLane[] {
+  const due = lanes.filter(lane => lane.first.nextRunAt <= now).sort(byFirstJob);
+  const cutoffs = due.filter(lane => lane.isCutoff);
+  const lowest = cutoffs.find(lane => capacityOf(lane) >= limit)?.priority ?? -Infinity;
+  const lowestIn = new Map(cutoffs.reverse().map(({ queue, priority }) => [queue, priority]));
+
+  return due.filter(({ queue, priority }) => priority >= Math.max(lowest, lowestIn.get(queue) ?? -Infinity));
+}
+
+export function hasCapacity(lane: PolledLane): boolean {
+  return capacityOf(lane) > 0;
+}
+
+function capacityOf({ maxRunning, running }: PolledLane): number {
+  return (maxRunning ?? Infinity) - running;
+}
+
+export type FirstJob = Pick<PolledLane, 'priority' | 'first'>;
+
+/** Orders lanes by their first jobs: highest priority, then earliest due time, then oldest. */
+export function byFirstJob(a: FirstJob, b: FirstJob): number {
+  return b.priority - a.priority || a.first.nextRunAt - b.first.nextRunAt || a.first.createdAt - b.first.createdAt;
+}
+
+export function earliest(lanes: readonly PolledLane[]): Micros | null {
+  return lanes.reduce<Micros | null>(
+    (soonest, { first }) => (soonest === null || first.nextRunAt < soonest ? first.nextRunAt : soonest),
+    null,
+  );
+}
+
+/** Lanes that share a claim statement. `queue` is null if they have no concurrency limit. */
+export interface LaneGroup {
+  readonly queue: string | null;
+  readonly lanes: readonly Lane[];
+}
+
+/**
+ * Groups lanes, given in `byFirstJob` order. Within each priority there is one group per queue with a concurrency
+ * limit, and one for the rest.
+ */
+export function groupsByUrgency(due: readonly Lane[]): LaneGroup[] {
+  const groups = new Map<string, LaneGroup>();
+  for (const lane of due) {
+    const queue = lane.hasConcurrencyLimit ? lane.queue : null;
+    const key = JSON.stringify([lane.priority, queue]);
+    groups.set(key, { queue, lanes: [...(groups.get(key)?.lanes ?? []), lane] });
+  }
+
+  return [...groups.values()];
+}
+
+/**
+ * Cached lanes (queue + name + version + priority) from which the last claim got as many jobs as it asked for, and the
+ * period in which they can be claimed from without another poll query (the query that finds the lanes with due jobs).
+ */
+export interface LaneCache {
+  /** Sorted by each lane's next job as the poll query saw it: highest priority, then earliest due time, then oldest. */
+  readonly lanes: readonly PolledLane[];
+  /** How many of the first `lanes` the claims have reached. The due times of their next jobs are unknown. */
+  readonly begun: number;
+  /** The due and creation times of the last claimed job, where the next claim resumes. Only for a single lane. */
+  readonly from: LanePosition | null;
+  readonly isHeldBack: boolean;
+  readonly since: Micros;
+  readonly until: Micros;
+}
+
+/** Lanes per claim, each of which costs an index lookup. */
+export const maxLanes = 200;
+
+const minCacheTtl: Micros = 50_000;
+const maxCacheTtl: Micros = 10_000_000;
+
+/**
+ * Whether lanes can be cached. Not if a concurrency limit can make a claim pass over some of them for others, because
+ * `cacheAfter` would take those for empty.
+ */
+export function isCacheable(lanes: readonly PolledLane[]): boolean {
+  return lanes.every(lane => !lane.hasConcurrencyLimit) || lanes.every(lane => lane.queue === lanes[0]!.queue);
+}
+
+/**
+ * When cached lanes expire. The poll query slows down as lanes are added, so they last at least as long as it took,
+ * which limits polling to half of the time. The upper bound covers a clock that jumped forward or a suspended machine.
+ */
+export function cacheExpiry(askedAt: Micros, answeredAt: Micros): Micros {
+  return answeredAt + Math.min(Math.max(minCacheTtl, answeredAt - askedAt), maxCacheTtl);
+}
+
+/**
+ * Whether the cache can still be used. Also false after the clock was set back. Otherwise uncached lanes would starve
+ * until it caught up.
+ */
+export function isFresh({ since, until }: Pick<LaneCache, 'since' | 'until'>, now: Micros): boolean {
+  return now >= since && now < until;
+}
+
+/** Whether a cached lane matches the request. An executor always sends the same request, but other callers may not. */
+export function isRequestedBy({ definitions, queues }: ClaimRequest): (lane: Lane) => boolean {
+  const keyOf = ({ name, version }: Pick<Lane, 'name' | 'version'>) => `${name.length}:${name}${version}`;
+  const keys = new Set(definitions.map(keyOf));
+  const served = queues === null ? null : new Set(queues);
+
+  return lane => (served?.has(lane.queue) ?? true) && keys.has(keyOf(lane));
+}
+
+/**
+ * The lanes that are certain to contain the next `limit` jobs. Null if they exceed `maxLanes`, which calls for a new
+ * poll query.
+ */
+export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonly PolledLane[] | null {
+  const count = Math.min(lanes.length, begun + limit);
+  return count > maxLanes ? null : lanes.slice(0, count);
+}
+
+/**
+ * Updates the cache after a claim that got all the jobs it asked for. Lanes with a higher priority than its last job
+ * must be empty, so they are dropped. Lanes whose first job comes after its last job are untouched.
+ *
+ * @param last null if the jobs weren't claimed in the order of their due times
+ */
+export function cacheAfter(cache: LaneCache, last: FirstJob | null): LaneCache {
+  if (last === null) {
+    return cache;
+  }
+
+  const lanes = cache.lanes.filter(({ priority }) => priority <= last.priority);
+  const begun = lanes.findLastIndex(lane => byFirstJob(lane, last) <= 0) + 1;
+  const stillBegun = cache.begun - (cache.lanes.length - lanes.length);
+
+  return { ...cache, lanes, begun: Math.max(begun, stillBegun), from: lanes.length === 1 ? last.first : null };
+}
+
+interface PolledQueue {
+  readonly lanes: readonly PolledLane[];
+  readonly since: Micros;
+  readonly until: Micros;
+}
+
+/**
+ * The lanes that the poll query last found in each queue of an executor with a concurrency per queue. Such an executor
+ * claims from one queue at a time, so without this cache it would poll all its queues for every few jobs.
+ */
+export class QueueLaneCache {
+  readonly #queues = new Map<string, PolledQueue>();
+
+  /** Records a poll of `queues`. Those with a concurrency limit or with too many lanes for one claim aren't cached. */
+  polled(queues: readonly string[], seen: readonly PolledLane[], since: Micros, until: Micros): void {
+    for (const queue of queues) {
+      const lanes = seen.filter(lane => lane.queue === queue);
+      if (lanes.length > maxLanes || lanes.some(lane => lane.hasConcurrencyLimit || lane.isCutoff)) {
+        this.#queues.delete(queue);
+      } else {
+        this.#queues.set(queue, { lanes, since, until });
+      }
+    }
+  }
+
+  /**
+   * Claims from the first queue of `slotsByQueue` that had due jobs.
+   *
+   * @returns null if a poll is needed
+   */
+  async claim(
+    request: QueueClaimRequest,
+    now: Micros,
+    claim: (request: ClaimRequest, due: readonly PolledLane[]) => Promise<Pick<ClaimAnswer, 'attempts'>>,
+  ): Promise<ClaimAnswer | null> {
+    const slotsByQueue = request.slotsByQueue!;
+    const polled = [...slotsByQueue.keys()].map(queue => this.#queues.get(queue));
+    if (request.limit < 1 || !polled.every((each): each is PolledQueue => each !== undefined && isFresh(each, now))) {
+      return null;
+    }
+
+    const lanes = polled.flatMap(each => each.lanes);
+    const isDue = (lane: PolledLane) => lane.first.nextRunAt <= now;
+    const queue = lanes.find(isDue)?.queue;
+    // Earlier claims have taken an unknown number of jobs from each lane, so this one reads all due lanes of the queue.
+    const due = lanes.filter(lane => lane.queue === queue && isDue(lane));
+    if (queue === undefined || !due.every(isRequestedBy(request))) {
+      return null;
+    }
+
+    const slots = slotsByQueue.get(queue)!;
+    const limit = Math.min(request.limit, slots);
+    const { attempts } = await claim({ ...request, limit }, due);
+    if (attempts.length < limit) {
+      this.#queues.delete(queue);
+    }
+
+    // The cache can't know of jobs that were added since the poll, so ask again when it expires.
+    const expiry = Math.min(...polled.map(({ until }) => until));
+    const others = earliest(lanes.filter(lane => lane.queue !== queue)) ?? expiry;
+    const nextDueAt = attempts.length < slots ? now : Math.min(others, expiry);
+
+    return attempts.length === 0 ? null : { attempts, nextDueAt, isHeldBack: false };
+  }
+}
+
+type Definition = Pick<LimitedDefinition, 'name' | 'version'>;
+
+/** The limits of the definitions that claims ask for. An executor sends the same array each time, so it is read once. */
+export class DefinedLimits {
+  readonly #byRequest = new WeakMap<readonly LimitedDefinition[], Map<string, Limit>>();
+
+  /** Whether one of the lanes belongs to a definition with `limit`. */
+  includeAny(definitions: readonly LimitedDefinition[], lanes: readonly Definition[]): boolean {
+    const limits = this.#limitsOf(definitions);
+    return limits.size > 0 && lanes.some(lane => limits.has(keyOf(lane)));
+  }
+
+  of(definitions: readonly LimitedDefinition[], lane: Definition): Limit | undefined {
+    return this.#limitsOf(definitions).get(keyOf(lane));
+  }
+
+  #limitsOf(definitions: readonly LimitedDefinition[]): Map<string, Limit> {
+    let limits = this.#byRequest.get(definitions);
+    if (limits === undefined) {
+      limits = new Map(definitions.flatMap(each => (each.limit ? [[keyOf(each), each.limit] as const] : [])));
+      this.#byRequest.set(definitions, limits);
+    }
+
+    return limits;
+  }
+}
+
+function keyOf({ name, version }: Definition): string {
+  return `${name}\0${version}`;
+}

@@ -1,0 +1,440 @@
+import type { CreationClock } from '../../core/basics/clock.ts';
+import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
+import { keyText, type JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { compareTexts } from '../../core/basics/text.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
+import { parentWontRemain } from '../../core/job/keep.ts';
+import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
+import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
+import { creationTimeOf, orderedKeysOf } from '../../core/stores/key-order.ts';
+import { parentsByKey } from '../../core/stores/parents-by-key.ts';
+import { refuseCircle } from '../../core/stores/refuse-circle.ts';
+import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
+import { insertDependencies, missingParents } from '../sql/dependencies.ts';
+import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
+import { newJobRow, rowKey, snapshotOfNew, toSnapshot, type NewJobRow } from '../sql/job-row.ts';
+import { deleteJobs, readStored, type WantedJobs } from '../sql/jobs.ts';
+import { sql, type Raw, type Row, type Run } from '../sql/statement.ts';
+import type { Tables } from '../sql/tables.ts';
+
+/**
+ * The job that holds a unique key may finish between the insert and the read, and the insert is then retried. On a hot
+ * key that happens several times in a row. The limit ends the loop if a trigger or a row policy discards the insert.
+ */
+const maxRounds = 20;
+
+/**
+ * Inserts submissions, or returns the existing jobs that hold their ids or unique keys, in input order. On a conflict
+ * (a stored job has the id but differs, for example in its payload) it deletes the rows that it inserted and throws, so
+ * that none of the batch remains even if the caller commits.
+ */
+export async function insertOrGet(
+  to: {
+    readonly dialect: SqlDialect;
+    readonly tables: Tables;
+    readonly run: Run;
+    /** For reads before the insert, if each command of `run` has its own transaction. */
+    readonly read?: Run;
+    readonly recurringIdOf?: (submission: Submission) => string;
+  },
+  submissions: readonly Submission[],
+  clock: CreationClock,
+): Promise<StageResult[]> {
+  const orderedKeys = orderedKeysOf(submissions);
+  const newest = orderedKeys.length === 0 ? new Map<string, Micros>() : await newestOfKeys(to, orderedKeys);
+  const items = deduplicate(submissions, clock, newest, to.recurringIdOf ?? (() => null));
+  const distinct = [...items.values()];
+  refuseCircle(submissions);
+
+  try {
+    for (const chunk of insertsOf(distinct)) {
+      await storeChunk(to, chunk);
+    }
+    if (distinct.some(isNewChild)) {
+      await waitForParents(to, distinct, clock);
+    }
+  } catch (error) {
+    await undoInserts(to, distinct);
+    throw error;
+  }
+
+  return resultsByPosition(submissions, items);
+}
+
+type Target = Parameters<typeof insertOrGet>[0];
+
+/**
+ * Deduplicates the batch by scope and id.
+ *
+ * @throws JobIdentityConflictError if the batch has two different requests with the same scope and id
+ */
+function deduplicate(
+  submissions: readonly Submission[],
+  clock: CreationClock,
+  newest: Map<string, Micros>,
+  recurringIdOf: (submission: Submission) => string | null,
+): Map<string, Item> {
+  const items = new Map<string, Item>();
+
+  for (const submission of submissions) {
+    const key = keyText(submission);
+    const first = items.get(key);
+    if (first === undefined) {
+      const times = { now: clock.now(), createdAt: creationTimeOf(submission, clock.next(), newest) };
+      const row = newJobRow(submission, times, recurringIdOf(submission));
+      items.set(key, { submission, row, result: null });
+    } else {
+      checkSameRequest(first.submission, submission);
+    }
+  }
+
+  return items;
+}
+
+async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
+  if (to.dialect.readStored !== undefined) {
+    await findRepeated({ ...to, run: to.read ?? to.run }, chunk.filter(mayExist));
+  }
+
+  for (let round = 1; chunk.some(isPending); round++) {
+    await insert(to, chunk.filter(isPending));
+    await findDuplicates(to, chunk.filter(isPending));
+
+    const refused = chunk.find(isPending);
+    if (refused !== undefined && round === maxRounds) {
+      throw new InsertRefusedError({ scope: refused.submission.scope, id: refused.submission.id });
+    }
+  }
+}
+
+async function insert({ dialect, run, tables }: Target, items: readonly Item[]): Promise<void> {
+  const inserted = await dialect.insertJobs(
+    run,
+    tables,
+    items.map(item => item.row),
+    items.some(mayExist),
+  );
+  const keys = inserted.length === items.length ? null : new Set(inserted.map(rowKey));
+
+  for (const item of keys === null ? items : items.filter(({ row }) => keys.has(rowKey(row)))) {
+    item.result = { job: snapshotOfNew(item.row), created: true, matched: 'none' };
+  }
+}
+
+/** Inserts the dependencies of new jobs and checks their parents' states. Runs after the insert, in its transaction. */
+async function waitForParents(
+  { dialect, run, tables }: Target,
+  items: readonly Item[],
+  clock: CreationClock,
+): Promise<void> {
+  const children = items.filter(isNewChild);
+  const parents = parentsByKey(items.map(({ submission, result }) => ({ submission, ...result! })));
+
+  for (const chunk of childChunksOf(children)) {
+    const dependencies = chunk.flatMap(({ row, submission }) => {
+      return (parents.get(submission) ?? submission.after).map(parentId => [row.scope_hash, row.id, parentId] as const);
+    });
+    const [missing] = await run(missingParents(tables, dependencies, run.currentRead));
+    if (missing?.flaw === 'unkept' || missing?.flaw === 'mergeable') {
+      throw (missing.flaw === 'unkept' ? parentWontRemain : parentMayBeMerged)(missing.parent_id as string);
+    }
+    if (missing !== undefined) {
+      const child = chunk.find(
+        ({ row }) => rowKey(row) === rowKey({ scope_hash: missing.scope_hash as string, id: missing.job_id as string }),
+      )!;
+      throw new ParentNotFoundError(
+        { scope: child.submission.scope, id: child.submission.id },
+        missing.parent_id as string,
+      );
+    }
+
+    // A manually deleted job with the same id may have left dependency rows behind.
+    const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
+    await run(dialect.deleteDependencies(tables, keys));
+    await run(insertDependencies(tables, dependencies));
+  }
+
+  const inserting = { write: run, tables, isTransaction: true };
+  for (const chunk of childChunksOf(children)) {
+    const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
+    const moved = await dialect.resolveJobs(inserting, { of: 'keys', keys, limit: keys.length }, clock.now());
+    await readAgain({ dialect, run, tables }, items, moved);
+  }
+}
+
+/** Rereads jobs whose dependencies were resolved immediately, so that their results show the current state. */
+async function readAgain(to: Target, items: readonly Item[], moved: readonly JobKeyRow[]): Promise<void> {
+  const rows = await read(to, keysOf(moved));
+  if (rows.length === 0) {
+    return;
+  }
+
+  const jobs = new Map(rows.map(row => [rowKey(row), toSnapshot(row)]));
+  for (const item of items) {
+    const job = jobs.get(rowKey({ scope_hash: item.row.scope_hash, id: item.result!.job.id }));
+    item.result = job === undefined ? item.result : { ...item.result!, job };
+  }
+}
+
+async function undoInserts({ run, tables, dialect }: Target, items: readonly Item[]): Promise<void> {
+  const created = items.filter(({ result }) => result?.created === true);
+
+  try {
+    for (const chunk of chunksOf(created)) {
+      const keys = chunk.map(({ row }) => [row.scope_hash, row.id] as const);
+      await run(dialect.deleteDependencies(tables, keys));
+      await run(deleteJobs(tables, keys));
+    }
+  } catch {
+    // The database has aborted the transaction, which also undoes the inserts. The original error is reported.
+  }
+}
+
+function resultsByPosition(submissions: readonly Submission[], items: ReadonlyMap<string, Item>): StageResult[] {
+  if (items.size === submissions.length) {
+    return Array.from(items.values(), ({ result }) => Object.freeze(result!));
+  }
+
+  const answered = new Set<Item>();
+
+  return submissions.map(submission => {
+    const item = items.get(keyText(submission))!;
+    const result = answered.has(item) && item.result!.created ? duplicateResult(item.result!) : item.result!;
+    answered.add(item);
+
+    return Object.freeze(result);
+  });
+}
+
+/** A duplicate within the batch is reported as matching the job that the first item created. */
+function duplicateResult({ job }: StageResult): StageResult {
+  return { job, created: false, matched: 'identity' };
+}
+
+function isNewChild({ result, submission }: Item): boolean {
+  return result!.created && result!.job.state === 'awaiting' && !isMergeable(submission);
+}
+
+/** Limits per statement on jobs, payload characters and dependency rows. */
+const maxRows = 1000;
+const maxCharacters = 16_000_000;
+const maxDependencies = 5000;
+
+interface WithRow {
+  readonly row: NewJobRow;
+}
+
+interface Child {
+  readonly submission: { readonly after: readonly string[] };
+}
+
+interface Sized {
+  readonly row: Pick<NewJobRow, 'payload'>;
+}
+
+/**
+ * Splits a batch into insert statements. A unique key appears at most once per statement, so that the first job in the
+ * batch with that key gets it. Rows are sorted by unique key hash, scope hash and id across the statements, because two
+ * batches in opposite orders would deadlock.
+ */
+function* insertsOf<I extends WithRow>(items: readonly I[]): Generator<I[]> {
+  for (const layer of layersOf(items)) {
+    yield* chunksOf(layer.sort(byLockOrder));
+  }
+}
+
+/** Splits jobs into statements by their number and the size of their payloads. */
+export function chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
+  return chunksBy(items, ({ row }) => row.payload.length, maxCharacters);
+}
+
+/** Like `chunksOf`, for jobs that have no row of their own. */
+export function payloadChunksOf<I extends Sized['row']>(jobs: readonly I[]): Generator<I[]> {
+  return chunksBy(jobs, ({ payload }) => payload.length, maxCharacters);
+}
+
+/** Splits awaiting jobs into statements by the number of jobs and of their parents. */
+function childChunksOf<I extends Child>(items: readonly I[]): Generator<I[]> {
+  return chunksBy(items, ({ submission }) => submission.after.length, maxDependencies);
+}
+
+function* chunksBy<I>(items: readonly I[], weightOf: (item: I) => number, maxWeight: number): Generator<I[]> {
+  let chunk: I[] = [];
+  let total = 0;
+
+  for (const item of items) {
+    const weight = weightOf(item);
+    if (chunk.length === maxRows || (chunk.length > 0 && total + weight > maxWeight)) {
+      yield chunk;
+      chunk = [];
+      total = 0;
+    }
+    chunk.push(item);
+    total += weight;
+  }
+
+  if (chunk.length > 0) {
+    yield chunk;
+  }
+}
+
+/** Groups items into layers: the first item of every unique key, the second item of every key, and so on. */
+function layersOf<I extends WithRow>(items: readonly I[]): I[][] {
+  const depths = new Map<string, number>();
+  const layers: I[][] = [];
+
+  for (const item of items) {
+    const { unique_hash: hash } = item.row;
+    const depth = hash === null ? 0 : (depths.get(hash) ?? 0);
+    if (hash !== null) {
+      depths.set(hash, depth + 1);
+    }
+    (layers[depth] ??= []).push(item);
+  }
+
+  return layers;
+}
+
+function byLockOrder({ row: a }: WithRow, { row: b }: WithRow): number {
+  return (
+    compareTexts(a.unique_hash ?? '', b.unique_hash ?? '') ||
+    compareTexts(a.scope_hash, b.scope_hash) ||
+    compareTexts(a.id, b.id)
+  );
+}
+
+interface Item {
+  readonly submission: Submission;
+  readonly row: NewJobRow;
+  result: StageResult | null;
+}
+
+interface Source {
+  readonly dialect: SqlDialect;
+  readonly tables: Tables;
+  readonly run: Run;
+}
+
+function isPending(item: Item): boolean {
+  return item.result === null;
+}
+
+function mayExist({ submission, row }: Item): boolean {
+  return !hasGeneratedId(submission) || row.unique_hash !== null;
+}
+
+/** Finds the jobs whose ids or unique keys kept these items from being inserted, even outside the snapshot. */
+async function findDuplicates(from: Source, items: readonly Item[]): Promise<void> {
+  const { currentRead } = from.run;
+
+  matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
+  matchUniqueKeys(items, await read(from, holdersOf(items.filter(isPending)), currentRead));
+}
+
+/**
+ * Finds repeated submissions before the insert, where that would lock the stored job until the commit.
+ */
+async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
+  const holders = await read(from, holdersOf(items));
+  const held = new Set(holders.map(job => job.unique_hash));
+  const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
+  const stored = await read(from, keysOf(suspects.map(({ row }) => row)));
+  matchIds(items, await confirmed(from, stored, 'created_at'));
+
+  const wanted = new Set<unknown>(items.filter(isPending).map(({ row }) => row.unique_hash));
+  const needed = holders.filter(job => wanted.has(job.unique_hash));
+  matchUniqueKeys(items, await confirmed(from, needed, 'unique_hash'));
+}
+
+/**
+ * Checks jobs from an old snapshot, which may have finished or been deleted since. It rereads with a lock only those
+ * whose committed `column` differs.
+ */
+async function confirmed(from: Source, jobs: JobKeyRow[], column: 'created_at' | 'unique_hash'): Promise<JobKeyRow[]> {
+  const { dialect, tables, run } = from;
+  if (run.readCommitted === undefined || jobs.length === 0) {
+    return jobs;
+  }
+
+  const committed = ((await run.readCommitted(dialect.readStored!(tables, keysOf(jobs)))) ?? []) as JobKeyRow[];
+  const latest = new Map(committed.map(job => [rowKey(job), job[column]]));
+  const isCurrent = (job: JobKeyRow) => latest.get(rowKey(job)) === job[column];
+
+  // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
+  const others = await read(from, keysOf(jobs.filter(job => !isCurrent(job))), run.currentRead);
+  return [...jobs.filter(isCurrent), ...others];
+}
+
+/** @throws JobIdentityConflictError */
+function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission): void {
+  const differences = differencesBetween(stored, submitted);
+  if (differences.length > 0) {
+    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
+  }
+}
+
+async function read({ dialect, tables, run }: Source, wanted: WantedJobs, lock?: Raw): Promise<JobKeyRow[]> {
+  const isEmpty = ('keys' in wanted ? wanted.keys : wanted.holdersOf).length === 0;
+
+  return isEmpty ? [] : ((await run((dialect.readStored ?? readStored)(tables, wanted, lock))) as JobKeyRow[]);
+}
+
+function keysOf(rows: readonly JobKeyRow[]): WantedJobs {
+  return { keys: rows.map(row => [row.scope_hash, row.id]) };
+}
+
+function holdersOf(items: readonly Item[]): WantedJobs {
+  return { holdersOf: items.map(({ row }) => row).filter(row => row.unique_hash !== null) };
+}
+
+function matchIds(items: readonly Item[], stored: readonly JobKeyRow[]): void {
+  const holders = new Map(stored.map(row => [rowKey(row), row]));
+
+  for (const item of items) {
+    const holder = holders.get(rowKey(item.row));
+    if (holder !== undefined) {
+      const job = toSnapshot(holder);
+      checkSameRequest({ ...job, ...requestFieldsOf(holder, job) }, item.submission);
+      item.result = { job, created: false, matched: 'identity' };
+    }
+  }
+}
+
+function matchUniqueKeys(items: readonly Item[], stored: readonly Row[]): void {
+  const holders = new Map(stored.filter(row => row.unique_hash !== null).map(row => [row.unique_hash, row]));
+
+  for (const item of items.filter(isPending)) {
+    const holder = holders.get(item.row.unique_hash);
+    if (holder !== undefined) {
+      item.result = { job: toSnapshot(holder), created: false, matched: 'uniqueKey' };
+    }
+  }
+}
+
+/** The stored payload and queue to compare a resubmission with: the original queue, as an operator may move a job. */
+function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
+  return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
+}
+
+const keysPerStatement = 500;
+
+/** Reads the creation time of the newest job that holds each of these ordered keys, before more are inserted. */
+export async function newestOfKeys(
+  { dialect, tables, run }: { readonly dialect: SqlDialect; readonly tables: Tables; readonly run: Run },
+  keys: readonly string[],
+): Promise<Map<string, Micros>> {
+  if (dialect.hasOneWriter) {
+    // Take the write lock: a transaction that reads first can't write once another process has written.
+    await run(sql`delete from ${tables.job} where 1 = 0`);
+  }
+
+  const newest = new Map<string, Micros>();
+  for (const slice of slicesOf(keys, keysPerStatement)) {
+    for (const { limit_key: key, created_at: createdAt } of await run(dialect.keys.newestOfLimitKeys(tables, slice))) {
+      if (createdAt !== null) newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
+    }
+  }
+  return newest;
+}

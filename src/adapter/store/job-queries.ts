@@ -1,0 +1,310 @@
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { dateOf, type Micros } from '../../core/basics/time.ts';
+import type { AuditAnswer, BulkCall } from '../../core/contracts/audit-queries.ts';
+import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type {
+  ExecutorSnapshot,
+  JobCount,
+  JobQueries,
+  ListedJob,
+  ListPosition,
+  ReasonCount,
+} from '../../core/contracts/queries/job-queries.ts';
+import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts/queries/operator-queries.ts';
+import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
+import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
+import type { FailureReason } from '../../core/job/failure-reason.ts';
+import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
+import type { StoredResult } from '../../core/job/result.ts';
+import { scopeHash as hashOf } from '../../core/job/scope.ts';
+import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
+import type { JobState } from '../../core/job/states.ts';
+import { readStored } from '../../core/job/stored-fields.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+import { problemsField } from '../../core/stores/problems-field.ts';
+import { listByKey } from '../sql/dedupe.ts';
+import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';
+import { hashedKey, rowKey, rowKeyOf, toAttemptSnapshot, toBriefJob, toSnapshot } from '../sql/job-row.ts';
+import { readAttempts, readJob, readResults } from '../sql/jobs.ts';
+import {
+  briefSearch,
+  countJobs,
+  countJobsByReason,
+  dependenciesOf,
+  jobsWithId,
+  readDetails,
+  readExecutors,
+  toDetails,
+} from '../sql/search/queries.ts';
+import type { SearchStatements } from '../sql/search/search-statements.ts';
+import { readTogether, type Session } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
+import { pruneStatistics, readStatistics, toPeriodCounts, writeStatistics } from '../sql/statistics.ts';
+import { AuditTrail, type AuditDeps } from './audit-trail.ts';
+import { MikroOrmLaneQueries } from './lane-queries.ts';
+import { JobSearch } from './search.ts';
+import type { StoreDeps } from './store-deps.ts';
+
+/** The job store's queries: lookups by key, lists, searches and counts, plus the audit log and statistics. */
+export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
+  readonly #session: Session;
+  readonly #childrenOf: StoreDeps['dialect']['childrenOf'];
+  readonly #searching: Session;
+  readonly #audit: AuditTrail;
+  readonly #statistics: StoredStatistics;
+  readonly #statements: SearchStatements;
+
+  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching'>) {
+    const { searching = deps.session } = deps;
+    super({ ...deps, session: searching });
+    this.#searching = searching;
+    this.#audit = new AuditTrail(deps);
+    this.#statistics = new StoredStatistics({ ...deps, session: searching });
+    const { search, childrenOf } = deps.dialect;
+    this.#childrenOf = childrenOf;
+    this.#session = deps.session;
+    this.#statements = search;
+  }
+
+  async get(key: JobKey): Promise<JobSnapshot | null> {
+    const { read, tables } = this.#session;
+    const [row] = await read(readJob(tables, ...hashedKey(key)));
+
+    return row === undefined ? null : toSnapshot(row);
+  }
+
+  async listByKey(key: DedupeKey): Promise<JobSnapshot[]> {
+    const { read, tables } = this.#session;
+    return (await read(listByKey(tables, dedupeHash(key)))).map(toSnapshot);
+  }
+
+  async results(scope: string, ids: readonly string[]): Promise<StoredResult[]> {
+    return readStoredResults(this.#session, scope, ids);
+  }
+
+  async attempts(key: JobKey): Promise<AttemptSnapshot[]> {
+    const { read, tables } = this.#session;
+    return (await read(readAttempts(tables, ...hashedKey(key)))).map(row => toAttemptSnapshot(key, row));
+  }
+
+  async list(
+    filter: JobFilter,
+    { after, limit }: { readonly after: ListPosition | null; readonly limit: number },
+  ): Promise<ListedJob[]> {
+    return readTogether(this.#searching, within => new JobSearch(within, this.#statements).list(filter, after, limit));
+  }
+
+  async search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {
+    return this.#found(this.#statements, toSnapshot, filter, request);
+  }
+
+  async searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>> {
+    return this.#found(briefSearch(this.#statements), toBriefJob, filter, request);
+  }
+
+  async find(id: string): Promise<JobSnapshot[]> {
+    return readTogether(this.#searching, within => findJobs(within, this.#statements, id));
+  }
+
+  async details(key: JobKey): Promise<JobDetails | null> {
+    return readJobDetails(this.#searching, key);
+  }
+
+  async family(key: JobKey, limit: number): Promise<JobFamily> {
+    return readTogether(this.#searching, within => readDependencyGraph(within, this.#statements, key, limit));
+  }
+
+  async counts(filter: JobFilter): Promise<JobCount[]> {
+    const { read, tables } = this.#session;
+    return (await read(countJobs(tables, filter, this.#statements))).map(toCount);
+  }
+
+  async countsByReason(filter: JobFilter): Promise<ReasonCount[]> {
+    const { read, tables } = this.#session;
+    return (await read(countJobsByReason(tables, filter, this.#statements))).map(row =>
+      Object.freeze({ reason: row.failure_reason as FailureReason, count: Number(row.count) }),
+    );
+  }
+
+  async cancelledChildren(key: JobKey): Promise<number> {
+    const { read, tables } = this.#session;
+    const [row] = await read(countCancelledChildren(tables, this.#childrenOf(tables, [hashedKey(key)])));
+
+    return Number(row!.count);
+  }
+
+  async areParents(keys: readonly JobKey[]): Promise<boolean[]> {
+    const { read, tables } = this.#session;
+    const rows = keys.length === 0 ? [] : await read(parentsAmong(tables, keys.map(hashedKey)));
+    const parents = new Set(rows.map(row => rowKey(row as Parameters<typeof rowKey>[0])));
+
+    return keys.map(key => parents.has(rowKeyOf(key)));
+  }
+
+  async noteCall(call: BulkCall): Promise<string | null> {
+    return this.#audit.noteCall(call);
+  }
+
+  async audit(...given: Parameters<Required<JobQueries>['audit']>): Promise<AuditAnswer> {
+    return this.#audit.read(...given);
+  }
+
+  async pruneAudit(before: Micros, limit: number): Promise<number> {
+    return this.#audit.prune(before, limit);
+  }
+
+  async writeStatistics(counts: PeriodCounts): Promise<void> {
+    return this.#statistics.write(counts);
+  }
+
+  async statistics(from: Micros, before: Micros): Promise<PeriodCounts[]> {
+    return this.#statistics.read(from, before);
+  }
+
+  async pruneStatistics(before: Micros, limit = Number.MAX_SAFE_INTEGER): Promise<number> {
+    return this.#statistics.prune(before, limit);
+  }
+
+  async executors({ onlyActive, skipsMetadata }: Parameters<JobQueries['executors']>[0]): Promise<ExecutorSnapshot[]> {
+    const { read, tables } = this.#session;
+    return (await read(readExecutors(tables, onlyActive, skipsMetadata))).map(toExecutorSnapshot);
+  }
+
+  async #found<Job>(
+    statements: SearchStatements,
+    toJob: (row: Row) => Job,
+    filter: JobFilter,
+    request: SearchRequest,
+  ): Promise<SearchAnswer<Job>> {
+    const { rows, ...found } = await readTogether(this.#searching, within => {
+      return new JobSearch(within, statements).find(filter, request);
+    });
+
+    return { ...found, jobs: rows.map(({ row }) => toJob(row)) };
+  }
+}
+
+function toCount(row: Row): JobCount {
+  return Object.freeze({
+    queue: row.queue as string,
+    name: row.name as string,
+    version: row.version as string,
+    state: row.state as JobState,
+    count: Number(row.count),
+  });
+}
+
+function toExecutorSnapshot(row: Row): ExecutorSnapshot {
+  const said = readStored(row.metadata, said => said as Partial<ExecutorSnapshot>) ?? {};
+
+  return Object.freeze({
+    id: row.id as string,
+    name: row.name as string,
+    host: row.host as string,
+    state: row.state as ExecutorSnapshot['state'],
+    leaseUntil: row.lease_until === null ? null : dateOf(Number(row.lease_until)),
+    startedAt: dateOf(Number(row.started_at)),
+    definitions: said.definitions ?? null,
+    queues: said.queues ?? null,
+    concurrency: said.concurrency ?? null,
+    ...(said.queueConcurrency && { queueConcurrency: said.queueConcurrency }),
+    running: Number(row.running),
+    ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
+    ...problemsField(said.problems),
+  });
+}
+
+const scopeBatchSize = 500;
+const idBatchSize = 100;
+
+/** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
+async function findJobs({ read, tables }: Session, statements: SearchStatements, id: string): Promise<JobSnapshot[]> {
+  const rows: Row[] = [];
+
+  for (let last = '', isMore = true; isMore;) {
+    const hashes = (await read(statements.scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash as string);
+    rows.push(...(hashes.length === 0 ? [] : await read(jobsWithId(tables, hashes, [id]))));
+    last = hashes.at(-1) ?? last;
+    isMore = hashes.length === scopeBatchSize;
+    await nextTurn();
+  }
+
+  return rows.sort((a, b) => Number(b.created_at) - Number(a.created_at)).map(toSnapshot);
+}
+
+async function readJobDetails({ read, tables }: Session, key: JobKey): Promise<JobDetails | null> {
+  const [row] = await read(readDetails(tables, hashedKey(key)));
+  return row === undefined ? null : toDetails(row);
+}
+
+async function readStoredResults(
+  { read, tables }: Session,
+  scope: string,
+  ids: readonly string[],
+): Promise<StoredResult[]> {
+  const rows: Row[] = [];
+  for (const some of slicesOf(ids, idBatchSize)) {
+    rows.push(...(await read(readResults(tables, hashOf(scope), some))));
+  }
+
+  return rows as unknown as StoredResult[];
+}
+
+async function readDependencyGraph(
+  { read, tables }: Session,
+  statements: SearchStatements,
+  key: JobKey,
+  limit: number,
+): Promise<JobFamily> {
+  const [scopeHash, id] = hashedKey(key);
+  const rows = await read(statements.dependencyGraph(tables, [scopeHash, id], limit + 1));
+  const jobs = rows.slice(0, limit).flatMap(row => (row.id === null ? [] : toSnapshot(row)));
+  const found = new Set(jobs.map(job => job.id));
+  if (!found.has(id)) {
+    return Object.freeze({ jobs: [], edges: [], isMore: false });
+  }
+
+  const dependencies = found.size === 1 ? [] : await read(dependenciesOf(tables, scopeHash, [...found]));
+  const edges = dependencies
+    .map(row => Object.freeze({ parentId: row.parent_id as string, childId: row.job_id as string }))
+    .filter(({ parentId, childId }) => found.has(parentId) && found.has(childId));
+
+  return Object.freeze({ jobs: Object.freeze(jobs), edges: Object.freeze(edges), isMore: rows.length > limit });
+}
+
+const readBatchSize = 500;
+
+/** Writes, reads and prunes the job attempt counters, which are stored per executor and time period. */
+class StoredStatistics {
+  readonly #deps: Pick<StoreDeps, 'session'>;
+
+  constructor(deps: Pick<StoreDeps, 'session'>) {
+    this.#deps = deps;
+  }
+
+  async write(counts: PeriodCounts): Promise<void> {
+    const { write, tables } = this.#deps.session;
+    await write(writeStatistics(tables, counts));
+  }
+
+  async read(from: Micros, before: Micros): Promise<PeriodCounts[]> {
+    const { read, tables } = this.#deps.session;
+    const found: PeriodCounts[] = [];
+
+    for (let after = { since: from, executorId: '' }, isMore = true; isMore;) {
+      const rows = await read(readStatistics(tables, after, before, readBatchSize));
+      found.push(...rows.map(toPeriodCounts));
+      after = found.at(-1) ?? after;
+      isMore = rows.length === readBatchSize;
+      await nextTurn();
+    }
+
+    return found;
+  }
+
+  async prune(before: Micros, limit: number): Promise<number> {
+    const { write, tables } = this.#deps.session;
+    return (await write(pruneStatistics(tables, before, limit))).length;
+  }
+}

@@ -1,0 +1,288 @@
+import { v4 as uuidV4 } from 'uuid';
+import type { Clock, CreationClock } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import type { Attempt, AttemptRef, RunningAttempt, Settlement } from '../../core/contracts/attempt.ts';
+import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { FamilyAnswer, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
+import type {
+  AttemptStatus,
+  ClaimAnswer,
+  ClaimRequest,
+  ExecutorRegistration,
+  JobStore,
+  ProgressAnswer,
+  ProgressReport,
+  RecoverAnswer,
+  Recovery,
+  ReleaseAnswer,
+  RenewAnswer,
+  ResolveAnswer,
+  RunningFilter,
+  SettleAnswer,
+  StoreCapabilities,
+} from '../../core/contracts/job-store.ts';
+import type {
+  CancelAnswer,
+  RescheduleAnswer,
+  ResurrectAnswer,
+  RetryAnswer,
+  RunNowAnswer,
+} from '../../core/contracts/operator-answers.ts';
+import type { PruneAnswer, PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import type { Repair, RepairAnswer, Resurrection } from '../../core/contracts/repair.ts';
+import type { Redo } from '../../core/contracts/step-store.ts';
+import type { StoreHint } from '../../core/contracts/store-hint.ts';
+import type { CrashAnswer, MergedPage } from '../../core/contracts/store.ts';
+import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
+import type { Submission } from '../../core/job/submission.ts';
+import { jobNotificationsOnly, subscriberHint, type Hints } from '../../core/stores/notification-channel.ts';
+import { recoveredOf } from '../../core/stores/recovered-of.ts';
+import { cancel, markSucceeded, repair, reschedule, runNow } from '../../core/transitions/operator-actions.ts';
+import { runningJobs } from '../sql/attempts.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import { hashedKey, toRunningAttempt } from '../sql/job-row.ts';
+import type { Session } from '../sql/session.ts';
+import { DueJobs } from './claims/due-jobs.ts';
+import { startJob } from './claims/lane-claims.ts';
+import { Continuations } from './continuations.ts';
+import { ExecutorRegistry } from './executor-registry.ts';
+import { FinishedJobs, pruneLimitKeys, pruneOrphanedSteps } from './retention.ts';
+import { MikroOrmJobQueries } from './job-queries.ts';
+import { AttemptWriter } from './attempts.ts';
+import { MikroOrmStepStore } from './step-store.ts';
+import type { StoreDeps } from './store-deps.ts';
+import { insertOrGet } from './inserts.ts';
+import { submitSimilar } from './submits.ts';
+import { FailureJobs } from './transitions.ts';
+import { JobActions, Requeues } from './operator-actions.ts';
+
+/**
+ * The MikroORM job store. Maps the store contract's calls to SQL and rows to results, and leaves rules such as the next
+ * state of a job to `core/transitions`.
+ */
+export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
+  readonly capabilities: StoreCapabilities;
+  readonly insertsFailureJobs = true;
+  readonly claimsByQueue = true;
+  readonly enforcesLimits = true;
+  readonly steps: MikroOrmStepStore;
+  readonly #deps: StoreDeps;
+  readonly #session: Session;
+  readonly #dueJobs: DueJobs;
+  readonly #executors: ExecutorRegistry;
+  readonly #attempts: AttemptWriter;
+  readonly #continuations: Continuations;
+  readonly #failureJobs: FailureJobs;
+  readonly #actions: JobActions;
+  readonly #requeues: Requeues;
+  readonly #finished: FinishedJobs;
+  readonly #dialect: SqlDialect;
+  readonly #clock: Clock;
+  readonly #creationClock: CreationClock;
+  readonly #hints: Hints;
+
+  constructor(deps: StoreDeps) {
+    const { session, dialect, clock, creationClock, hints } = deps;
+    super(deps);
+    this.steps = new MikroOrmStepStore(deps);
+    this.#deps = deps;
+    this.#session = session;
+    this.#executors = new ExecutorRegistry(session, clock);
+    this.#continuations = new Continuations(deps);
+    this.#dueJobs = new DueJobs(deps, this.#continuations);
+    this.#failureJobs = new FailureJobs(deps);
+    this.#attempts = new AttemptWriter(deps, this.#continuations, this.#failureJobs);
+    this.#actions = new JobActions(deps, this.#continuations);
+    this.#requeues = new Requeues(deps, this.#actions, this.#continuations);
+    this.#finished = new FinishedJobs(deps, this.#continuations);
+    this.#dialect = dialect;
+    this.#clock = clock;
+    this.#creationClock = creationClock;
+    this.#hints = hints;
+    this.capabilities = Object.freeze({ wakeUp: hints.reach });
+  }
+
+  async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
+    const { insertSimilarJobs } = this.#dialect;
+    const similar =
+      insertSimilarJobs === undefined
+        ? null
+        : await submitSimilar(insertSimilarJobs, this.#session, submissions, this.#creationClock);
+    const results = similar ?? (await this.#submitAny(submissions));
+
+    await this.#continuations.afterSubmit(createdOf(results));
+    return results;
+  }
+
+  async #submitAny(submissions: readonly Submission[]): Promise<StageResult[]> {
+    const store = (run: Session['write'], read = run) => {
+      const to = { dialect: this.#dialect, tables: this.#session.tables, run, read };
+      return insertOrGet(to, submissions, this.#creationClock);
+    };
+    // A single job without parents is one atomic statement. Anything else needs a transaction.
+    const isOneStatement = submissions.length === 1 && submissions[0]!.after.length === 0;
+    return isOneStatement ? store(this.#session.write, this.#session.read) : this.#session.atomically(store);
+  }
+
+  async register(executor: ExecutorRegistration): Promise<void> {
+    await this.#executors.register(executor);
+    this.#failureJobs.remember(executor);
+  }
+
+  async updateExecutor(executorId: string, metadata: ExecutorRegistration['metadata']): Promise<void> {
+    await this.#executors.update(executorId, metadata);
+  }
+
+  async retire(executorId: string): Promise<void> {
+    this.#dueJobs.forget(executorId);
+    this.#failureJobs.forget(executorId);
+    await this.#executors.retire(executorId);
+  }
+
+  async retireUnleased(alive: readonly string[]): Promise<void> {
+    await this.#executors.retireUnleased(alive);
+  }
+
+  async renew(
+    executorId: string,
+    leaseUntil: Micros,
+    options?: { readonly keepsLater: boolean },
+  ): Promise<RenewAnswer> {
+    const answer = await this.#executors.renew(executorId, leaseUntil, options?.keepsLater ?? false);
+    if (answer.answer === 'lapsed') {
+      this.#dueJobs.forget(executorId);
+    }
+
+    return answer;
+  }
+
+  async recoverLapsed(limit: number, horizon?: Micros): Promise<CrashAnswer> {
+    const { orphans, hasUnmergedKeys, ...leases } = await this.#executors.lapse(limit, horizon);
+    const answers = await this.recover(orphans, { requeue: 'declared', reason: 'lease_lapsed' });
+
+    return { ...leases, recovered: recoveredOf(orphans, answers), ...(hasUnmergedKeys && { hasUnmergedKeys }) };
+  }
+
+  async claim(request: ClaimRequest): Promise<ClaimAnswer> {
+    return this.#dueJobs.claim(request, this.#clock.now());
+  }
+
+  async tryStart(key: JobKey, executorId: string): Promise<Attempt | null> {
+    const [hash, id] = hashedKey(key);
+    return startJob(this.#deps, { scopeHash: hash, id, executorId, token: uuidV4(), now: this.#clock.now() });
+  }
+
+  async progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]> {
+    return this.#attempts.progress(reports);
+  }
+
+  async status(attempts: readonly AttemptRef[]): Promise<AttemptStatus[]> {
+    return this.#attempts.status(attempts);
+  }
+
+  async settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+    return this.#attempts.settle(settlements);
+  }
+
+  async release(attempts: readonly AttemptRef[]): Promise<ReleaseAnswer[]> {
+    return this.#attempts.release(attempts);
+  }
+
+  async recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]> {
+    return this.#attempts.recover(attempts, how);
+  }
+
+  async running(filter: RunningFilter): Promise<RunningAttempt[]> {
+    const rows = await this.#session.read(runningJobs(this.#session.tables, filter));
+    return rows.map(row => ({
+      ...toRunningAttempt(row),
+      ...(filter.withStartedAt && { startedAt: Number(row.started_at) }),
+    }));
+  }
+
+  async cancel(key: JobKey, how: Parameters<JobStore['cancel']>[1]): Promise<CancelAnswer> {
+    return this.#actions.apply(key, cancel(how));
+  }
+
+  async cancelAll(...[keys, how]: Parameters<Required<JobStore>['cancelAll']>): Promise<CancelAnswer[]> {
+    return this.#actions.applyAll(keys, cancel(how));
+  }
+
+  async resolve({ keys, limit }: Parameters<JobStore['resolve']>[0]): Promise<ResolveAnswer> {
+    return this.#continuations.resolve(keys, limit);
+  }
+
+  async mergePage(after: string): Promise<MergedPage> {
+    return this.#continuations.mergePage(after);
+  }
+
+  async retry(key: JobKey, how: Parameters<JobStore['retry']>[1]): Promise<RetryAnswer> {
+    return this.#requeues.one(key, { ...how, budget: 'rest' });
+  }
+
+  async resurrect(key: JobKey, how: Resurrection & Redo): Promise<ResurrectAnswer> {
+    return this.#requeues.one(key, { ...how, budget: 'fresh' }) as Promise<ResurrectAnswer>;
+  }
+
+  async markSucceeded(...[key, how]: Parameters<JobStore['markSucceeded']>): ReturnType<JobStore['markSucceeded']> {
+    return this.#actions.apply(key, markSucceeded(how));
+  }
+
+  async retryAll(...[keys, how]: Parameters<Required<JobStore>['retryAll']>): Promise<ReturnAnswer[]> {
+    return this.#requeues.all(keys, { ...how, budget: 'rest' });
+  }
+
+  async resurrectAll(...[keys, how]: Parameters<Required<JobStore>['resurrectAll']>): Promise<ReturnAnswer[]> {
+    return this.#requeues.all(keys, { ...how, budget: 'fresh' });
+  }
+
+  async returnFamily(...[key, how]: Parameters<Required<JobStore>['returnFamily']>): Promise<FamilyAnswer> {
+    return this.#requeues.withDescendants(key, how);
+  }
+
+  async repair(key: JobKey, how: Repair): Promise<RepairAnswer> {
+    return this.#actions.apply(key, repair(how));
+  }
+
+  async reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer> {
+    return this.#actions.apply(key, reschedule(how));
+  }
+
+  async runNow(key: JobKey, how: DoneBy = {}): Promise<RunNowAnswer> {
+    return this.#actions.apply(key, runNow(how));
+  }
+
+  async prune(policy: PrunePolicy): Promise<PruneAnswer> {
+    return {
+      jobs: await this.#finished.prune(policy),
+      executors: await this.#executors.prune(policy.executorsBefore, policy.limit),
+    };
+  }
+
+  pruneLimitKeys(after: string, limit: number): Promise<string | null> {
+    return pruneLimitKeys({ session: this.#session, dialect: this.#dialect }, after, limit);
+  }
+
+  pruneOrphanedSteps(after: string, limit: number): Promise<string | null> {
+    return pruneOrphanedSteps(this.#deps, after, limit);
+  }
+
+  async purge(...given: Parameters<JobStore['purge']>): Promise<number> {
+    return this.#finished.purge(...given);
+  }
+
+  subscribe(listener: (hint: StoreHint) => void): () => Promise<void> {
+    return this.#hints.subscribe(
+      jobNotificationsOnly(hint => {
+        this.#dueJobs.notified(hint);
+        listener(subscriberHint(hint, this.#clock.now()));
+      }),
+    );
+  }
+
+  /** @deprecated Does nothing: every job waits for a claim. */
+  offerSlots(): () => void {
+    return () => {};
+  }
+}

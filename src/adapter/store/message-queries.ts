@@ -1,0 +1,247 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { sha256 } from '../../core/basics/sha256.ts';
+import { dateOf } from '../../core/basics/time.ts';
+import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type {
+  InboxFilter,
+  InboxQueries,
+  ReplayAnswer,
+  StuckCriteria,
+} from '../../core/contracts/messages/inbox-queries.ts';
+import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
+import type {
+  OutboxBacklog,
+  OutboxChange,
+  OutboxCounts,
+  OutboxFilter,
+  OutboxMessageSnapshot,
+  OutboxQueries,
+} from '../../core/contracts/messages/outbox-queries.ts';
+import { contentOf, type Message } from '../../core/messages/message.ts';
+import type { OutboxState, StopCode } from '../../core/messages/outbox-states.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import {
+  discardedError,
+  listDeadLettered,
+  receiptExists,
+  resendSentMessage,
+  reviveReceipt,
+  stuckReceipts,
+} from '../sql/inbox.ts';
+import {
+  countChangeable,
+  countMessages,
+  discardMessages,
+  firstDue,
+  listMessages,
+  readMessage,
+  resendMessages,
+  unsentMessages,
+} from '../sql/outbox.ts';
+import type { Session } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
+import { AuditTrail } from './audit-trail.ts';
+import type { StoreDeps } from './store-deps.ts';
+
+/** The SQL behind the operator methods of `jobs.outbox`: lists, counts, resends and discards outgoing messages. */
+export class MikroOrmOutboxQueries implements OutboxQueries {
+  readonly #session: Session;
+  readonly #audit: AuditTrail;
+  readonly #clock: Clock;
+  readonly #hints: Hints;
+
+  constructor(deps: StoreDeps) {
+    const { session, clock, hints } = deps;
+    this.#audit = new AuditTrail(deps);
+    this.#session = session;
+    this.#clock = clock;
+    this.#hints = hints;
+  }
+
+  async list(filter: OutboxFilter, after: MessagePosition | null, limit: number) {
+    const { tables, read } = this.#session;
+    const rows = await read(listMessages(tables, filter, after, limit));
+
+    return rows.map(row => ({
+      message: toSnapshot(row),
+      position: { at: Number(row.created_at), id: row.id as string, consumer: '' },
+    }));
+  }
+
+  async get(id: string): Promise<(OutboxMessageSnapshot & Message) | null> {
+    const { tables, read } = this.#session;
+    const [row] = await read(readMessage(tables, id));
+
+    return row === undefined
+      ? null
+      : Object.freeze({ ...toSnapshot(row), content: contentOf(row.document as string) ?? (row.document as string) });
+  }
+
+  async counts(): Promise<OutboxCounts> {
+    const { tables, read } = this.#session;
+    const [row] = await read(countMessages(tables));
+
+    return Object.freeze({ pending: Number(row!.pending), review: Number(row!.review), lagMs: await this.lagMs() });
+  }
+
+  async lagMs(): Promise<number> {
+    const { tables, read } = this.#session;
+    const [row] = await read(firstDue(tables));
+
+    return this.#msSince(row!.firstDueAt);
+  }
+
+  async backlog(upTo: number): Promise<OutboxBacklog> {
+    const { tables, read } = this.#session;
+    const [row] = await read(unsentMessages(tables, upTo));
+
+    return {
+      lagMs: this.#msSince(row!.first_due_at),
+      oldestMs: Math.max(this.#msSince(row!.oldest_pending), this.#msSince(row!.oldest_sending)),
+      stopped: Number(row!.stopped),
+    };
+  }
+
+  async changeable(filter: OutboxFilter, to: OutboxChange['to']) {
+    const { tables, read } = this.#session;
+    const [row] = await read(countChangeable(tables, filter, to));
+
+    return { matched: Number(row!.matched), affected: Number(row!.open) };
+  }
+
+  async change(filter: OutboxFilter, { to, limit, ...by }: OutboxChange): Promise<number> {
+    const isResent = to === 'resent';
+    const statement = isResent ? resendMessages : discardMessages;
+    const write = this.#audit.write(by, ({ id }) => {
+      const message = { scope: null, id: id as string };
+      return noteOf(isResent ? 'resend_message' : 'discard_message', message, isResent ? 'pending' : 'discarded');
+    });
+    const how = { actor: by.actor ?? null, limit, now: this.#clock.now() };
+    const changed = await write(statement(this.#session.tables, filter, how));
+    if (changed.length > 0) {
+      // Notify after a discard too, because it unblocks the later messages with the same ordering key.
+      this.#hints.send({ kind: 'message' });
+    }
+
+    return changed.length;
+  }
+
+  /** Returns 0 for null or a future time. */
+  #msSince(instant: unknown): number {
+    return instant === null ? 0 : Math.max(0, Math.floor((this.#clock.now() - Number(instant)) / 1000));
+  }
+}
+
+function toSnapshot(row: Row): OutboxMessageSnapshot {
+  const state = row.state as OutboxState;
+  const sendCount = Number(row.send_count);
+  const instantOf = (value: unknown) => (value === null ? null : dateOf(Number(value)));
+
+  return Object.freeze({
+    id: row.id as string,
+    name: row.name as string,
+    version: row.version as string,
+    destination: row.destination as string | null,
+    key: row.ordering_key as string | null,
+    state,
+    stopCode: row.stop_code as StopCode | null,
+    mayHaveArrived: state !== 'sent' && sendCount > 0,
+    sendCount,
+    failureCount: Number(row.failure_count),
+    lastError: row.last_error as string | null,
+    nextSendAt: state === 'pending' || state === 'sending' ? instantOf(row.next_send_at) : null,
+    sendBefore: instantOf(row.send_deadline),
+    receipt: row.receipt as string | null,
+    correlationId: row.correlation_id as string | null,
+    changedBy: row.changed_by as string | null,
+    createdAt: dateOf(Number(row.created_at)),
+    finishedAt: instantOf(row.finished_at),
+  });
+}
+
+/** The SQL behind `jobs.inbox`: lists and replays dead-lettered incoming messages, and finds stuck consumers. */
+export class MikroOrmInboxQueries implements InboxQueries {
+  readonly #session: Session;
+  readonly #dialect: SqlDialect;
+  readonly #audit: AuditTrail;
+  readonly #clock: Clock;
+  readonly #hints: Hints;
+
+  constructor(deps: StoreDeps) {
+    const { session, clock, hints } = deps;
+    this.#audit = new AuditTrail(deps);
+    this.#session = session;
+    this.#dialect = deps.dialect;
+    this.#clock = clock;
+    this.#hints = hints;
+  }
+
+  async list(filter: InboxFilter, after: MessagePosition | null, limit: number) {
+    const { tables, read } = this.#session;
+    const rows = await read(listDeadLettered(tables, filter, after, limit));
+
+    return rows.map(row => ({
+      message: Object.freeze({
+        id: row.message_id as string,
+        consumer: row.consumer as string,
+        name: row.name as string,
+        version: row.version as string,
+        failureCount: Number(row.failure_count),
+        lastError: listedError(row),
+        receivedAt: dateOf(Number(row.received_at)),
+        deadLetteredAt: dateOf(Number(row.finished_at)),
+      }),
+      position: { at: Number(row.finished_at), id: row.message_id as string, consumer: row.consumer as string },
+    }));
+  }
+
+  async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
+    const { tables, read } = this.#session;
+    const rows = await read(stuckReceipts(this.#dialect.recentReceipts(tables), criteria, limit));
+
+    return rows.map(row => row.consumer as string);
+  }
+
+  async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {
+    const { tables, atomically } = this.#session;
+    const now = this.#clock.now();
+
+    const answer = await atomically<ReplayAnswer>(async run => {
+      const [receipt] = await run(reviveReceipt(tables, messageId, consumer, now));
+      if (receipt === undefined) {
+        const found = await run(receiptExists(tables, messageId, consumer));
+        return found.length > 0 ? 'not_dead_lettered' : 'not_found';
+      }
+
+      // Resend from this outbox only if it holds the very same message: another application may use the same ids.
+      const [sent] = await run(readMessage(tables, messageId));
+      const document = sent?.document as string | undefined;
+      const isSame =
+        document !== undefined &&
+        sent!.name === receipt.name &&
+        sent!.version === receipt.version &&
+        sha256(contentOf(document) ?? '') === receipt.contentHash;
+      const again = isSame ? await run(resendSentMessage(tables, messageId, sha256(document), now)) : [];
+      const answer = again.length > 0 ? 'resent' : 'waits_for_delivery';
+      const message = { scope: null, id: messageId };
+      await this.#audit.note(run, by, [noteOf('replay_message', message, answer, { consumer })]);
+      return answer;
+    });
+    if (answer === 'resent') {
+      this.#hints.send({ kind: 'message' });
+    }
+
+    return answer;
+  }
+}
+
+function listedError(row: Row): string | null {
+  const lastError = row.last_error as string | null;
+  if (row.state === 'dead_lettered') {
+    return lastError;
+  }
+
+  return lastError === null ? discardedError : `${discardedError}\nlast error: ${lastError}`;
+}

@@ -1,0 +1,254 @@
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import type { FamilyAnswer, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
+import type { RetryAnswer } from '../../core/contracts/operator-answers.ts';
+import type { Redo } from '../../core/contracts/step-store.ts';
+import { isRequeued } from '../../core/events/emit-job-events.ts';
+import { isRedone } from '../../core/job/steps/step.ts';
+import {
+  needsRootRequeued,
+  requeue,
+  requeueDescendant,
+  type OperatorAction,
+  type RequeueOptions,
+} from '../../core/transitions/operator-actions.ts';
+import { cancelledChildren } from '../sql/dependencies.ts';
+import { hashedKey, rowKeyOf } from '../sql/job-row.ts';
+import { sessionWithin } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
+import { isForgotten, readStepNames, reopenBatches } from '../sql/steps.ts';
+import { AuditTrail } from './audit-trail.ts';
+import type { Continuations } from './continuations.ts';
+import type { StoreDeps } from './store-deps.ts';
+import { applyTransitions, isWritten, writtenRows, type Applied, type TransitionRequest } from './transitions.ts';
+
+/**
+ * Applies an operator action such as cancel or retry, with its audit entries, and then queues or cancels dependent jobs
+ * (children) and notifies executors.
+ */
+export class JobActions {
+  readonly #deps: StoreDeps;
+  readonly #audit: AuditTrail;
+  readonly #continuations: Continuations;
+
+  constructor(deps: StoreDeps, continuations: Continuations) {
+    this.#deps = deps;
+    this.#audit = new AuditTrail(deps);
+    this.#continuations = continuations;
+  }
+
+  async apply<Result>(key: JobKey, action: OperatorAction<Result>): Promise<Result | 'not_found'> {
+    const [decision] = (await this.#apply([key], action, 'wait')).decisions;
+    return decision === undefined ? 'not_found' : decision.result;
+  }
+
+  /** Changes all unlocked jobs together, then the rest one by one, so that no lock is held while waiting for another. */
+  async applyAll<Result>(
+    keys: readonly JobKey[],
+    action: OperatorAction<Result>,
+  ): Promise<Array<Result | 'not_found'>> {
+    const { decisions, skipped } = await this.applyUnlessLocked(keys, action);
+    const results = new Map<string, Result | 'not_found'>(
+      decisions.map(({ item, result }) => [rowKeyOf(item), result]),
+    );
+    for (const key of skipped) {
+      results.set(rowKeyOf(key), await this.apply(key, action));
+    }
+
+    return keys.map(key => results.get(rowKeyOf(key)) ?? 'not_found');
+  }
+
+  applyUnlessLocked<Result>(keys: readonly JobKey[], action: OperatorAction<Result>): Promise<Applied<JobKey, Result>> {
+    const distinct = new Map(keys.map(key => [rowKeyOf(key), key]));
+    return this.#apply([...distinct.values()], action, 'skip');
+  }
+
+  async #apply<Result>(
+    keys: readonly JobKey[],
+    action: OperatorAction<Result>,
+    onConflict: 'skip' | 'wait',
+  ): Promise<Applied<JobKey, Result>> {
+    const { options } = action;
+    const alongside: TransitionRequest<JobKey, Result>['alongside'] = async (run, written) => {
+      for (const { item } of written) {
+        await redoSteps(this.#deps, run, item, options);
+      }
+      await this.#audit.note(
+        run,
+        options,
+        written.map(({ item, result }) => action.auditNote(item, result)),
+      );
+    };
+    const applied = await applyTransitions(this.#deps, keys, {
+      ...requestFor(action),
+      onConflict,
+      alongside: options.actor || options.redo ? alongside : undefined,
+    });
+
+    // Assume that every job has children. `is_parent` is reliable only for jobs that were running, because
+    // `dialect.touchParents`, which makes a new child visible to its parent's update, touches no others.
+    await this.#continuations.afterChange(writtenRows(applied.decisions).map(row => ({ ...row, is_parent: true })));
+    for (const { item, written } of applied.decisions) {
+      // The notification makes the job's executor check for a cancel request.
+      if (written?.state === 'running') {
+        this.#deps.hints.send({ kind: 'cancel', key: { scope: item.scope, id: item.id } });
+      }
+    }
+
+    return applied;
+  }
+}
+
+function requestFor<Result>({
+  decide,
+  needsParents,
+  options,
+}: OperatorAction<Result>): TransitionRequest<JobKey, Result> {
+  return { decide, needsParents, onlyIf: options.onlyIf, onConflict: 'wait' };
+}
+
+type Requeued = FamilyAnswer['children'][number];
+
+/** The maximum number of keys per statement. */
+const maxKeys = 1000;
+
+/**
+ * Retries and resurrects jobs. If a job becomes `awaiting`, its parents (the jobs it depends on) are checked again
+ * afterwards: a parent that finished concurrently still saw the job as finished, and so didn't queue it.
+ */
+export class Requeues {
+  readonly #deps: StoreDeps;
+  readonly #audit: AuditTrail;
+  readonly #actions: JobActions;
+  readonly #continuations: Continuations;
+
+  constructor(deps: StoreDeps, actions: JobActions, continuations: Continuations) {
+    this.#deps = deps;
+    this.#audit = new AuditTrail(deps);
+    this.#actions = actions;
+    this.#continuations = continuations;
+  }
+
+  async one(key: JobKey, options: RequeueOptions): Promise<RetryAnswer> {
+    return this.#recheckParents(key, await this.#actions.apply(key, requeue(options)));
+  }
+
+  /** Requeues in rounds, because a child can be requeued only after its parent, and the keys may include both. */
+  async all(keys: readonly JobKey[], options: RequeueOptions): Promise<ReturnAnswer[]> {
+    const results = new Map<string, RetryAnswer>();
+    const locked: JobKey[] = [];
+
+    for (let left = keys; left.length > 0;) {
+      const { decisions, skipped } = await this.#actions.applyUnlessLocked(left, requeue(options));
+      decisions.forEach(({ item, result }) => results.set(rowKeyOf(item), result));
+      skipped.forEach(key => locked.push(key));
+      const blocked = decisions.filter(({ result }) => result === 'parents_not_succeeded').map(({ item }) => item);
+      left = decisions.some(isWritten) ? blocked : [];
+    }
+    await this.#continuations.afterRequeue(keys.filter(key => results.get(rowKeyOf(key)) === 'awaiting'));
+
+    for (const key of locked) {
+      results.set(rowKeyOf(key), await this.one(key, options));
+    }
+
+    return keys
+      .map(key => results.get(rowKeyOf(key)) ?? 'not_found')
+      .map(result => (isRequeued(result) ? result : null));
+  }
+
+  /** Requeues a job and the descendants that were cancelled because of it, in one transaction. */
+  async withDescendants(key: JobKey, options: RequeueOptions): Promise<FamilyAnswer> {
+    const { session, hints } = this.#deps;
+    const action = requeue({ ...options, children: true });
+
+    const { answer, children } = await session.atomically(async run => {
+      const within = { ...this.#deps, session: sessionWithin(session, run) };
+      const [root] = (await applyTransitions(within, [key], requestFor(action))).decisions;
+      const answer = root?.result ?? 'not_found';
+      if (isRequeued(answer)) {
+        await redoSteps(within, run, key, options);
+      }
+      const children =
+        isRequeued(answer) || !needsRootRequeued(options) ? await requeueDescendants(within, key, options) : [];
+
+      const requeued = isRequeued(answer) ? [{ ...key, state: answer }, ...children] : children;
+      await this.#audit.note(
+        run,
+        options,
+        requeued.map(job => action.auditNote(job, job.state)),
+      );
+      return { answer, children };
+    });
+
+    if (answer === 'queued' || children.some(({ state }) => state === 'queued')) {
+      hints.send({ kind: 'due' });
+    }
+    const rechecked = await this.#recheckParents(key, answer);
+    for (const awaiting of slicesOf(
+      children.filter(({ state }) => state === 'awaiting'),
+      maxKeys,
+    )) {
+      await this.#continuations.afterRequeue(awaiting);
+    }
+
+    return { answer: rechecked, children };
+  }
+
+  async #recheckParents(key: JobKey, result: RetryAnswer): Promise<RetryAnswer> {
+    if (result !== 'awaiting') {
+      return result;
+    }
+
+    const { queued, cancelled } = await this.#continuations.afterRequeue([key]);
+    return queued > 0 ? 'queued' : cancelled > 0 ? 'parents_not_succeeded' : 'awaiting';
+  }
+}
+
+/**
+ * Requeues the cancelled children of `root`, then their children, and so on. A child with another parent that didn't
+ * succeed is checked again when that parent is requeued.
+ */
+async function requeueDescendants(deps: StoreDeps, root: JobKey, options: RequeueOptions): Promise<Requeued[]> {
+  const { read, tables } = deps.session;
+  const request = requestFor(requeueDescendant(options));
+  const parents = [root];
+  const requeued: Requeued[] = [];
+
+  while (parents.length > 0) {
+    const parentKeys = parents.splice(0, maxKeys).map(hashedKey);
+    const rows = await read(cancelledChildren(tables, deps.dialect.childrenOf(tables, parentKeys), read.currentRead));
+    const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
+
+    for (const keys of slicesOf(children, maxKeys)) {
+      for (const { item, result } of (await applyTransitions(deps, keys, request)).decisions) {
+        if (isRequeued(result)) {
+          requeued.push({ ...item, state: result });
+          parents.push(item);
+        }
+      }
+    }
+  }
+
+  return requeued;
+}
+
+/** Implements `Redo`. Call it in the transaction that has requeued the job. */
+async function redoSteps(
+  { session: { tables }, dialect, creationClock }: StoreDeps,
+  run: Run,
+  key: JobKey,
+  { redo }: Redo,
+): Promise<void> {
+  if (redo === undefined) {
+    return;
+  }
+
+  const job = hashedKey(key);
+  const steps = await run(readStepNames(tables, job, run.currentRead));
+  const names = steps.map(row => row.name as string).filter(name => isRedone(name, redo));
+
+  if (names.length > 0) {
+    await run(dialect.steps.delete(tables, isForgotten(tables, job, names)));
+    await run(reopenBatches(tables, job, names, creationClock.next()));
+  }
+}

@@ -1,0 +1,335 @@
+import { randomUUID } from 'node:crypto';
+import { uptime, type Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type {
+  ClaimedMessages,
+  MessageClaimRequest,
+  MessageOutcome,
+  OnRowRefused,
+  OutboxStore,
+  StoredMessage,
+} from '../../core/contracts/messages/outbox-store.ts';
+import type { HintListener } from '../../core/contracts/store-hint.ts';
+import { nextTurn } from '../../core/loops/next-turn.ts';
+import type { Hints } from '../../core/stores/notification-channel.ts';
+import { isRowRejected } from '../sql/database-errors.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import {
+  anyDue,
+  deleteFinishedMessages,
+  deleteMessagesById,
+  finishedMessageIds,
+  neverClaimed,
+  type MessageClaim,
+  type MessageOutcomeRow,
+} from '../sql/outbox.ts';
+import type { SchemaCheck } from '../sql/schema-check.ts';
+import type { Session } from '../sql/session.ts';
+import type { Row } from '../sql/statement.ts';
+
+/** How long claims resume from `#cursor` before they scan from the beginning again. */
+const cursorTtl: Micros = 1_000_000;
+
+/**
+ * The outbox store of one relay (`jobs.relay()`), which claims outgoing messages and publishes them. It keeps a claim
+ * cursor, so each relay needs its own instance.
+ */
+export class MikroOrmOutboxStore implements OutboxStore {
+  readonly #session: Session;
+  readonly #dialect: SqlDialect;
+  readonly #schema: Pick<SchemaCheck, 'beforeStart'>;
+  readonly #clock: Clock;
+  readonly #hints: Hints;
+  /**
+   * The claim cursor: messages due before this time have been claimed. While a long transaction keeps an old snapshot
+   * open, the index keeps the dead entries of sent messages, and a claim from the beginning would scan them all.
+   */
+  #cursor: Micros = 0;
+  #cursorSince: Micros = 0;
+  /** Where `#claimFirstOfKeys` resumes: the last ordering key (whose messages are sent in order) that it read. */
+  #lastKey = '';
+  readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
+
+  constructor(deps: {
+    readonly session: Session;
+    readonly dialect: SqlDialect;
+    readonly schema: Pick<SchemaCheck, 'beforeStart'>;
+    readonly clock: Clock;
+    readonly hints: Hints;
+  }) {
+    this.#session = deps.session;
+    this.#dialect = deps.dialect;
+    this.#schema = deps.schema;
+    this.#clock = deps.clock;
+    this.#hints = deps.hints;
+  }
+
+  check(): Promise<void> {
+    return this.#schema.beforeStart(this.#session, 'relay');
+  }
+
+  async isAnyDue(): Promise<boolean> {
+    const { tables, read } = this.#session;
+    const [row] = await read(anyDue(tables, this.#clock.now()));
+
+    return Boolean(row!.isAnyDue);
+  }
+
+  async claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages> {
+    const { isOrdered, limit, leaseMs, except = [] } = request;
+    const now = this.#clock.now();
+    const spread = microsOfMs(leaseMs);
+    const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
+    const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
+    const rows = isOrdered ? await this.#claimFirstOfKeys(claim) : await this.#claimUnordered(claim);
+
+    // RETURNING follows the rows' physical order, which changes when the database reuses the space of deleted rows.
+    const messages = rows.map(toStored).sort((a, b) => a.createdAt - b.createdAt);
+
+    return { token: mark.token, leaseUntil: mark.leaseUntil, messages };
+  }
+
+  async settle(
+    token: string,
+    outcomes: readonly MessageOutcome[],
+    onRefused?: OnRowRefused,
+  ): Promise<ReadonlySet<string>> {
+    const now = this.#clock.now();
+    const rows = outcomes.map(outcome => outcomeRow(outcome, now));
+    // Reset the cursor if a message becomes due again at or before it.
+    if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#cursor)) {
+      this.#cursor = 0;
+    }
+
+    const write = (some: readonly MessageOutcomeRow[]) => this.#dialect.settleMessages(this.#session, token, some);
+    return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id as string));
+  }
+
+  async prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number> {
+    const { tables, read, write } = this.#session;
+    const skipped = this.#refused.prune.ids;
+    const deleted =
+      skipped.size > 0 ? null : await unlessRefused(write(deleteFinishedMessages(tables, finishedBefore, limit)));
+    if (deleted !== null) {
+      return deleted.length;
+    }
+
+    const finished = await read(finishedMessageIds(tables, finishedBefore, limit + skipped.size));
+    const chosen = without(finished, skipped).slice(0, limit);
+    if (chosen.length > 0) {
+      const remove = (some: readonly Identified[]) => write(deleteMessagesById(tables, idsOf(some), finishedBefore));
+      await this.#refused.prune.write(chosen, remove, onRefused);
+    }
+
+    // Rows that a constraint or trigger kept from being deleted count too, so that the caller continues with the rows
+    // after them.
+    return chosen.length;
+  }
+
+  async neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null> {
+    const { tables, read } = this.#session;
+    const [row] = await read(neverClaimed(tables, before));
+
+    return Number(row!.count) === 0 ? null : { count: Number(row!.count), since: Number(row!.since) };
+  }
+
+  subscribe(listener: HintListener): () => Promise<void> {
+    return this.#hints.subscribe(listener);
+  }
+
+  /**
+   * Claims due messages without an ordering key, in one statement. If some must be skipped (`request.except`, or rows
+   * that a constraint or trigger refused), it reads the ids first.
+   */
+  async #claimUnordered(claim: Claim): Promise<Row[]> {
+    const { mark, limit, skipped } = claim;
+    const rows = skipped.size > 0 ? null : await unlessRefused(this.#claimDue(mark, limit));
+    if (rows !== null) {
+      return rows;
+    }
+
+    const { tables, read } = this.#session;
+    const due = await read(this.#dialect.dueMessageIds(tables, mark.now, limit + skipped.size));
+    return this.#claimById(without(due, skipped).slice(0, limit), claim);
+  }
+
+  async #claimDue(mark: Mark, limit: number): Promise<Row[]> {
+    if (mark.now - this.#cursorSince > cursorTtl || mark.now < this.#cursorSince) {
+      this.#cursor = 0;
+      this.#cursorSince = mark.now;
+    }
+
+    const from = this.#cursor;
+    const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
+    if (rows.length > 0) {
+      // Only first sends advance the cursor: their due time is their creation time. The claim has overwritten the due
+      // time of the others.
+      const firsts = rows.filter(({ sendCount }) => Number(sendCount) === 1).map(row => Number(row.createdAt));
+      this.#cursor = Math.max(from, ...firsts.map(createdAt => Math.min(createdAt, mark.now)));
+      return rows;
+    }
+    if (from === 0) {
+      return [];
+    }
+
+    this.#cursor = 0;
+    return this.#claimRows({ ...mark, of: 'unordered', from: 0, limit });
+  }
+
+  /**
+   * Claims the oldest unfinished message of each ordering key, if it is due. Reads the keys in sort order, resuming
+   * after the last scan, until it claims a message or has seen every key.
+   */
+  async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
+    const { mark, limit, skipped } = claim;
+    const { tables, read } = this.#session;
+    let hasBegunAnew = this.#lastKey === '';
+
+    for (;;) {
+      const keys = await read(this.#dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
+      const due = keys.filter(({ isDue }) => Boolean(isDue));
+      const isLast = keys.length < limit;
+      this.#lastKey = isLast ? '' : (keys.at(-1)!.key as string);
+
+      const rows = await this.#claimById(without(due, skipped), claim);
+      if (rows.length > 0 || (isLast && hasBegunAnew)) {
+        return rows;
+      }
+      hasBegunAnew ||= isLast;
+      await nextTurn();
+    }
+  }
+
+  async #claimById(messages: readonly Identified[], { mark, onRefused }: Claim): Promise<Row[]> {
+    const write = (some: readonly Identified[]) => this.#claimRows({ ...mark, of: 'ids', ids: idsOf(some) });
+    return messages.length === 0 ? [] : this.#refused.claim.write(messages, write, onRefused);
+  }
+
+  #claimRows(claim: MessageClaim): Promise<Row[]> {
+    return this.#dialect.claimMessages(this.#session, claim);
+  }
+}
+
+type Mark = Pick<MessageClaim, 'token' | 'now' | 'leaseUntil' | 'spread'>;
+
+interface Claim {
+  readonly mark: Mark;
+  readonly limit: number;
+  readonly skipped: ReadonlySet<string>;
+  readonly onRefused: OnRowRefused | undefined;
+}
+
+interface Identified {
+  readonly id: string;
+}
+
+/** Null if a constraint or trigger refused one of the rows. */
+async function unlessRefused(statement: Promise<Row[]>): Promise<Row[] | null> {
+  try {
+    return await statement;
+  } catch (error) {
+    if (isRowRejected(error)) {
+      return null;
+    }
+    throw error;
+  }
+}
+
+function without(rows: readonly Row[], skipped: ReadonlySet<string>): Identified[] {
+  return rows.map(({ id }) => ({ id: id as string })).filter(({ id }) => !skipped.has(id));
+}
+
+function idsOf(messages: readonly Identified[]): string[] {
+  return messages.map(({ id }) => id);
+}
+
+/** The driver may return numbers as strings. */
+function toStored(row: Row): StoredMessage {
+  return {
+    ...(row as unknown as StoredMessage),
+    sendDeadline: row.sendDeadline === null ? null : Number(row.sendDeadline),
+    sendCount: Number(row.sendCount),
+    failureCount: Number(row.failureCount),
+    createdAt: Number(row.createdAt),
+    wasAbandoned: Boolean(row.wasAbandoned),
+  };
+}
+
+function outcomeRow(outcome: MessageOutcome, now: Micros): MessageOutcomeRow {
+  const { id, state } = outcome;
+
+  switch (outcome.state) {
+    case 'sent':
+      return {
+        id,
+        new_state: state,
+        ...(outcome.receipt !== null && { new_receipt: outcome.receipt }),
+        new_finished_at: now,
+        failures: 0,
+        unsent: 0,
+      };
+    case 'pending':
+      return {
+        id,
+        new_state: state,
+        new_next_send_at: outcome.nextSendAt,
+        ...(outcome.error !== null && { new_error: outcome.error }),
+        failures: outcome.error === null ? 0 : 1,
+        unsent: outcome.wasSent ? 0 : 1,
+      };
+    case 'review':
+      return {
+        id,
+        new_state: state,
+        new_stop_code: outcome.stopCode,
+        ...(outcome.error !== null && { new_error: outcome.error }),
+        failures: outcome.error === null ? 0 : 1,
+        unsent: outcome.wasSent ? 0 : 1,
+      };
+  }
+}
+
+const skipFor: Micros = 60_000_000;
+/**
+ * With this many refused rows remembered, `write` throws instead of bisecting. That bounds the failed statements per
+ * minute when every row is refused.
+ */
+const maxRows = 2000;
+
+/** Remembers, for up to a minute, the messages whose change an application's constraint or trigger has rejected. */
+class RefusedRows {
+  readonly #ids = new Set<string>();
+  #since: Micros = 0;
+
+  get ids(): ReadonlySet<string> {
+    if (this.#ids.size > 0 && uptime.now() - this.#since > skipFor) {
+      this.#ids.clear();
+    }
+    return this.#ids;
+  }
+
+  /** Writes all rows that the database accepts. A rejected batch is bisected and retried. */
+  async write<T extends { readonly id: string }>(
+    items: readonly T[],
+    write: (items: readonly T[]) => Promise<Row[]>,
+    onRefused: OnRowRefused | undefined,
+  ): Promise<Row[]> {
+    try {
+      return await write(items);
+    } catch (error) {
+      if (!isRowRejected(error) || items.length === 0 || this.ids.size >= maxRows) {
+        throw error;
+      }
+      if (items.length === 1) {
+        this.#since = this.#ids.size === 0 ? uptime.now() : this.#since;
+        this.#ids.add(items[0]!.id);
+        onRefused?.(items[0]!.id, error);
+        return [];
+      }
+    }
+
+    const middle = Math.ceil(items.length / 2);
+    const first = await this.write(items.slice(0, middle), write, onRefused);
+    return [...first, ...(await this.write(items.slice(middle), write, onRefused))];
+  }
+}

@@ -1,0 +1,283 @@
+import type { Clock } from '../../core/basics/clock.ts';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { Conditional } from '../../core/contracts/bulk-changes.ts';
+import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import { finishedStates, type FinishedState } from '../../core/job/states.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
+import { definedLimits } from '../../core/stores/executor-metadata.ts';
+import { mayNeedSparing, sparedJobs } from '../../core/stores/limit-keys.ts';
+import { anyBatch, hasOwner } from '../sql/batches.ts';
+import { isPermissionDenied, isRowRejected } from '../sql/database-errors.ts';
+import type { JobStateRow, Prunable, SqlDialect } from '../sql/dialect.ts';
+import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
+import { limitMetadata, longestOverriddenPeriod, pageOfKeys } from '../sql/limit-keys.ts';
+import {
+  expiredKeys,
+  mayReadResults,
+  unlessResultIsNeeded,
+  type ExpiredPage,
+  type ExpiredRow,
+} from '../sql/retention.ts';
+import { conditionOf } from '../sql/search/queries.ts';
+import { sessionWithin, type Session } from '../sql/session.ts';
+import { list, sql, type Statement } from '../sql/statement.ts';
+import { pageOfStepOwners, type StepOwner } from '../sql/steps.ts';
+import { AuditTrail } from './audit-trail.ts';
+import type { Continuations } from './continuations.ts';
+import { readIfMigrated } from './batches.ts';
+import type { StoreDeps } from './store-deps.ts';
+
+/** Deletes finished jobs: those past their retention (prune), and those that an operator names (purge). */
+export class FinishedJobs {
+  readonly #session: Session;
+  readonly #audit: AuditTrail;
+  readonly #clock: Clock;
+  readonly #dialect: SqlDialect;
+  readonly #continuations: Continuations;
+  readonly #expired: ExpiredJobs;
+
+  constructor(deps: StoreDeps, continuations: Continuations) {
+    const { session, dialect } = deps;
+    this.#session = session;
+    this.#audit = new AuditTrail(deps);
+    this.#clock = deps.clock;
+    this.#dialect = dialect;
+    this.#continuations = continuations;
+    this.#expired = new ExpiredJobs(session, prunable => this.#delete(prunable));
+  }
+
+  /** @returns the number of deleted jobs */
+  async prune(policy: PrunePolicy): Promise<number> {
+    const now = this.#clock.now();
+    const forLimits = await unlessSpared({ session: this.#session, dialect: this.#dialect }, policy, now);
+    const forBatches = await unlessMember({ session: this.#session, dialect: this.#dialect }, now);
+    const forChildren = unlessResultIsNeeded(this.#session.tables, this.#dialect.dependenciesBy, now);
+
+    return this.#expired.prune(policy, sql`${forLimits} ${forBatches} ${forChildren}`);
+  }
+
+  /** @returns the number of deleted jobs */
+  async purge(
+    keys: readonly JobKey[],
+    states: readonly FinishedState[],
+    by: DoneBy & Conditional = {},
+  ): Promise<number> {
+    if (keys.length === 0 || states.length === 0) {
+      return 0;
+    }
+    const condition = conditionOf(this.#session.tables, by.onlyIf, this.#dialect);
+    const prunable: Prunable = { of: 'keys', keys: keys.map(hashedKey), states, condition };
+
+    return by.actor ? this.#delete(prunable, each => this.#deleteAudited(each, keys, by)) : this.#delete(prunable);
+  }
+
+  #deleteAudited(prunable: Prunable, keys: readonly JobKey[], by: DoneBy): Promise<JobStateRow[]> {
+    const asked = new Map(keys.map(key => [rowKeyOf(key), key]));
+
+    return this.#session.atomically(async run => {
+      const rows = await this.#dialect.deleteFinished(sessionWithin(this.#session, run), prunable);
+      await this.#audit.note(
+        run,
+        by,
+        rows.map(row => noteOf('purge', asked.get(rowKey(row))!, 'deleted')),
+      );
+      return rows;
+    });
+  }
+
+  /**
+   * A database that was set up for an earlier release may lack the table of steps, or the role's privileges on it. Jobs
+   * are deleted all the same, and any steps are left to `pruneOrphanedSteps`.
+   */
+  async #delete(
+    prunable: Prunable,
+    deleteRows = (each: Prunable) => this.#dialect.deleteFinished(this.#session, each),
+  ): Promise<number> {
+    const deleted = await deleteRows(prunable).catch((error: unknown) => {
+      if (this.#session.isTransaction || !(error instanceof SchemaMissingError || isPermissionDenied(error))) {
+        throw error;
+      }
+      return deleteRows({ ...prunable, ignoresSteps: true });
+    });
+    await this.#continuations.afterDeletion(deleted);
+
+    return deleted.length;
+  }
+}
+
+type Page = ExpiredPage & { readonly condition: Statement };
+
+/** Bounds the failed statements of one call when the database refuses to delete most rows. */
+const maxRefusals = 100;
+
+/**
+ * Deletes jobs whose retention has ended. An application's foreign key or trigger may reject the deletion of a row.
+ * That row would be in every batch and block all pruning, so the others are then deleted by key, one page per call.
+ */
+class ExpiredJobs {
+  readonly #session: Session;
+  readonly #delete: (prunable: Prunable) => Promise<number>;
+  /** Per job state, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
+  readonly #positions = new Map<FinishedState, ExpiredRow>();
+
+  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<number>) {
+    this.#session = session;
+    this.#delete = deleteJobs;
+  }
+
+  /**
+   * @param condition further conditions on the job `j`, each beginning with `and`
+   * @returns the number of deleted jobs
+   * @throws the error of a rejected row, after deleting other rows, so that it is reported as long as it persists
+   */
+  async prune({ finishedBefore, limit }: PrunePolicy, condition: Statement): Promise<number> {
+    const refusals: unknown[] = [];
+    let deleted = 0;
+
+    for (const state of finishedStates) {
+      const before = finishedBefore[state];
+      if (before === null || deleted >= limit) {
+        continue;
+      }
+
+      const page = { state, before, limit: limit - deleted, condition };
+      try {
+        deleted += await this.#delete({ of: 'state', ...page });
+        this.#positions.delete(state);
+      } catch (error) {
+        if (!isRowRejected(error)) {
+          throw error;
+        }
+        refusals.push(error);
+        await this.#deleteByKey(page);
+      }
+    }
+
+    if (refusals.length > 0) {
+      throw refusals[0];
+    }
+    return deleted;
+  }
+
+  /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
+  async #deleteByKey(page: Page): Promise<void> {
+    const { read, tables } = this.#session;
+    const rows = (await read(expiredKeys(tables, page, this.#positions.get(page.state)))) as ExpiredRow[];
+    let tried = 0;
+
+    for (let size = 1, refusals = 0; tried < rows.length && refusals < maxRefusals;) {
+      const some = rows.slice(tried, tried + size);
+      const isDeleted = await this.#tryDelete(some, page);
+
+      tried += isDeleted || some.length === 1 ? some.length : 0;
+      refusals += isDeleted ? 0 : 1;
+      size = isDeleted ? size * 2 : Math.ceil(some.length / 2);
+    }
+
+    if (tried === rows.length && rows.length < page.limit) {
+      this.#positions.delete(page.state);
+    } else {
+      this.#positions.set(page.state, rows[tried - 1]!);
+    }
+  }
+
+  async #tryDelete(rows: readonly ExpiredRow[], { state, before, condition }: Page): Promise<boolean> {
+    const keys = rows.map(({ scope_hash, id }) => [scope_hash, id] as const);
+
+    try {
+      // The job may have been retried and have finished again since it was read.
+      await this.#delete({
+        of: 'keys',
+        keys,
+        states: [state],
+        condition: sql`and (j.finished_at < ${before}) is true ${condition}`,
+      });
+      return true;
+    } catch (error) {
+      if (!isRowRejected(error)) {
+        throw error;
+      }
+      return false;
+    }
+  }
+}
+
+/**
+ * An `and` condition on the job `j` that leaves out the members of an active job's batches, and the results that a
+ * retry of their owner may read. Empty if there is no batch.
+ */
+async function unlessMember(
+  { session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
+  now: Micros,
+): Promise<Statement> {
+  const { tables } = session;
+  if ((await readIfMigrated({ session, dialect }, anyBatch(tables))).length === 0) {
+    return sql``;
+  }
+
+  const job = { scopeHash: 'j.scope_hash', id: 'j.id' };
+  const isNeeded = sql`(o.finished_at is null or (j.result is not null and ${mayReadResults(sql`o`, now)}))`;
+  // PostgreSQL expects `is not null` to hold for nearly all rows. With `not`, it would plan to read every expired job.
+  return sql`and (case when ${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)} then null else 1 end) is not null`;
+}
+
+/** An `and` condition on the job `j` that leaves out what limits still need. Empty if no executor declares a limit. */
+async function unlessSpared(
+  { session: { read, tables }, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
+  policy: PrunePolicy,
+  now: Micros,
+): Promise<Statement> {
+  const rows = mayNeedSparing(policy, now) ? await read(limitMetadata(tables, false)) : [];
+  if (rows.length === 0) {
+    return sql``;
+  }
+
+  const [overridden] = await read(longestOverriddenPeriod(tables, dialect.keys.predicates));
+  const defined = rows.flatMap(row => definedLimits([row.metadata]));
+  const { finishedFrom, orderedNames } = sparedJobs(defined, Number(overridden!.period_ms), now);
+  const isCounted = finishedFrom === null ? sql`1 = 0` : sql`j.finished_at >= ${finishedFrom}`;
+  const isHolder =
+    orderedNames.length === 0 ? sql`1 = 0` : sql`j.state = 'interrupted' and j.name in (${list(orderedNames)})`;
+
+  return sql`and (j.limit_key <> '' and (${isCounted} or ${isHolder})) is not true`;
+}
+
+/** Implements `PrunesLimitKeys`. */
+export async function pruneLimitKeys(
+  { session: { read, write, tables }, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
+  after: string,
+  limit: number,
+): Promise<string | null> {
+  const keys = (await read(pageOfKeys(tables, after, tables.syntax.limit(limit)))).map(row => row.limit_key as string);
+  if (keys.length > 0) {
+    await write(dialect.keys.deleteUnusedKeys(tables, after, keys.at(-1)!));
+  }
+
+  return keys.length < limit ? null : keys.at(-1)!;
+}
+
+const beforeAll: StepOwner = { scope_hash: '', id: '', created_at: 0 };
+
+/** Implements `PrunesOrphanedSteps`. */
+export async function pruneOrphanedSteps(
+  { session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
+  after: string,
+  limit: number,
+): Promise<string | null> {
+  const position = after === '' ? beforeAll : (JSON.parse(after) as StepOwner);
+  const jobs = (await session.read(pageOfStepOwners(session.tables, position, limit))) as StepOwner[];
+  const deleted = jobs.filter(job => job.is_deleted).map(ownerOf);
+  if (deleted.length > 0) {
+    await dialect.deleteOrphanedSteps(session, deleted);
+  }
+
+  const examined = jobs.reduce((sum, { steps }) => sum + Number(steps), 0);
+  return examined < limit ? null : JSON.stringify(ownerOf(jobs.at(-1)!));
+}
+
+function ownerOf({ scope_hash, id, created_at }: StepOwner): StepOwner {
+  return { scope_hash, id, created_at: Number(created_at) };
+}

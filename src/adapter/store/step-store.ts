@@ -1,0 +1,249 @@
+import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import type { AttemptRef } from '../../core/contracts/attempt.ts';
+import { UpdateRefusedError } from '../../core/contracts/control-errors.ts';
+import type { DueLane } from '../../core/contracts/due-lane.ts';
+import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
+import { isFinished, type JobState } from '../../core/job/states.ts';
+import { exceededLimit, signalRefusal, type SignalLimit, type StepUsage } from '../../core/job/steps/step-rules.ts';
+import type { Checkpoint, SignalAnswer, StepKind, StepState, StoredStep } from '../../core/job/steps/step.ts';
+import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
+import { dueHint } from '../../core/stores/notification-channel.ts';
+import { isDataException, withoutData } from '../sql/database-errors.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import { hashedKey, type RowKey } from '../sql/job-row.ts';
+import {
+  deliverSignal,
+  insertSignal,
+  readRecipient,
+  readRecipientJob,
+  readSignalStep,
+  readStepUsage,
+  wakeJob,
+} from '../sql/signals.ts';
+import { sql, type Row, type Run, type Statement } from '../sql/statement.ts';
+import { armJob, isStepOf, readSteps, renewBudget, toStoredStep } from '../sql/steps.ts';
+import type { Tables } from '../sql/tables.ts';
+import { MikroOrmBatchStore } from './batches.ts';
+import { withIdleTimeout, type StoreDeps } from './store-deps.ts';
+
+/** Stores the steps and signals of jobs. */
+export class MikroOrmStepStore implements StepStore {
+  readonly batches: BatchStore;
+  readonly #deps: StoreDeps;
+
+  constructor(deps: StoreDeps) {
+    this.batches = new MikroOrmBatchStore(deps);
+    this.#deps = deps;
+  }
+
+  async history(key: JobKey, name?: string): Promise<StoredStep[]> {
+    const { read, tables } = this.#deps.session;
+    return (await read(readSteps(tables, hashedKey(key), name))).map(toStoredStep);
+  }
+
+  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
+    const { session, dialect, creationClock } = this.#deps;
+    const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
+    const [row] = await session.write(dialect.steps.writeCheckpoint(session.tables, write)).catch((error: unknown) => {
+      throw checkpointError(step, error);
+    });
+
+    return row !== undefined && (row.cancel_requested_at === null || 'cancel_requested');
+  }
+
+  async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {
+    const { write, tables } = this.#deps.session;
+    await write(renewBudget(tables, attempt, retryUntil));
+  }
+
+  async arm(attempt: AttemptRef, deadline: Micros): Promise<void> {
+    const { write, tables } = this.#deps.session;
+    await write(armJob(tables, attempt, deadline));
+  }
+
+  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
+    return sendSignal(this.#deps, key, signal);
+  }
+}
+
+/** The error is logged, so it must not quote the step's value. */
+function checkpointError({ name }: Checkpoint, error: unknown): unknown {
+  const cause = withoutData(error);
+
+  return isDataException(cause)
+    ? new ResultInvalidError(`The database can't store the step "${name}": ${(cause as Error).message}`, { cause })
+    : cause;
+}
+
+type WokenJob = Row & Pick<DueLane, 'queue' | 'name' | 'version'>;
+
+interface Outcome {
+  readonly answer: SignalAnswer | SignalLimit;
+  readonly woken?: readonly WokenJob[];
+}
+
+/**
+ * A step goes from missing to open to closed, so only a resurrection can make a signal lose more than two races. With
+ * an old snapshot, each of the three parts may take one more try.
+ */
+const maxTries = 5;
+
+/** What each refusal is based on. */
+const basisOf: Readonly<Record<Exclude<Outcome['answer'], 'sent'>, RecipientPart>> = {
+  not_found: 'job',
+  finished: 'job',
+  already_sent: 'step',
+  timed_out: 'step',
+  too_many: 'usage',
+  too_large: 'usage',
+};
+
+/** Implements `StepStore.signal`. */
+async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise<Outcome['answer']> {
+  const { session, dialect, hints } = deps;
+  const { answer, woken = [] } = await withIdleTimeout(session, dialect, async run => {
+    if (dialect.hasOneWriter) {
+      // Take the write lock: a transaction that reads first can't write once another process has written.
+      await run(sql`delete from ${session.tables.step} where 1 = 0`);
+    }
+
+    const reader = new RecipientReader(run, session.tables, dialect);
+    for (let tries = 0; tries < maxTries; tries++) {
+      const outcome = await trySignal(deps, run, reader, key, signal);
+      if (outcome !== null) {
+        return outcome;
+      }
+    }
+    throw new UpdateRefusedError(key);
+  });
+
+  // The settlement of a running job notifies by itself.
+  const queued = woken.filter(({ state }) => state === 'queued');
+  if (queued.length > 0) {
+    hints.send(dueHint(lanesToPollFor(queued)));
+  }
+
+  return answer;
+}
+
+/**
+ * Locks the job only if it waits for the signal. Otherwise it may be in a transactional step, which locks the job last,
+ * and the two transactions could deadlock over a row of the application. Like a checkpoint, it locks the job before the
+ * step.
+ *
+ * @returns null if the step has changed since it was read, or may have
+ */
+async function trySignal(
+  deps: StoreDeps,
+  run: Run,
+  reader: RecipientReader,
+  key: JobKey,
+  signal: Signal,
+): Promise<Outcome | null> {
+  const { tables } = deps.session;
+  const [scopeHash, jobId] = hashedKey(key);
+  const job = await reader.read([scopeHash, jobId], signal.name);
+  const step = job?.step_kind
+    ? { name: signal.name, kind: job.step_kind, state: job.step_state, value: job.step_value }
+    : undefined;
+
+  const refusal =
+    signalRefusal(job, step, signal.definition) ?? exceededLimit(usageOf(job!), signal.value, step !== undefined);
+  if (refusal !== null) {
+    return reader.doubt(basisOf[refusal]) ? null : { answer: refusal };
+  }
+
+  const stepKey = { scopeHash, jobId, jobCreatedAt: Number(job!.created_at), name: signal.name };
+  const now = deps.creationClock.next();
+  if (step === undefined) {
+    if ((await run(insertSignal(tables, stepKey, signal.value, now))).length > 0) {
+      return { answer: 'sent' };
+    }
+    reader.doubt('step');
+    return null;
+  }
+  if (reader.doubt('job', 'step')) {
+    return null;
+  }
+
+  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead))) as WokenJob[];
+  const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal.value, now))).length > 0;
+  return isSent ? { answer: 'sent', woken } : null;
+}
+
+function usageOf(job: Recipient): StepUsage {
+  return { unreadSignals: Number(job.unread), unreadBytes: Number(job.unread_bytes), bytes: Number(job.bytes) };
+}
+
+interface Recipient extends Row {
+  readonly name: string;
+  readonly state: JobState;
+  readonly step_kind?: StepKind | null;
+  readonly step_state: StepState;
+  readonly step_value: string | null;
+}
+
+/** The job's row, its step with the signal's name, or the size of all its steps. */
+type RecipientPart = 'job' | 'step' | 'usage';
+
+/**
+ * Reads what decides about a signal. A transaction with an old snapshot (`Run.currentRead`) sees the latest rows only by
+ * locking them until it commits, which holds up the job. So it locks only the parts that the sender has doubted.
+ */
+class RecipientReader {
+  readonly #run: Run;
+  readonly #tables: Tables;
+  readonly #dialect: SqlDialect;
+  readonly #locked = new Set<RecipientPart>();
+
+  constructor(run: Run, tables: Tables, dialect: SqlDialect) {
+    this.#run = run;
+    this.#tables = tables;
+    this.#dialect = dialect;
+  }
+
+  async read(key: RowKey, name: string): Promise<Recipient | undefined> {
+    const [t, dialect] = [this.#tables, this.#dialect];
+    if (this.#locked.size === 0) {
+      const [seen] = (await this.#run(readRecipient(t, dialect, key, name))) as Recipient[];
+      if (seen === undefined || !(await this.#mayHaveEnded(key, seen))) {
+        return seen;
+      }
+      this.doubt('job');
+    }
+
+    const job = await this.#readPart('job', readRecipientJob(t, key));
+    if (job === undefined) {
+      return undefined;
+    }
+
+    const isOfJob = isStepOf(t, key, Number(job.created_at));
+    const step = await this.#readPart('step', readSignalStep(t, isOfJob, name));
+    return { ...job, ...step, ...(await this.#readPart('usage', readStepUsage(t, dialect, isOfJob))) } as Recipient;
+  }
+
+  /** Makes later reads return the latest state of these parts. @returns whether the last read may have been older */
+  doubt(...parts: readonly RecipientPart[]): boolean {
+    const stale = this.#run.currentRead === undefined ? [] : parts.filter(part => !this.#locked.has(part));
+    stale.forEach(part => this.#locked.add(part));
+
+    return stale.length > 0;
+  }
+
+  /** Whether the job of an old snapshot may have finished since, or made way for another job with its id. */
+  async #mayHaveEnded(key: RowKey, seen: Recipient): Promise<boolean> {
+    if (this.#run.readCommitted === undefined) {
+      return false;
+    }
+
+    const [job] = (await this.#run.readCommitted(readRecipientJob(this.#tables, key))) ?? [];
+    return job === undefined || job.created_at !== seen.created_at || isFinished(job.state as JobState);
+  }
+
+  /** The lock is exclusive, because two senders that held shared locks would deadlock when they write. */
+  async #readPart(part: RecipientPart, query: Statement): Promise<Row | undefined> {
+    return (await this.#run(this.#locked.has(part) ? sql`${query} ${this.#dialect.rowLock}` : query))[0];
+  }
+}

@@ -1,0 +1,319 @@
+import type { CreationClock } from '../../core/basics/clock.ts';
+import { compareTexts } from '../../core/basics/text.ts';
+import { dateOf } from '../../core/basics/time.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
+import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
+import { flushMicrotasks, nextTurn } from '../../core/loops/next-turn.ts';
+import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import { isOrdered } from '../../core/stores/key-order.ts';
+import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
+import type { OwnSession } from '../connection/sessions.ts';
+import { isRejectedByDatabase, isUniqueViolation } from '../sql/database-errors.ts';
+import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
+import { newJobRow, rowKey, snapshotOfNew, type NewJobRow } from '../sql/job-row.ts';
+import { insertNewJobs } from '../sql/jobs.ts';
+import type { Session } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
+import { chunksOf, payloadChunksOf } from './inserts.ts';
+
+interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
+  readonly session: OwnSession;
+  readonly connectionTimeoutMs: number;
+  /** Whether concurrent submits may share a statement. */
+  readonly canBatch: boolean;
+  readonly storeOn: (session: OwnSession) => JobStore;
+}
+
+/**
+ * Enqueues jobs for `jobs.submit()` outside the application's transactions, with a timeout for acquiring a connection.
+ * Without it, a call would wait forever while the application holds the only connection with `em.begin()` on a forked
+ * EntityManager, a transaction that the library can't detect.
+ */
+export class Submitter {
+  readonly #deps: SubmittingParts;
+  readonly #batcher: SubmitBatcher;
+
+  constructor(deps: SubmittingParts) {
+    this.#deps = deps;
+    this.#batcher = new SubmitBatcher({
+      ...deps,
+      session: () => this.#session(),
+      alone: submission => this.#alone(submission),
+    });
+  }
+
+  async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
+    return submissions.length === 1 ? [await this.#one(submissions[0]!)] : this.#together(submissions);
+  }
+
+  async #one(submission: Submission): Promise<StageResult> {
+    return this.#deps.canBatch && isBatchable(submission) ? this.#batcher.submit(submission) : this.#alone(submission);
+  }
+
+  async #alone(submission: Submission): Promise<StageResult> {
+    return (await this.#together([submission]))[0]!;
+  }
+
+  #together(submissions: readonly Submission[]): Promise<StageResult[]> {
+    return this.#deps.storeOn(this.#session()).submit(submissions);
+  }
+
+  #session(): OwnSession {
+    return this.#deps.session.withAcquireTimeout({ ms: this.#deps.connectionTimeoutMs, operation: 'submit()' });
+  }
+}
+
+/** A job of an ordered key needs a read before its insert. */
+function isBatchable(submission: Submission): boolean {
+  return neverWaits(submission) && !isOrdered(submission);
+}
+
+/**
+ * Whether the insert can't conflict with another row, and needs no merge. Any other submit may wait for an open
+ * transaction's lock, and would delay the submissions that share its statement.
+ */
+function neverWaits(submission: Submission): boolean {
+  const { uniqueKey, dedupe, after } = submission;
+  return hasGeneratedId(submission) && uniqueKey === null && dedupe === undefined && after.length === 0;
+}
+
+interface SubmitBatcherDeps {
+  /** Creates the session for one batch. */
+  readonly session: () => Session;
+  readonly creationClock: CreationClock;
+  readonly hints: Pick<Hints, 'send'>;
+  readonly emitStaged: (jobs: readonly JobSnapshot[]) => void;
+  /** Submits one job without batching. */
+  readonly alone: (submission: Submission) => Promise<StageResult>;
+}
+
+interface Entry {
+  readonly submission: Submission;
+  readonly row: NewJobRow;
+  readonly answer: PromiseWithResolvers;
+}
+
+interface PromiseWithResolvers {
+  readonly promise: Promise<StageResult>;
+  readonly resolve: (result: StageResult | Promise<StageResult>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The longest that a batch waits for the previous one, so that a stalled batch doesn't block later ones. */
+const patienceMs = 20;
+
+/**
+ * Batches concurrent submissions into one statement, so that ten requests cost one commit instead of ten. Only for
+ * submissions with a newly generated id, which can't conflict with an existing row, so that one submission's lock wait
+ * never delays the others. Each succeeds or fails independently: those that the statement didn't insert are resubmitted
+ * individually.
+ */
+class SubmitBatcher {
+  readonly #deps: SubmitBatcherDeps;
+  #due: Entry[] = [];
+  #sending: Promise<void> | null = null;
+
+  constructor(deps: SubmitBatcherDeps) {
+    this.#deps = deps;
+  }
+
+  submit(submission: Submission): Promise<StageResult> {
+    const { creationClock } = this.#deps;
+    // Assign creation times in call order, regardless of batching.
+    const times = { now: creationClock.now(), createdAt: creationClock.next() };
+    const entry = { submission, row: newJobRow(submission, times, null), answer: withResolvers() };
+
+    this.#due.push(entry);
+    this.#sending ??= this.#sendAll();
+
+    return entry.answer.promise;
+  }
+
+  async #sendAll(): Promise<void> {
+    // Yield first, so that concurrent callers join the batch.
+    await flushMicrotasks();
+    for (;;) {
+      const groups = [...chunksOf(this.#due)];
+      this.#due = [];
+      await within(patienceMs, Promise.all(groups.map(group => this.#send(group))));
+      if (this.#due.length === 0) {
+        break;
+      }
+      await nextTurn();
+    }
+    this.#sending = null;
+  }
+
+  async #send(group: readonly Entry[]): Promise<void> {
+    try {
+      const inserted = await this.#insert(group);
+      if (inserted.size > 0) {
+        const created = [...inserted.values()];
+        this.#deps.emitStaged(created);
+        this.#deps.hints.send(dueHint(dueLanesOf(created)));
+      }
+      group.forEach(entry => this.#answer(entry, inserted));
+    } catch (error) {
+      group.forEach(entry => this.#refuse(entry, group.length, error));
+    }
+  }
+
+  async #insert(group: readonly Entry[]): Promise<Map<NewJobRow, JobSnapshot>> {
+    // If a batch contains the same submission twice, the first is inserted and the second finds the existing job.
+    const rows = new Map([...group].reverse().map(({ row }) => [rowKey(row), row]));
+    const { tables, write } = this.#deps.session();
+    const inserted = (await write(insertNewJobs(tables, [...rows.values()]))) as JobKeyRow[];
+
+    return new Map(inserted.map(key => rows.get(rowKey(key))!).map(row => [row, snapshotOfNew(row)]));
+  }
+
+  #answer({ submission, row, answer }: Entry, inserted: ReadonlyMap<NewJobRow, JobSnapshot>): void {
+    const job = inserted.get(row);
+    answer.resolve(
+      job === undefined ? this.#deps.alone(submission) : Object.freeze({ job, created: true, matched: 'none' }),
+    );
+  }
+
+  #refuse({ submission, answer }: Entry, groupSize: number, error: unknown): void {
+    if (groupSize > 1 && isRejectedByDatabase(error)) {
+      answer.resolve(this.#deps.alone(submission));
+    } else {
+      answer.reject(error);
+    }
+  }
+}
+
+/** Resolves when `work` does, or after `ms`. */
+function within(ms: number, work: Promise<unknown>): Promise<void> {
+  return new Promise(resolve => {
+    const timer = setTimeout(resolve, ms);
+    void work.then(() => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}
+
+function withResolvers(): PromiseWithResolvers {
+  let resolve!: PromiseWithResolvers['resolve'];
+  let reject!: PromiseWithResolvers['reject'];
+  const promise = new Promise<StageResult>((...functions) => ([resolve, reject] = functions));
+
+  return { promise, resolve, reject };
+}
+
+/** The fields that `isSimilar` checks one by one, or that are inserted per job. */
+type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'dedupe' | 'after' | 'notBefore' | 'trace';
+
+/**
+ * The fields that must be equal in all submissions, because every job gets the first one's values. `satisfies` makes
+ * the compiler demand that each field of `Submission` is listed here or in `CheckedApart`.
+ */
+const common = Object.keys({
+  scope: true,
+  name: true,
+  version: true,
+  queue: true,
+  priority: true,
+  maxAttempts: true,
+  onInterrupt: true,
+  keep: true,
+  timeoutMs: true,
+  retryPolicy: true,
+  lifetimeMs: true,
+  metadata: true,
+  limitKey: true,
+  failureLimitKey: true,
+} satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
+
+/** Jobs with explicit ids may exist already. In a smaller batch, the fast path saves less than a vain attempt costs. */
+const minWithExplicitIds = 100;
+
+/** Rolls back the fast path's transaction. */
+const notAllInserted = new Error('some of the similar jobs were not inserted');
+
+/**
+ * Fast path for many jobs that differ only in id and payload, as in a fan-out or an import. Costs a fraction of the
+ * general path (`insertOrGet`).
+ *
+ * @returns null, with nothing inserted, if the submissions differ or some already exist
+ */
+export async function submitSimilar(
+  insertSimilar: NonNullable<SqlDialect['insertSimilarJobs']>,
+  session: Session,
+  submissions: readonly Submission[],
+  clock: CreationClock,
+): Promise<StageResult[] | null> {
+  const [first] = submissions;
+  const mayExist = !submissions.every(hasGeneratedId);
+  // Not in the application's transaction, which a duplicate key would abort.
+  if (
+    session.isTransaction ||
+    submissions.length < (mayExist ? minWithExplicitIds : 2) ||
+    !submissions.every(submission => isSimilar(first!, submission))
+  ) {
+    return null;
+  }
+
+  const jobs = submissions.map(({ id, payload }, position) => ({ id, payload, position }));
+  // Insert in the lock order of `insertsOf`, because two batches in opposite orders would deadlock.
+  if (mayExist && hasRepeatedId(jobs.sort((a, b) => compareTexts(a.id, b.id)))) {
+    return null;
+  }
+
+  const similar = newJobRow(first!, { now: clock.now(), createdAt: clock.nextOf(jobs.length) }, null);
+  const chunks = [...payloadChunksOf(jobs)];
+  const insert = async (run: Run) => {
+    for (const chunk of chunks) {
+      const rows = await run(insertSimilar(session.tables, similar, chunk, mayExist));
+      if (mayExist && Number(rows[0]!.count) !== chunk.length) {
+        throw notAllInserted;
+      }
+    }
+  };
+
+  try {
+    await (chunks.length === 1 && !mayExist ? insert(session.write) : session.atomically(insert));
+  } catch (error) {
+    if (error === notAllInserted || isUniqueViolation(error)) {
+      return null;
+    }
+    throw error;
+  }
+
+  return resultsOf(submissions, similar);
+}
+
+function isSimilar(first: Submission, submission: Submission): boolean {
+  return (
+    common.every(field => submission[field] === first[field]) &&
+    submission.uniqueKey === null &&
+    submission.dedupe === undefined &&
+    !isOrdered(submission) &&
+    submission.after.length === 0 &&
+    submission.notBefore === null &&
+    submission.trace?.traceParent === first.trace?.traceParent &&
+    submission.trace?.traceState === first.trace?.traceState &&
+    submission.trace?.baggage === first.trace?.baggage
+  );
+}
+
+function hasRepeatedId(sorted: ReadonlyArray<{ readonly id: string }>): boolean {
+  return sorted.some(({ id }, index) => id === sorted[index + 1]?.id);
+}
+
+function resultsOf(submissions: readonly Submission[], similar: NewJobRow): StageResult[] {
+  // V8 copies an object much faster if it isn't frozen.
+  const template = { ...snapshotOfNew(similar) };
+
+  return submissions.map(({ id }, position) => {
+    const job = {
+      ...template,
+      id,
+      nextRunAt: dateOf(similar.next_run_at),
+      createdAt: dateOf(similar.created_at + position),
+    };
+    return Object.freeze({ job: Object.freeze(job), created: true, matched: 'none' });
+  });
+}

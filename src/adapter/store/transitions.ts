@@ -1,0 +1,343 @@
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import type { Conditional } from '../../core/contracts/bulk-changes.ts';
+import { UpdateRefusedError } from '../../core/contracts/control-errors.ts';
+import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
+import type { FailureJobOptions, JobFailure } from '../../core/job/failure-job.ts';
+import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
+import { failureJobLookup, type FailureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { creationTimeOf, orderedKeysOf } from '../../core/stores/key-order.ts';
+import { dueHint } from '../../core/stores/notification-channel.ts';
+import { failureOf, failureSubmission } from '../../core/transitions/failure-jobs.ts';
+import type { JobRecord, ParentsState, Transition, TransitionContext } from '../../core/transitions/transition.ts';
+import { isLockTimeout } from '../sql/database-errors.ts';
+import { parentsState } from '../sql/dependencies.ts';
+import type { JobKeyRow, JobsRead, TransitionedRow } from '../sql/dialect.ts';
+import { readExecutorMetadata } from '../sql/executors.ts';
+import { patchBatch, recordColumns, toRecord } from '../sql/job-patch.ts';
+import { hashedKey, newJobRow, rowKey, type RowKey } from '../sql/job-row.ts';
+import { insertFailureJobs } from '../sql/jobs.ts';
+import { conditionOf, readExecutors } from '../sql/search/queries.ts';
+import { sql, type Run } from '../sql/statement.ts';
+import { withIdleTimeout, type StoreDeps, type TransitionDeps } from './store-deps.ts';
+import { newestOfKeys } from './inserts.ts';
+
+type Deps = Pick<TransitionDeps, 'session' | 'dialect' | 'clock'>;
+
+export interface TransitionRequest<Item, Result> extends Conditional {
+  /** Must be pure: it is called again if the job changes before the write. At most one item may change each job. */
+  readonly decide: (job: JobRecord, context: TransitionContext, item: Item) => Transition<Result>;
+  readonly needsParents?: boolean | undefined;
+  /** @default the hash of the item's scope, and its id */
+  readonly primaryKeyOf?: (item: Item) => RowKey;
+  /**
+   * What to do about a job that is locked or has just changed. An application's transaction can hold a lock
+   * indefinitely, for example after cancelling the job. `'wait briefly'` skips the job after 500 ms. Inside an already
+   * open transaction, the call always waits, except for `'skip'` with a single job.
+   */
+  readonly onConflict: 'skip' | 'wait briefly' | 'wait';
+  /** Whether the statements run often enough to be sent as prepared statements. */
+  readonly isFrequent?: boolean;
+  /** Further writes for the changed jobs, such as audit entries, in the transaction that changes them. */
+  readonly alongside?: ((run: Run, written: ReadonlyArray<Decision<Item, Result>>) => Promise<unknown>) | undefined;
+  /** Required if `decide` can make a job `failed` or `interrupted`. */
+  readonly failureJobs?: FailureJobs;
+}
+
+export interface Decision<Item, Result> {
+  readonly item: Item;
+  readonly result: Result;
+  /** Present if the job was changed. */
+  readonly written?: ChangedJob;
+  /** Present if a failure job (`onFailure`) was inserted with the change. */
+  readonly failureJob?: FailureJob | undefined;
+}
+
+export type ChangedJob = TransitionedRow & Pick<JobRecord, 'queue' | 'name' | 'version'>;
+
+/** An item whose job doesn't exist or doesn't match `onlyIf` is in neither list. */
+export interface Applied<Item, Result> {
+  readonly decisions: ReadonlyArray<Decision<Item, Result>>;
+  /** The items whose jobs were left unchanged because of `onConflict`. */
+  readonly skipped: readonly Item[];
+}
+
+/**
+ * Reads jobs, decides their transitions and writes them, in up to two passes:
+ *
+ * 1. Optimistic: reads without locks, and writes the jobs that are still unchanged and unlocked. It never waits, so one
+ *    locked job doesn't delay the batch.
+ * 2. Locked, for the rest: locks them in key order, and reads and decides again.
+ *
+ * SQLite has a single writer, so it needs only the second. So does a batch in an open transaction, which would keep the
+ * locks of the first pass and then wait out of key order, risking a deadlock. So does a transaction with an old
+ * snapshot, where the first pass would decide on outdated rows.
+ *
+ * @throws UpdateRefusedError if the update of a job that this call has locked changes no row
+ */
+export async function applyTransitions<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const applied = await inPasses(deps, items, request);
+  request.failureJobs?.notify(failureJobsOf(applied.decisions));
+
+  return applied;
+}
+
+async function inPasses<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const { session, dialect } = deps;
+  if (items.length === 0) {
+    return { decisions: [], skipped: [] };
+  }
+  if (dialect.hasOneWriter || session.read.currentRead !== undefined || (session.isTransaction && items.length > 1)) {
+    return lockedPass(deps, items, request, 'wait');
+  }
+
+  const first = await optimisticPass(deps, items, request);
+  if (first.skipped.length === 0 || request.onConflict === 'skip') {
+    return first;
+  }
+
+  const lock = request.onConflict === 'wait' || session.isTransaction ? 'wait' : 'briefly';
+  try {
+    const { decisions } = await lockedPass(deps, first.skipped, request, lock);
+    return { decisions: [...first.decisions, ...decisions], skipped: [] };
+  } catch (error) {
+    // The first pass has committed, so its results must be returned even if the second one failed.
+    if (lock === 'briefly' && (isLockTimeout(error) || first.decisions.some(isWritten))) {
+      return first;
+    }
+    throw error;
+  }
+}
+
+async function optimisticPass<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const { session } = deps;
+  const planned = await readAndDecide(deps, session.read, items, request, 'none');
+  if (planned.some(({ failureJob }) => failureJob !== undefined)) {
+    return withIdleTimeout(session, deps.dialect, run => write(deps, run, planned, request));
+  }
+
+  const needsTransaction = request.alongside !== undefined && planned.some(({ job }) => job !== undefined);
+
+  return needsTransaction
+    ? session.atomically(run => write(deps, run, planned, request))
+    : write(deps, session.write, planned, request);
+}
+
+function lockedPass<Item extends JobKey, Result>(
+  deps: Deps,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+  lock: JobsRead['lock'],
+): Promise<Applied<Item, Result>> {
+  return withIdleTimeout(deps.session, deps.dialect, async run => {
+    const applied = await write(deps, run, await readAndDecide(deps, run, items, request, lock), request);
+    const [refused] = applied.skipped;
+    if (refused !== undefined) {
+      throw new UpdateRefusedError({ scope: refused.scope, id: refused.id });
+    }
+
+    return applied;
+  });
+}
+
+interface Planned<Item, Result> extends Transition<Result> {
+  readonly item: Item;
+  readonly row: JobKeyRow;
+  readonly failureJob?: FailureJob | undefined;
+}
+
+async function readAndDecide<Item extends JobKey, Result>(
+  { session: { tables }, dialect, clock }: Deps,
+  run: Run,
+  items: readonly Item[],
+  request: TransitionRequest<Item, Result>,
+  lock: JobsRead['lock'],
+): Promise<Array<Planned<Item, Result>>> {
+  const { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
+  // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
+  const columns = sql`
+    ${recordColumns}, (1 = 1 ${conditionOf(tables, onlyIf, dialect)}) as is_match
+    ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy, run.currentRead)} as parents` : sql``}
+  `;
+  const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
+  const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));
+  const now = clock.now();
+
+  const planned = items.flatMap(item => {
+    const [hash, id] = primaryKeyOf(item);
+    const row = rows.get(rowKey({ scope_hash: hash, id }));
+    return row?.is_match
+      ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents as ParentsState | undefined }, item) }]
+      : [];
+  });
+
+  const failureJobs = await request.failureJobs?.plan(run, planned);
+  return failureJobs?.size ? planned.map(each => ({ ...each, failureJob: failureJobs.get(each.row) })) : planned;
+}
+
+async function write<Item, Result>(
+  { session: { tables }, dialect }: Deps,
+  run: Run,
+  planned: ReadonlyArray<Planned<Item, Result>>,
+  { alongside, failureJobs, isFrequent = false }: TransitionRequest<Item, Result>,
+): Promise<Applied<Item, Result>> {
+  const changes = planned.flatMap(({ row, job, attempt }) => (job === undefined ? [] : [{ row, job, attempt }]));
+  const updated = changes.length === 0 ? [] : await dialect.writeJobs(run, tables, patchBatch(changes), isFrequent);
+  const updatedByKey = new Map(updated.map(row => [rowKey(row), row]));
+
+  const decisions: Array<Decision<Item, Result>> = [];
+  const skipped: Item[] = [];
+  for (const { item, row, job, result, failureJob } of planned) {
+    const written = updatedByKey.get(rowKey(row));
+    if (job === undefined) {
+      decisions.push({ item, result });
+    } else if (written === undefined) {
+      skipped.push(item);
+    } else {
+      const stored = row as JobKeyRow & ChangedJob;
+      const { state = stored.state, queue = stored.queue } = job;
+      const { name, version } = stored;
+      decisions.push({ item, result, written: { ...written, state, queue, name, version }, failureJob });
+    }
+  }
+  // Only for the rows that the update returned: concurrent callers may all have read the job as running.
+  await failureJobs?.insert(run, failureJobsOf(decisions));
+  await alongside?.(run, decisions.filter(isWritten));
+
+  return { decisions, skipped };
+}
+
+function failureJobsOf(decisions: ReadonlyArray<Decision<unknown, unknown>>): FailureJob[] {
+  return decisions.flatMap(({ failureJob }) => failureJob ?? []);
+}
+
+export function isWritten({ written }: Decision<unknown, unknown>): boolean {
+  return written !== undefined;
+}
+
+/** The jobs that were changed, with their new states. */
+export function writtenRows(decisions: ReadonlyArray<Decision<unknown, unknown>>): ChangedJob[] {
+  return decisions.flatMap(({ written }) => written ?? []);
+}
+
+type FailureJobDeps = Pick<StoreDeps, 'session' | 'dialect' | 'clock' | 'creationClock' | 'hints'>;
+
+/** A job as `applyTransitions` reads it. */
+type OriginalRow = JobKeyRow &
+  Pick<JobRecord, 'scope' | 'name' | 'version'> & {
+    readonly executor_id: string | null;
+    readonly failure_limit_key: string | null;
+  };
+
+/** A failure job to insert if the transition of `original` is written. */
+interface FailureJob {
+  readonly original: OriginalRow;
+  readonly options: FailureJobOptions;
+  readonly failure: JobFailure;
+}
+
+/** SQLite allows 500 branches in a union. */
+const jobsPerStatement = 100;
+
+/**
+ * Inserts the failure jobs (`onFailure`) of jobs that become `failed` or `interrupted`. They are declared in the row of
+ * the executor that ran the job, so a process without the definition can recover it.
+ */
+export class FailureJobs {
+  readonly #deps: FailureJobDeps;
+  /** The executors that registered through this store. Their settlements don't need to read their rows. */
+  readonly #registered = new Map<string, FailureJobLookup>();
+
+  constructor(deps: FailureJobDeps) {
+    this.#deps = deps;
+  }
+
+  remember({ id, metadata }: ExecutorRegistration): void {
+    this.#registered.set(id, failureJobLookup([JSON.stringify(metadata)]));
+  }
+
+  forget(executorId: string): void {
+    this.#registered.delete(executorId);
+  }
+
+  /** @returns the failure jobs that these transitions need, by the original's row */
+  async plan(
+    run: Run,
+    transitions: ReadonlyArray<Transition<unknown> & { readonly row: JobKeyRow }>,
+  ): Promise<Map<JobKeyRow, FailureJob>> {
+    const lookups = new Map<string | null, FailureJobLookup>();
+    const planned = new Map<JobKeyRow, FailureJob>();
+
+    for (const transition of transitions) {
+      const original = transition.row as OriginalRow;
+      const failure = failureOf(original, transition);
+      if (failure !== null) {
+        const lookup = lookups.get(original.executor_id) ?? (await this.#lookupOf(run, original.executor_id));
+        lookups.set(original.executor_id, lookup);
+        const options = lookup(original);
+        if (options) planned.set(original, { original, options, failure });
+      }
+    }
+
+    return planned;
+  }
+
+  /** A job that has no executor, or whose executor's row was deleted, follows the active executors. */
+  async #lookupOf(run: Run, executorId: string | null): Promise<FailureJobLookup> {
+    const { tables } = this.#deps.session;
+    const registered = executorId === null ? undefined : this.#registered.get(executorId);
+    if (registered !== undefined) {
+      return registered;
+    }
+
+    const owner = executorId === null ? [] : await run(readExecutorMetadata(tables, executorId));
+    const executors = owner.length > 0 ? owner : await run(readExecutors(tables, true));
+    return failureJobLookup(executors.map(({ metadata }) => metadata));
+  }
+
+  /** Call it in the transaction that has changed the originals. */
+  async insert(run: Run, jobs: readonly FailureJob[]): Promise<void> {
+    const {
+      session: { tables },
+      dialect,
+      clock,
+      creationClock,
+    } = this.#deps;
+
+    for (const slice of slicesOf(jobs, jobsPerStatement)) {
+      const times = slice.map(() => creationClock.next());
+      const submissions = slice.map(({ original: { scope, failure_limit_key: failureLimitKey }, options }, index) => {
+        return failureSubmission(options, { scope, failureLimitKey }, times[index]!);
+      });
+      const keys = orderedKeysOf(submissions);
+      const newest = keys.length === 0 ? new Map<string, Micros>() : await newestOfKeys({ dialect, tables, run }, keys);
+
+      const rows = slice.map(({ original, failure }, index) => {
+        const createdAt = creationTimeOf(submissions[index]!, times[index]!, newest);
+        const row = newJobRow(submissions[index]!, { now: clock.now(), createdAt }, null);
+        return { row, original, failure: JSON.stringify(failure) };
+      });
+      await run(insertFailureJobs(tables, rows));
+    }
+  }
+
+  /** Call it after the commit. */
+  notify(jobs: readonly FailureJob[]): void {
+    if (jobs.length > 0) {
+      this.#deps.hints.send(dueHint(lanesToPollFor(jobs.map(({ options }) => options))));
+    }
+  }
+}

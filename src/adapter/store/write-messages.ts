@@ -1,0 +1,134 @@
+import { compareTexts } from '../../core/basics/text.ts';
+import type { Micros } from '../../core/basics/time.ts';
+import {
+  InvalidMessageError,
+  MessageContractError,
+  MessageRefusedError,
+  outboxDifferences,
+  type FrozenMessage,
+} from '../../core/messages/message.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import { insertOutboxMessages, readOutboxMessages, type NewMessage } from '../sql/outbox.ts';
+import type { Session } from '../sql/session.ts';
+import type { Raw } from '../sql/statement.ts';
+
+/** A message with its creation time, which orders it among the messages with the same ordering key (`key`). */
+export interface PendingMessage extends FrozenMessage {
+  readonly createdAt: Micros;
+}
+
+type StoredMessage = Pick<FrozenMessage, 'id' | 'name' | 'version' | 'destination' | 'documentSha256'>;
+export type SendingDialect = Pick<SqlDialect, 'newestOfKeys' | 'locksDuplicates' | 'maxDocumentBytes' | 'rowLock'>;
+type Sending = Pick<Session, 'tables' | 'write' | 'isTransaction'> & {
+  readonly dialect: SendingDialect;
+};
+
+const batchSize = 100;
+const maxTries = 3;
+
+/**
+ * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
+ *
+ * @returns how many were inserted
+ * @throws MessageContractError if the id is already stored with a different message
+ */
+export async function writeMessages(
+  session: Sending,
+  messages: readonly PendingMessage[],
+  now: Micros,
+): Promise<number> {
+  const placed = await orderAfterStored(session, messages, now);
+  // Insert in id order, so that two transactions that add the same messages can't deadlock.
+  placed.sort((a, b) => compareTexts(a.id, b.id));
+
+  let inserted = 0;
+  for (let start = 0; start < placed.length; start += batchSize) {
+    inserted += await write(session, placed.slice(start, start + batchSize));
+  }
+
+  return inserted;
+}
+
+/** @throws InvalidMessageError if the message is too large for the database */
+export function assertStorable({ document }: FrozenMessage, { maxDocumentBytes: max }: SendingDialect): void {
+  if (max !== undefined && Buffer.byteLength(document) > max) {
+    throw new InvalidMessageError('content', `fit into ${max} bytes as JSON, with the id, name and version`);
+  }
+}
+
+/**
+ * @throws MessageContractError unless both are the same message
+ */
+export function assertSameMessage(stored: StoredMessage, given: FrozenMessage): void {
+  const differences = outboxDifferences(stored, given);
+
+  if (differences.length > 0) {
+    throw new MessageContractError(given.id, 'outbox', differences);
+  }
+}
+
+/**
+ * Moves each creation time past the stored messages with the same key, so that clock skew between processes can't
+ * reorder them.
+ */
+async function orderAfterStored(
+  session: Sending,
+  messages: readonly PendingMessage[],
+  now: Micros,
+): Promise<NewMessage[]> {
+  const keys = [...new Set(messages.map(({ key }) => key).filter(key => key !== null))];
+  const newest = new Map<string, Micros>();
+
+  for (let start = 0; start < keys.length; start += batchSize) {
+    const some = keys.slice(start, start + batchSize);
+    for (const { key, createdAt } of await session.dialect.newestOfKeys(session, some)) {
+      newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
+    }
+  }
+
+  return messages.map(message => {
+    const { key, createdAt: added } = message;
+    const createdAt = key === null ? added : Math.max(added, (newest.get(key) ?? -1) + 1);
+    if (key !== null) {
+      newest.set(key, createdAt);
+    }
+
+    // Creation times are strictly increasing, so they may run ahead of the clock. Cap the due time at now, because
+    // nothing would wake the outbox relay (`jobs.relay()`) when the message became due.
+    return { ...message, createdAt, nextSendAt: Math.min(added, now) };
+  });
+}
+
+/**
+ * Where an insert locks the message that it repeats, the relay would wait for the caller's commit, so most duplicates
+ * are found by a read beforehand. The others may be newer than the caller's snapshot, and only a locking read sees them.
+ */
+async function write(session: Sending, messages: readonly NewMessage[]): Promise<number> {
+  const { tables, write, dialect } = session;
+  let missing = dialect.locksDuplicates ? await withoutStored(session, messages) : messages;
+  let inserted = 0;
+
+  for (let tries = 0; missing.length > 0; tries++) {
+    if (tries === maxTries) {
+      throw new MessageRefusedError(missing[0]!.id, 'outbox');
+    }
+
+    const written = new Set((await write(insertOutboxMessages(tables, missing))).map(({ id }) => id));
+    inserted += written.size;
+    const skipped = missing.filter(({ id }) => !written.has(id));
+    // A message that conflicted but no longer exists was pruned in between, so insert it again.
+    missing = await withoutStored(session, skipped, dialect.locksDuplicates && dialect.rowLock);
+  }
+
+  return inserted;
+}
+
+/** @throws MessageContractError if an id is stored with a different message */
+async function withoutStored({ tables, write }: Sending, messages: readonly NewMessage[], lock?: Raw) {
+  const ids = messages.map(({ id }) => id);
+  const rows = ids.length === 0 ? [] : await write(readOutboxMessages(tables, ids, lock));
+  const stored = new Map((rows as unknown as StoredMessage[]).map(row => [row.id, row]));
+  messages.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
+
+  return messages.filter(({ id }) => !stored.has(id));
+}
