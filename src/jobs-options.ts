@@ -2,14 +2,12 @@ import type { EntityManager } from '@mikro-orm/core';
 import { knownExecutorOptions, type ExecutorOptions as Options } from './core/attempts/executor-options.ts';
 import type { RegisteredHandler } from './core/attempts/handler.ts';
 import type { JobMiddleware } from './core/attempts/middleware.ts';
-import { checkedClock, systemClock, type Clock } from './core/basics/clock.ts';
+import { checkedClock, SettableClock, systemClock, type Clock } from './core/basics/clock.ts';
 import { timerMs, type Duration } from './core/basics/duration.ts';
 import { InvalidOptionError } from './core/basics/errors.ts';
-import { guardedLogger } from './core/basics/guarded-logger.ts';
+import { checkedLogger, consoleLogger, guardedLogger, type Logger } from './core/basics/logger.ts';
 import { checkKnown } from './core/basics/known-options.ts';
-import { checkedLogger, consoleLogger, type Logger } from './core/basics/logger.ts';
-import { SettableClock } from './core/basics/settable-clock.ts';
-import type { TraceHook } from './core/job/tracing.ts';
+import type { TraceHook } from './core/job/submission.ts';
 import type { Telemetry } from './core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './unit-of-work/options.ts';
 

@@ -1,13 +1,13 @@
 import { assert } from './assert.ts';
 import type { Attempt, AttemptRef, Settlement } from '../core/contracts/attempt.ts';
-import { defineJob } from '../core/job/defining/define-job.ts';
+import { defineJob } from '../core/job/define-job.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { RecurringUpsert } from '../core/contracts/recurring-store.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import type { JobState } from '../core/job/states.ts';
 import type { SettleAnswer } from '../core/contracts/job-store.ts';
 import type { Submission } from '../core/job/submission.ts';
-import type { Micros } from '../core/basics/time.ts';
+import type { Micros } from '../core/basics/clock.ts';
 import {
   aRecurringJob,
   aSubmission,

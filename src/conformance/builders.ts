@@ -1,12 +1,12 @@
 import type { Attempt, AttemptRef, Progress, RunningAttempt, Settlement } from '../core/contracts/attempt.ts';
-import { defineJob } from '../core/job/defining/define-job.ts';
+import { defineJob } from '../core/job/define-job.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { Firing, RecurringUpsert } from '../core/contracts/recurring-store.ts';
 import type { ClaimRequest, ExecutorRegistration, ProgressReport } from '../core/contracts/job-store.ts';
 import type { OnInterrupt } from '../core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../core/job/submission.ts';
-import type { Micros } from '../core/basics/time.ts';
+import type { Micros } from '../core/basics/clock.ts';
 
 // Builders with defaults for a store's inputs, so that a conformance test specifies only the fields that matter.
 

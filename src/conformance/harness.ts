@@ -2,7 +2,7 @@ import type { AttemptRef } from '../core/contracts/attempt.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
-import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';

@@ -1,6 +1,6 @@
 import type { AttemptRef } from '../core/contracts/attempt.ts';
 import type { ClaimKeyAnswer } from '../core/contracts/idempotency-store.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { Handle } from './harness.ts';
 import type { ManualClock } from './manual-clock.ts';
 

@@ -1,5 +1,4 @@
-import type { Clock } from '../core/basics/clock.ts';
-import { dateOf, microsOf, microsOfMs, type Micros } from '../core/basics/time.ts';
+import { dateOf, microsOf, microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 
 /** A fake clock that moves only when it is told to. Every store under test reads the time from one. */
 export class ManualClock implements Clock {

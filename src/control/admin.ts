@@ -9,15 +9,19 @@ import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import type { AuditFilter } from '../core/contracts/audit-queries.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
-import type { ExecutorSnapshot } from '../core/contracts/queries/job-queries.ts';
-import type { BoundedCount, Lane } from '../core/contracts/queries/lane-queries.ts';
-import { maxCount, type StateCounts } from '../core/contracts/queries/state-counts.ts';
+import {
+  maxCount,
+  type BoundedCount,
+  type ExecutorSnapshot,
+  type JobFilter,
+  type Lane,
+  type StateCounts,
+} from '../core/contracts/job-queries.ts';
 import type { MessagePageOptions } from './messages/message-pages.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
 import { recurringPage, type RecurringPage, type RecurringPageOptions } from './recurring/recurring-page.ts';
 import { lagOf, type QueueLag } from './monitoring/queue-lag.ts';
-import type { Statistics } from '../core/contracts/queries/statistics-queries.ts';
+import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { statisticsOf, type StatisticsOptions } from './monitoring/statistics.ts';

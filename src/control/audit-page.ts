@@ -1,9 +1,8 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { dateOf } from '../core/basics/time.ts';
+import { dateOf } from '../core/basics/clock.ts';
 import { auditActions, type AuditEntry, type AuditFilter } from '../core/contracts/audit-queries.ts';
-import { asOption, checkedInstant, checkedInteger } from '../core/job/option-checks.ts';
-import { checkedScope } from '../core/job/scope.ts';
+import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import { checkedList, type MessagePageOptions } from './messages/message-pages.ts';
 import type { Store } from '../core/contracts/store.ts';
 

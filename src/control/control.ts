@@ -7,11 +7,11 @@ import { checkedFilter, filterFieldsInScope } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { asOption } from '../core/job/option-checks.ts';
+import { asOption, checkedId } from '../core/job/option-checks.ts';
 import { recurringControlOf, type RecurringControl, type RecurringWrites } from './recurring/recurring-control.ts';
 import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters/dead-letters.ts';
 import type { Duration } from '../core/basics/duration.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../core/contracts/job-queries.ts';
 import { jobControlOf, type JobControl, type SingleJobs } from './jobs/job-control.ts';
 import {
   checkedResultDefinition,
@@ -19,9 +19,7 @@ import {
   type AnyResultDefinition,
   type JobResult,
 } from '../core/job/definition.ts';
-import type { JobFamily } from '../core/job/job-details.ts';
-import type { JobSnapshot } from '../core/job/snapshot.ts';
-import { checkedId } from '../core/job/submission-checks.ts';
+import type { JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { warnOfUndefined } from './jobs/undefined-filter.ts';
 import { waitForEnd, waitForResult } from './jobs/wait.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';

@@ -1,10 +1,7 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { sha256 } from '../core/basics/sha256.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
-import type { ListPosition } from '../core/contracts/queries/job-queries.ts';
-import type { JobOrder, SearchPosition } from '../core/contracts/queries/operator-queries.ts';
-import { isStorable } from '../core/basics/text.ts';
+import { isStorable, sha256 } from '../core/basics/text.ts';
+import type { JobFilter, JobOrder, ListPosition, SearchPosition } from '../core/contracts/job-queries.ts';
 
 /** Encodes the position at which a page ended as an opaque, URL-safe cursor. */
 export function cursorOf({ createdAt, scope, id }: ListPosition): string {

@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import type { JobCount } from '../core/contracts/queries/job-queries.ts';
+import type { JobCount } from '../core/contracts/job-queries.ts';
 import { activeStates } from '../core/job/states.ts';
 import { summed } from './jobs/job-counts.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';

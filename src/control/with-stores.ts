@@ -1,11 +1,10 @@
 import type { Logger } from '../core/basics/logger.ts';
-import type { InboxQueries } from '../core/contracts/messages/inbox-queries.ts';
-import type { OutboxQueries } from '../core/contracts/messages/outbox-queries.ts';
+import type { InboxQueries, OutboxQueries } from '../core/contracts/messages.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
-import type { EventEmitter } from '../core/events/emit-job-events.ts';
-import type { MessagingProblems } from '../core/events/messaging-problems.ts';
+import type { EventEmitter } from '../core/events/event-stream.ts';
+import type { MessagingProblems } from '../core/events/problems.ts';
 import type { RecurringAdminStore, Store } from '../core/contracts/store.ts';
-import type { LimitKeyStore } from '../core/contracts/queries/limit-queries.ts';
+import type { LimitKeyStore } from '../core/contracts/limits.ts';
 
 /** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
 export interface ControlStores {

@@ -30,7 +30,7 @@ export { JobQueue, jobQueueSchema } from './job-queue.entity.ts';
 export { JobStatistics, jobStatisticsSchema } from './job-statistics.entity.ts';
 export { JobStep, jobStepSchema } from './job-step.entity.ts';
 export { Job, jobSchema } from './job.entity.ts';
-export { outboxStates, type OutboxState } from '../core/messages/outbox-states.ts';
+export { outboxStates, type OutboxState } from '../core/messages/message.ts';
 export { OutboxMessage, outboxMessageSchema } from './outbox-message.entity.ts';
 export {
   RecurringJob,

@@ -1,5 +1,5 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
-import type { StepKind, StepState } from '../core/job/steps/step.ts';
+import type { StepKind, StepState } from '../core/job/steps.ts';
 import { CheckedStringType } from './checked-string-type.ts';
 import { column } from './column-types.ts';
 import { createIndex } from './create-index.ts';

@@ -1,5 +1,5 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
-import { outboxStates, type OutboxState } from '../core/messages/outbox-states.ts';
+import { outboxStates, type OutboxState } from '../core/messages/message.ts';
 import { check } from './check-constraint.ts';
 import { createIndex } from './create-index.ts';
 import { column } from './column-types.ts';

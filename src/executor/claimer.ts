@@ -1,8 +1,7 @@
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
-import type { Clock } from '../core/basics/clock.ts';
+import type { Clock, Micros } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import type { Micros } from '../core/basics/time.ts';
-import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
+import type { DueLane, DueLanes } from '../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
 import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';

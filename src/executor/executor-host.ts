@@ -1,12 +1,12 @@
 import type { Clock } from '../core/basics/clock.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
-import type { MessagingProblems } from '../core/events/messaging-problems.ts';
+import type { MessagingProblems } from '../core/events/problems.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
-import type { JobQueries } from '../core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../core/contracts/job-queries.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';

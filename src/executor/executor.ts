@@ -1,4 +1,5 @@
 import {
+  checkRetentionCovers,
   resolveExecutorOptions,
   type ExecutorOptions,
   type ResolvedExecutorOptions,
@@ -11,17 +12,16 @@ import type { ClaimsByQueue } from '../core/contracts/store.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import { checkedMiddleware, type JobMiddleware } from '../core/attempts/middleware.ts';
 import type { ExecutorHost, RunningHost } from './executor-host.ts';
-import { guardedLogger } from '../core/basics/guarded-logger.ts';
+import { guardedLogger } from '../core/basics/logger.ts';
 import { HandlerList } from './attempts/handler-list.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
 import { ConnectionBudget, reservedConnections } from '../core/loops/connection-budget.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
-import { detachedBy } from '../core/telemetry/measured.ts';
+import { detachedBy } from '../core/telemetry/telemetry.ts';
 import { IdleRun, type RunUntilIdleOptions, type RunUntilIdleResult } from './idle-run.ts';
 import { finalWritesMs } from './shutdown.ts';
 import { StartedExecutor } from './started-executor.ts';
-import { checkRetentionCovers } from '../core/attempts/retention.ts';
 
 /**
  * An executor (worker) runs jobs from `start()` until `stop()`. It can be restarted.

@@ -1,5 +1,4 @@
-import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
-import type { DueLaterHint, StoreHint } from '../core/contracts/store-hint.ts';
+import type { DueLane, DueLanes, DueLaterHint, StoreHint } from '../core/contracts/claims.ts';
 import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { Maintenance } from './maintenance/maintenance.ts';
 import type { Scheduler } from './maintenance/scheduler.ts';

@@ -1,6 +1,6 @@
 import type { Duration } from '../core/basics/duration.ts';
 import { ExecutorStalledError } from '../core/basics/errors.ts';
-import type { DueLanes } from '../core/contracts/due-lane.ts';
+import type { DueLanes } from '../core/contracts/claims.ts';
 import type { SettleAnswer } from '../core/contracts/job-store.ts';
 import type { PollAnswer } from '../core/contracts/store.ts';
 import type { Ended } from './attempts/attempt-events.ts';

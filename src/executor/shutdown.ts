@@ -1,6 +1,6 @@
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import { longestTimerMs } from '../core/basics/duration.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { RunningAttempt } from './attempts/running-attempt.ts';
 import type { RunningAttempts } from './attempts/running-attempts.ts';

@@ -1,5 +1,5 @@
 import type { Attempt } from '../core/contracts/attempt.ts';
-import type { DueLane, DueLanes } from '../core/contracts/due-lane.ts';
+import type { DueLane, DueLanes } from '../core/contracts/claims.ts';
 import type { ClaimAnswer } from '../core/contracts/job-store.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
@@ -11,7 +11,7 @@ import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
 import { Claimer } from './claimer.ts';
 import { LeaseKeeper } from './maintenance/lease-keeper.ts';
 import { emitStarted, logUndecided } from './attempts/attempt-events.ts';
-import { runDetached } from '../core/loops/run-detached.ts';
+import { runDetached } from '../core/loops/async-context.ts';
 import { handleNotification } from './handle-notification.ts';
 import { Poller } from './claims/poller.ts';
 import { ProblemPublisher } from './maintenance/problem-publisher.ts';
@@ -26,7 +26,7 @@ import { maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { Slots, type SharedPool } from './claims/slots.ts';
 import { reservedConnections } from '../core/loops/connection-budget.ts';
 import { StallWatch } from './attempts/stall-watch.ts';
-import { sleep } from '../core/loops/sleep.ts';
+import { sleep } from '../core/loops/waiting.ts';
 import type { IdleRun } from './idle-run.ts';
 import { Shutdown } from './shutdown.ts';
 

@@ -1,9 +1,7 @@
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
-import type { Conditional, ReturnAnswer } from '../core/contracts/bulk-changes.ts';
-import type { CancelAnswer, RetryAnswer } from '../core/contracts/operator-answers.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
-import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/operator-queries.ts';
+import type { CancelAnswer, Conditional, RetryAnswer, ReturnAnswer } from '../core/contracts/operator-actions.ts';
+import type { JobFilter, SearchAnswer, SearchRequest } from '../core/contracts/job-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { StoredResult } from '../core/job/result.ts';
 import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';

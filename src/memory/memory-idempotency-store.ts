@@ -1,9 +1,8 @@
 import type { AttemptRef } from '../core/contracts/attempt.ts';
-import type { Clock } from '../core/basics/clock.ts';
+import type { Clock, Micros } from '../core/basics/clock.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { uniqueHash } from '../core/job/scope.ts';
-import type { Micros } from '../core/basics/time.ts';
+import { uniqueHash } from '../core/job/option-checks.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { StoredKey } from './tables/stored-key.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';

@@ -1,24 +1,23 @@
-import type { Clock } from '../core/basics/clock.ts';
-import type { FailureReason } from '../core/job/failure-reason.ts';
+import type { Clock, Micros } from '../core/basics/clock.ts';
+import type { FailureReason } from '../core/job/states.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { noteOfCall } from '../core/stores/audit-note.ts';
 import type { AuditAnswer, BulkCall } from '../core/contracts/audit-queries.ts';
-import type { PeriodCounts } from '../core/contracts/queries/statistics-queries.ts';
-import type { Micros } from '../core/basics/time.ts';
+import type { PeriodCounts } from '../core/contracts/statistics-queries.ts';
 import type { AuditLog } from './tables/audit-log.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
 import type {
   Backlog,
   ExecutorSnapshot,
   JobCount,
+  JobFilter,
   JobQueries,
   ListedJob,
   ListPosition,
   ReasonCount,
-} from '../core/contracts/queries/job-queries.ts';
-import type { SearchAnswer, SearchRequest } from '../core/contracts/queries/operator-queries.ts';
-import type { JobDetails, JobFamily } from '../core/job/job-details.ts';
-import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
+  SearchAnswer,
+  SearchRequest,
+} from '../core/contracts/job-queries.ts';
+import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import { groupBy } from './tables/group-by.ts';
 import { MemoryLaneQueries } from './memory-lane-queries.ts';

@@ -1,16 +1,17 @@
-import type { Clock } from '../core/basics/clock.ts';
+import { dateOf, type Clock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import { dateOf } from '../core/basics/time.ts';
-import type { JobFilter } from '../core/contracts/queries/job-filter.ts';
-import type {
-  AwaitedParent,
-  BoundedCount,
-  Lane,
-  LaneList,
-  LaneQueries,
-} from '../core/contracts/queries/lane-queries.ts';
-import { boundedCountOf, type StateCountFilter, type StateCounts } from '../core/contracts/queries/state-counts.ts';
+import {
+  boundedCountOf,
+  type AwaitedParent,
+  type BoundedCount,
+  type JobFilter,
+  type Lane,
+  type LaneList,
+  type LaneQueries,
+  type StateCountFilter,
+  type StateCounts,
+} from '../core/contracts/job-queries.ts';
 import { jobStates, type JobState } from '../core/job/states.ts';
 import { byClaimOrder } from './operations/claim-due-jobs.ts';
 import { isActive } from './operations/executors.ts';

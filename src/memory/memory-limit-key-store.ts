@@ -1,7 +1,6 @@
-import type { Clock } from '../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type {
   DefinedLimit,
   DueKey,
@@ -11,11 +10,10 @@ import type {
   LaneName,
   LimitKeyStore,
   StartQuestion,
-} from '../core/contracts/queries/limit-queries.ts';
+} from '../core/contracts/limits.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { definedLimits } from '../core/stores/executor-metadata.ts';
-import { maxSkewMs } from '../core/stores/key-capacity.ts';
-import { defaultKeySettings, isConfigured, noteOfKeyChange } from '../core/stores/limit-keys.ts';
+import { defaultKeySettings, isConfigured, maxSkewMs, noteOfKeyChange } from '../core/stores/limit-keys.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { byClaimOrder } from './operations/claim-due-jobs.ts';
 import { KeyCapacities } from './operations/key-capacities.ts';

@@ -1,7 +1,6 @@
-import type { Clock } from '../core/basics/clock.ts';
+import { dateOf, type Clock } from '../core/basics/clock.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import { noteOf, type AuditNote } from '../core/stores/audit-note.ts';
-import { dateOf } from '../core/basics/time.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import type { MemoryDatabase, StoredQueue } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';

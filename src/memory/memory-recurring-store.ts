@@ -1,4 +1,4 @@
-import type { Clock, CreationClock } from '../core/basics/clock.ts';
+import type { Clock, CreationClock, Micros } from '../core/basics/clock.ts';
 import { noteOf, type AuditNote } from '../core/stores/audit-note.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
@@ -12,13 +12,12 @@ import type {
 } from '../core/contracts/recurring-store.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { activeStates } from '../core/job/states.ts';
-import type { Micros } from '../core/basics/time.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import { insertOrGet } from './operations/insert-or-get.ts';
 import { keyOf } from './tables/keys.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
-import { isDeclared } from '../core/recurring/declared-schedule.ts';
+import { isDeclared } from '../core/recurring/recurring-options.ts';
 import { occurrencesOf } from '../core/recurring/occurrences-of.ts';
 import { snapshotOf } from './tables/snapshots.ts';
 import type { StoredJob } from './tables/stored-job.ts';

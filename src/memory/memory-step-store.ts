@@ -1,17 +1,19 @@
-import type { CreationClock } from '../core/basics/clock.ts';
+import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { byteLength } from '../core/basics/text.ts';
-import type { Micros } from '../core/basics/time.ts';
 import type { AttemptRef } from '../core/contracts/attempt.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../core/contracts/step-store.ts';
 import {
   batchCountsOf,
   exceededLimit,
   signalRefusal,
+  type BatchCounts,
+  type Checkpoint,
+  type SignalAnswer,
   type SignalLimit,
   type StepUsage,
-} from '../core/job/steps/step-rules.ts';
-import type { BatchCounts, Checkpoint, SignalAnswer, StoredStep } from '../core/job/steps/step.ts';
+  type StoredStep,
+} from '../core/job/steps.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { wakeJob } from './operations/wake-jobs.ts';

@@ -1,9 +1,9 @@
 import { jobNotificationsOnly } from '../core/stores/notification-channel.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import type { SettableClock } from '../core/basics/settable-clock.ts';
+import type { SettableClock } from '../core/basics/clock.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
-import type { StoreHint } from '../core/contracts/store-hint.ts';
+import type { StoreHint } from '../core/contracts/claims.ts';
 import type { StagedText, TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStores } from './memory-stores.ts';

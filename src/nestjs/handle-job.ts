@@ -3,10 +3,11 @@ import { systemClock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkDefinition, type AnyDefinition, type PayloadInput } from '../core/job/definition.ts';
-import { hasSteps } from '../core/job/steps/step-definition.ts';
-import { declaredSchedule, type DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
+import { hasSteps } from '../core/job/steps.ts';
 import {
+  declaredSchedule,
   scheduleOptions,
+  type DeclaredSchedule,
   type RecurringIntervalOptions,
   type RecurringOptions,
 } from '../core/recurring/recurring-options.ts';

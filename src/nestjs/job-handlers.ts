@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
-import { declaredBy, withSchedule } from '../core/recurring/declared-schedule.ts';
+import { declaredBy, withSchedule } from '../core/recurring/recurring-options.ts';
 import type { Jobs } from '../jobs.ts';
 import type { DiscoveredMethod } from './discover-methods.ts';
 import type { JobMethodMetadata } from './method-metadata.ts';

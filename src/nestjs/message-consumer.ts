@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { settlesWithin } from '../core/loops/sleep.ts';
+import { settlesWithin } from '../core/loops/waiting.ts';
 import type { Jobs } from '../jobs.ts';
 import type { RunningConsumer } from '../transports/consumer.ts';
 import type { HandleMessage } from '../transports/message-handler.ts';

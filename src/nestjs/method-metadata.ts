@@ -1,6 +1,6 @@
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import type { DeclaredSchedule } from '../core/recurring/declared-schedule.ts';
+import type { DeclaredSchedule } from '../core/recurring/recurring-options.ts';
 
 /** The metadata that `@HandleJob` or `@ConsumeMessage` records for a method. */
 export type MethodMetadata = JobMethodMetadata | ConsumerMethodMetadata;

@@ -1,6 +1,6 @@
 import { isJobsError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 
 /** An executor (worker), outbox relay or message consumer. Its start may fail while its database or broker is down. */
 export interface Startable {

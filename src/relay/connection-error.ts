@@ -1,4 +1,4 @@
-import { withCauses } from '../core/basics/with-causes.ts';
+import { withCauses } from '../core/basics/error-text.ts';
 
 const codes =
   /^(ECONN(REFUSED|RESET|ABORTED)|E(HOST|NET)(UNREACH|DOWN)|ENOTFOUND|EAI_AGAIN|ETIMEDOUT|EPIPE|UND_ERR_(CONNECT_TIMEOUT|SOCKET))$/;

@@ -1,5 +1,5 @@
-import { dateOf, type Micros } from '../core/basics/time.ts';
-import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
+import { dateOf, type Micros } from '../core/basics/clock.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { errorText } from '../core/basics/error-text.ts';
 import { cutToBytes, storable } from '../core/basics/text.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
-import { classify } from '../core/attempts/classification.ts';
-import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
+import { microsOfMs, type Micros } from '../core/basics/clock.ts';
+import { classify } from '../core/attempts/settlement.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import { retryDelayMs } from '../core/job/retry-policy.ts';
 import type { Delivery } from './publish-batch.ts';
 import type { ResolvedRelayOptions } from './relay-options.ts';

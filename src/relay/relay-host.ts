@@ -1,8 +1,8 @@
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import type { OutboxStore } from '../core/contracts/messages/outbox-store.ts';
+import type { OutboxStore } from '../core/contracts/messages.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
-import type { MessagingProblems } from '../core/events/messaging-problems.ts';
+import type { MessagingProblems } from '../core/events/problems.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 

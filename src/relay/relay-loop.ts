@@ -1,12 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { uptime } from '../core/basics/clock.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
-import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/messages/outbox-store.ts';
-import { Backoff } from '../core/loops/backoff.ts';
-import { nextTurn } from '../core/loops/next-turn.ts';
+import { microsOfMs, uptime, type Micros } from '../core/basics/clock.ts';
+import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/messages.ts';
+import { Backoff, nextTurn, sleep, WakeUp } from '../core/loops/waiting.ts';
 import { isStatementTimeout } from '../core/loops/prune-batches.ts';
-import { sleep } from '../core/loops/sleep.ts';
-import { WakeUp } from '../core/loops/wake-up.ts';
 import type { RelayHost } from './relay-host.ts';
 import type { ResolvedRelayOptions } from './relay-options.ts';
 import type { RelayStatus } from './relay-status.ts';

@@ -1,9 +1,6 @@
-import { uptime } from '../core/basics/clock.ts';
-import { msBetween } from '../core/basics/time.ts';
-import type { MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
-import { LoopHealth } from '../core/events/loop-health.ts';
-import type { ProblemReporter } from '../core/events/messaging-problems.ts';
-import { errorKind } from '../core/events/problems.ts';
+import { msBetween, uptime } from '../core/basics/clock.ts';
+import type { MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
+import { errorKind, LoopHealth, type ProblemReporter } from '../core/events/problems.ts';
 import type { RelayHost } from './relay-host.ts';
 
 const logWindowMs = 60_000;

@@ -1,11 +1,11 @@
-import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
+import { dateOf, microsOfMs, type Micros } from '../core/basics/clock.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { CloseWatch } from '../core/loops/close-watch.ts';
-import { runDetached } from '../core/loops/run-detached.ts';
+import { runDetached } from '../core/loops/async-context.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
-import { detachedBy } from '../core/telemetry/measured.ts';
+import { detachedBy } from '../core/telemetry/telemetry.ts';
 import { RelayLoop } from './relay-loop.ts';
 import type { RelayHost } from './relay-host.ts';
 import { resolveRelayOptions, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';

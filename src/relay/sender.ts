@@ -1,12 +1,11 @@
 import { unpackTraceState } from '../core/basics/baggage.ts';
 import { shown } from '../core/basics/errors.ts';
-import { microsOfMs } from '../core/basics/time.ts';
-import { sha256 } from '../core/basics/sha256.ts';
-import { classify } from '../core/attempts/classification.ts';
-import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages/outbox-store.ts';
+import { microsOfMs } from '../core/basics/clock.ts';
+import { sha256 } from '../core/basics/text.ts';
+import { classify } from '../core/attempts/settlement.ts';
+import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import { contentOf } from '../core/messages/message.ts';
-import { rejectsOnlyInOutage } from '../core/messages/outage-only.ts';
-import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';
+import { rejectsOnlyInOutage, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
 import { BatchSize } from './batch-size.ts';
 import { isConnectionError } from './connection-error.ts';
 import { groupsOf } from './groups.ts';

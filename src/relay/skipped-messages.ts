@@ -1,6 +1,5 @@
-import { uptime } from '../core/basics/clock.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
-import { Backoff } from '../core/loops/backoff.ts';
+import { microsOfMs, uptime, type Micros } from '../core/basics/clock.ts';
+import { Backoff } from '../core/loops/waiting.ts';
 
 const firstDelayMs = 1000;
 const longestDelayMs = 60_000;

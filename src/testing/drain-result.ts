@@ -1,6 +1,6 @@
 import type { KeyReason } from '../control/limits/key-reason.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import type { Micros } from '../core/basics/time.ts';
+import type { Micros } from '../core/basics/clock.ts';
 
 /** The error of a failed attempt, whether or not its job is retried. */
 export interface DrainError extends JobKey {

@@ -1,10 +1,8 @@
 import { KeyReader } from '../control/limits/key-reader.ts';
 import { keyReason, type KeyReason } from '../control/limits/key-reason.ts';
-import type { Clock } from '../core/basics/clock.ts';
-import { microsOf } from '../core/basics/time.ts';
-import type { LimitedDefinition } from '../core/contracts/limit-store.ts';
-import type { JobQueries, ListPosition } from '../core/contracts/queries/job-queries.ts';
-import type { DefinedLimit } from '../core/contracts/queries/limit-queries.ts';
+import { microsOf, type Clock } from '../core/basics/clock.ts';
+import type { DefinedLimit, LimitedDefinition } from '../core/contracts/limits.ts';
+import type { JobQueries, ListPosition } from '../core/contracts/job-queries.ts';
 import type { TestStores } from '../core/contracts/test-bench.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 

@@ -1,7 +1,7 @@
 import type { Attempt, Settlement } from '../core/contracts/attempt.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import { defaultAbortGraceMs } from '../core/attempts/executor-options.ts';
-import type { Outcome } from '../core/attempts/outcome.ts';
+import type { Outcome } from '../core/attempts/settlement.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';

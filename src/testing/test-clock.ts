@@ -1,7 +1,14 @@
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import type { SettableClock } from '../core/basics/settable-clock.ts';
-import { dateOf, earliestInstant, latestInstant, microsOf, microsOfMs, type Micros } from '../core/basics/time.ts';
+import {
+  dateOf,
+  earliestInstant,
+  latestInstant,
+  microsOf,
+  microsOfMs,
+  type Micros,
+  type SettableClock,
+} from '../core/basics/clock.ts';
 
 /** The fake clock of one `Jobs` instance. It is frozen until you move it. */
 export class TestClock {

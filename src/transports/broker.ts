@@ -1,6 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { outageOnly } from '../core/messages/outage-only.ts';
-import type { Transport } from '../core/messages/transport.ts';
+import { outageOnly, type Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
 import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 

@@ -1,11 +1,10 @@
 import { setMaxListeners } from 'node:events';
 import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { messagingProblemsOf } from '../core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../core/events/problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
-import { Backoff } from '../core/loops/backoff.ts';
-import { runDetached } from '../core/loops/run-detached.ts';
-import { settlesWithin, sleep } from '../core/loops/sleep.ts';
+import { Backoff, settlesWithin, sleep } from '../core/loops/waiting.ts';
+import { runDetached } from '../core/loops/async-context.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import type { Unit } from '../unit-of-work/unit.ts';

@@ -1,14 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import type { Session } from '../adapter/sql/session.ts';
 import type { Command, Row } from '../adapter/sql/statement.ts';
-import type { Clock } from '../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import {
   inboxDifferences,
   MessageContractError,
   MessageRefusedError,
   type Delivery,
 } from '../core/messages/message.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
 import type { InboxState } from '../entities/index.ts';
 import {
   completeReceipt,

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { withAcquireTimeout } from '../adapter/connection/run.ts';
 import { errorText, loggableError } from '../core/basics/error-text.ts';
 import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
-import { dateOf, microsOfMs, type Micros } from '../core/basics/time.ts';
+import { dateOf, microsOfMs, type Micros } from '../core/basics/clock.ts';
 import { baggageIn, traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
 import type { PermitRequest } from '../core/loops/connection-budget.ts';
 import { anySignal } from './unit-transactions.ts';

@@ -1,5 +1,5 @@
 import type { Logger } from '../core/basics/logger.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
 import type { Receipt } from '../adapter/sql/inbox.ts';

@@ -1,13 +1,13 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
-import { nextTurn } from '../core/loops/next-turn.ts';
+import { nextTurn } from '../core/loops/waiting.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
 import { deleteReceipts } from '../adapter/sql/inbox.ts';
 import type { Message } from '../core/messages/message.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { microsOfMs, type Micros } from '../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { brokerCall, inboxAccess, type BrokerCall } from './broker-call.ts';

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { withAcquireTimeout } from '../adapter/connection/run.ts';
 import { CreationClock } from '../core/basics/clock.ts';
 import { AmbientTransactionError } from '../core/basics/errors.ts';
-import { AsyncVariable } from '../core/loops/async-variable.ts';
+import { AsyncVariable } from '../core/loops/async-context.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { UnitRolledBackError } from './errors.ts';
 import { Frame } from './frame.ts';

@@ -1,6 +1,6 @@
-import { classify } from '../core/attempts/classification.ts';
+import { classify } from '../core/attempts/settlement.ts';
 import { retryDelayMs } from '../core/job/retry-policy.ts';
-import { latestInstant, microsOfMs, type Micros } from '../core/basics/time.ts';
+import { latestInstant, microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
 
 /** What happens to an incoming message after its `jobs.unitOfWork.consume()` callback has thrown. */

@@ -1,10 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { hintsOf, payloadOf } from '../../src/adapter/notifications/notifications.ts';
-import { latestInstant } from '../../src/core/basics/time.ts';
-import type { NotifiedLane } from '../../src/core/contracts/due-lane.ts';
-import type { Hint } from '../../src/core/contracts/store-hint.ts';
-import { checkedName, checkedPriority } from '../../src/core/job/submission-checks.ts';
-import { dueLanesOf } from '../../src/core/stores/due-lanes.ts';
+import { latestInstant } from '../../src/core/basics/clock.ts';
+import type { Hint, NotifiedLane } from '../../src/core/contracts/claims.ts';
+import { checkedName, checkedPriority } from '../../src/core/job/option-checks.ts';
+import { dueLanesOf } from '../../src/core/stores/claim-rules.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 
 const lane = { queue: 'mails', name: 'mail.send', version: '1', priority: 0, count: 1, since: 10, until: 20 };

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { runnerOf } from '../../src/adapter/sql/statement.ts';
 import { Notifications } from '../../src/adapter/notifications/notifications.ts';
-import { nextTurn } from '../../src/core/loops/next-turn.ts';
+import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { Log } from '../executor/support/log.ts';
 
 test('a process that keeps committing sends one notification per ten milliseconds', async () => {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { QueryTooSlowError } from '../../src/core/contracts/control-errors.ts';
+import { QueryTooSlowError } from '../../src/core/contracts/operator-actions.ts';
 import { sql } from '../../src/adapter/sql/statement.ts';
 import { withStatementTimeout } from '../../src/adapter/connection/sessions.ts';
 import { postgresqlDialect } from '../../src/adapter/sql/postgresql/postgresql-dialect.ts';

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { jetstreamManager, type ConsumerConfig, type JetStreamManager } from '@nats-io/jetstream';
 import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { nats, type Nats, type RunningConsumer } from '../../src/transports/nats/index.ts';
 import { Log } from '../executor/support/log.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { connect, type ChannelModel, type ConfirmChannel, type ConsumeMessage } from 'amqplib';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { jobEntities, Jobs, SnoozeError, type Message, type UnitOfWorkOptions } from '../../src/index.ts';
 import { rabbitmqConsumer, type RabbitmqConsumerOptions } from '../../src/transports/rabbitmq/consumer.ts';
 import type { RunningConsumer } from '../../src/transports/rabbitmq/index.ts';

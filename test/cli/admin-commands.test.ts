@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { declaredMetadata } from '../../src/core/recurring/declared-schedule.ts';
+import { declaredMetadata } from '../../src/core/recurring/recurring-options.ts';
 import { anExecutor, aSubmission, sendMail, useJobs } from '../support/builders.ts';
 import { aMessage } from '../relay/world.ts';
 import { Operator } from './support/operator.ts';

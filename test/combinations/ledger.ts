@@ -1,6 +1,5 @@
 import type { JobKey } from '../../src/core/basics/job-key.ts';
-import type { JobDetails } from '../../src/core/job/job-details.ts';
-import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
+import type { JobDetails, JobSnapshot } from '../../src/core/job/snapshot.ts';
 import { isFinished, type JobState } from '../../src/core/job/states.ts';
 import type { Jobs } from '../../src/index.ts';
 import { labelOf } from '../conformance/sequences/store-runner.ts';

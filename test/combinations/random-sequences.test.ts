@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals';
-import type { PrunesLimitKeys } from '../../src/core/contracts/queries/limit-queries.ts';
+import type { PrunesLimitKeys } from '../../src/core/contracts/limits.ts';
 import { forEachDatabase, StepWorld } from '../steps/support.ts';
 import { required } from './coverage.ts';
 import { Sequence } from './sequence.ts';

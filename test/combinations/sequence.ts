@@ -1,6 +1,6 @@
 import { expect } from '@jest/globals';
 import * as build from '../../src/conformance/builders.ts';
-import { dateOf } from '../../src/core/basics/time.ts';
+import { dateOf } from '../../src/core/basics/clock.ts';
 import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { finishedStates, type JobState } from '../../src/core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';

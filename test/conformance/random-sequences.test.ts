@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { isDeepStrictEqual } from 'node:util';
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import type { ClaimAnswer, ProgressAnswer, ResolveAnswer, SettleAnswer } from '../../src/core/contracts/job-store.ts';
-import type { FamilyAnswer } from '../../src/core/contracts/bulk-changes.ts';
+import type { FamilyAnswer } from '../../src/core/contracts/operator-actions.ts';
 import type { StageResult } from '../../src/core/job/snapshot.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { memoryHarness } from './memory-harness.ts';

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { AuditEntry, AuditFilter } from '../../src/core/contracts/audit-queries.ts';
 import { SchemaMissingError } from '../../src/core/basics/errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { ManualClock } from '../support/builders.ts';

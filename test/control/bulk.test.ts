@@ -4,7 +4,7 @@ import { controlOf } from '../../src/control/control.ts';
 import { deadLettersOf } from '../../src/control/dead-letters/dead-letters.ts';
 import type { ControlStores, WithStores } from '../../src/control/with-stores.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../src/core/contracts/job-queries.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';

@@ -4,7 +4,7 @@ import { systemClock } from '../../src/core/basics/clock.ts';
 import type { ControlStores, WithStores } from '../../src/control/with-stores.ts';
 import type { QueueStore } from '../../src/core/contracts/queue-store.ts';
 import { controlOf } from '../../src/control/control.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
 

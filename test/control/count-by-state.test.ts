@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { InvalidOptionError, type JobFilter, type StateCounts } from '../../src/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';

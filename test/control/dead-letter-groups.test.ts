@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { errorPattern } from '../../src/control/dead-letters/dead-letter-groups.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { FailureReason } from '../../src/core/job/failure-reason.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import type { FailureReason } from '../../src/core/job/states.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral } from '../processes/support/several.ts';
 

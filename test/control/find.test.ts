@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobsById } from '../../src/control/control.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';

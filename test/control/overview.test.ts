@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Jobs, PermanentError, type Health, type Problem } from '../../src/index.ts';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { JobsHealth } from '../../src/nestjs/jobs-health.ts';
 import { Operator } from '../cli/support/operator.ts';

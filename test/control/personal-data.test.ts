@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral } from '../processes/support/several.ts';
 

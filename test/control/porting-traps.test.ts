@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { Log } from '../executor/support/log.ts';

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { cursorOf } from '../../src/control/cursor.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import type { JobFilter } from '../../src/core/contracts/job-queries.ts';
 import { WaitTimeoutError } from '../../src/control/jobs/wait.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';

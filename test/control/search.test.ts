@@ -1,8 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { FailureReason } from '../../src/core/job/failure-reason.ts';
-import type { JobFilter } from '../../src/core/contracts/queries/job-filter.ts';
-import type { JobOrder } from '../../src/core/contracts/queries/operator-queries.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import type { FailureReason } from '../../src/core/job/states.ts';
+import type { JobFilter, JobOrder } from '../../src/core/contracts/job-queries.ts';
 import type { PageOptions } from '../../src/control/jobs/job-page.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import type { Submission } from '../../src/core/job/submission.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { useSeveral } from '../processes/support/several.ts';

@@ -1,5 +1,5 @@
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../../src/core/job/retry-policy.ts';
 
 /** 2026-11-30T00:00:00Z in microseconds. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { classify } from '../../src/core/attempts/classification.ts';
+import { classify } from '../../src/core/attempts/settlement.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import {
   KeyInProgressError,

@@ -1,7 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { DefinitionOptions } from '../../src/core/job/defining/definition-options.ts';
+import { defineJob, type DefinitionOptions } from '../../src/core/job/define-job.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 
 const define = (options: unknown) => defineJob<unknown>()(options as DefinitionOptions<string>);

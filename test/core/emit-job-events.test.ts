@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import type { Submission } from '../../src/core/job/submission.ts';

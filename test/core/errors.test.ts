@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { readdirSync, readFileSync } from 'node:fs';
-import * as abortReason from '../../src/core/attempts/abort-reason.ts';
-import * as controlErrors from '../../src/core/contracts/control-errors.ts';
+import * as abortReason from '../../src/core/attempts/handler.ts';
+import * as controlErrors from '../../src/core/contracts/operator-actions.ts';
 import * as coreErrors from '../../src/core/basics/errors.ts';
 import {
   describeKey,
@@ -12,11 +12,11 @@ import {
   JobsError,
 } from '../../src/core/basics/errors.ts';
 import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
-import * as unsupportedDatabase from '../../src/core/basics/unsupported-database-error.ts';
+import * as unsupportedDatabase from '../../src/core/basics/errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
-import * as stepError from '../../src/core/job/steps/step-error.ts';
+import * as stepError from '../../src/core/job/steps.ts';
 import * as result from '../../src/core/job/result.ts';
 import * as wait from '../../src/control/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { HandleJob } from '../../src/nestjs/handle-job.ts';
 

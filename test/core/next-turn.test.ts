@@ -2,7 +2,7 @@ import { expect, jest, test } from '@jest/globals';
 
 test('a submit completes even if fake timers were installed when the library was loaded', async () => {
   jest.useFakeTimers();
-  const { defineJob } = await import('../../src/core/job/defining/define-job.ts');
+  const { defineJob } = await import('../../src/core/job/define-job.ts');
   const { jobEntities } = await import('../../src/entities/index.ts');
   const { Jobs } = await import('../../src/jobs.ts');
   jest.useRealTimers();

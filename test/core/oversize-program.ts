@@ -1,5 +1,5 @@
 // Prints the error for each oversize submission. Serializing any of them whole would exhaust a small heap.
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 
 const job = defineJob<unknown>()({ name: 'job' });
 const text = 'x'.repeat(100_000);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import { PayloadInvalidError } from '../../src/core/basics/handler-errors.ts';
 import type { StandardSchema } from '../../src/core/job/standard-schema.ts';

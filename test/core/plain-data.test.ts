@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { jsonText, payloadText } from '../../src/core/job/payload.ts';
-import { isPlainData } from '../../src/core/job/json/plain-data.ts';
+import { isPlainData, jsonText, payloadText } from '../../src/core/job/payload.ts';
 import { forSeeds, Random, resultOrError } from '../support/property.ts';
 
 const maxBytes = 1_000_000;

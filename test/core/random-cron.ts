@@ -1,4 +1,4 @@
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import type { Random } from '../support/property.ts';
 
 interface Field {

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
-import { resolveRetention, type Retention } from '../../src/core/attempts/retention.ts';
+import { resolveRetention, type Retention } from '../../src/core/attempts/executor-options.ts';
 
 const day = 86_400_000;
 

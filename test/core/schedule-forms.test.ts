@@ -2,9 +2,13 @@ import { describe, expect, test } from '@jest/globals';
 import { Cron } from 'croner';
 import { durationMs, type Duration } from '../../src/core/basics/duration.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
-import { expandCron } from '../../src/core/recurring/expand-cron.ts';
-import { formatInterval, intervalSeconds, storedInterval } from '../../src/core/recurring/interval.ts';
-import { Schedule } from '../../src/core/recurring/schedule.ts';
+import {
+  expandCron,
+  formatInterval,
+  intervalSeconds,
+  Schedule,
+  storedInterval,
+} from '../../src/core/recurring/schedule.ts';
 import { forSeeds, resultOrError } from '../support/property.ts';
 import { randomCron } from './random-cron.ts';
 

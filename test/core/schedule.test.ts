@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Missed } from '../../src/core/contracts/recurring-store.ts';
 import { checkedMissed, Schedule } from '../../src/core/recurring/schedule.ts';
-import { dateOf, microsOf, type Micros } from '../../src/core/basics/time.ts';
+import { dateOf, microsOf, type Micros } from '../../src/core/basics/clock.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { forSeeds, resultOrError } from '../support/property.ts';
 import { randomCron } from './random-cron.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
-import { scopeHash, uniqueHash } from '../../src/core/job/scope.ts';
+import { scopeHash, uniqueHash } from '../../src/core/job/option-checks.ts';
 
 // Made once with `printf '%s' … | sha256sum`: a change here would orphan every stored job.
 test.each([

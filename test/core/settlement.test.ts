@@ -1,10 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
-import { failureReasons } from '../../src/core/job/failure-reason.ts';
+import { failureReasons } from '../../src/core/job/states.ts';
 import { PermanentError, RetryAfterError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import type { Outcome } from '../../src/core/attempts/outcome.ts';
-import { settlementFor, type SettlementContext } from '../../src/core/attempts/settlement.ts';
-import { latestInstant } from '../../src/core/basics/time.ts';
+import { settlementFor, type Outcome, type SettlementContext } from '../../src/core/attempts/settlement.ts';
+import { latestInstant } from '../../src/core/basics/clock.ts';
 import { anAttempt, aPolicy, now } from './builders.ts';
 
 const second = 1_000_000;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import {
   checkedSubmission,
@@ -9,9 +9,9 @@ import {
   type Submission,
   type SubmissionOptions,
 } from '../../src/core/job/submission.ts';
-import { microsOf } from '../../src/core/basics/time.ts';
+import { microsOf } from '../../src/core/basics/clock.ts';
 import { sendMail } from './builders.ts';
-import { refuseCircle } from '../../src/core/stores/refuse-circle.ts';
+import { refuseCircle } from '../../src/core/stores/insert-rules.ts';
 import { randomNumbers } from '../support/random.ts';
 
 type Options = SubmissionOptions & Identity;

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { dateOf, latestInstant, microsOf, microsOfMs } from '../../src/core/basics/time.ts';
+import { dateOf, latestInstant, microsOf, microsOfMs } from '../../src/core/basics/clock.ts';
 
 test('every accepted timestamp is a safe integer of microseconds', () => {
   expect(Number.isSafeInteger(latestInstant)).toBe(true);

@@ -1,8 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import { hasGeneratedId } from '../../src/core/job/submission.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import { hasGeneratedId, Tracing } from '../../src/core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../src/core/job/trace-context.ts';
-import { Tracing } from '../../src/core/job/tracing.ts';
 import { Log } from '../executor/support/log.ts';
 
 const traceParent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';

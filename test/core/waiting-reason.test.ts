@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { ExecutorSnapshot } from '../../src/core/contracts/queries/job-queries.ts';
+import type { ExecutorSnapshot } from '../../src/core/contracts/job-queries.ts';
 import type { QueueSettings } from '../../src/core/contracts/queue-store.ts';
 import {
   lanesAheadOf,
@@ -9,7 +9,7 @@ import {
   type WaitingReason,
 } from '../../src/control/monitoring/waiting-reason.ts';
 import { waitingText } from '../../src/control/monitoring/waiting-text.ts';
-import { microsOf } from '../../src/core/basics/time.ts';
+import { microsOf } from '../../src/core/basics/clock.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 
 const now = new Date('2030-01-01T12:00:00Z');

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { insertMany } from '../adapter/store/many-jobs.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

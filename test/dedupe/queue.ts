@@ -3,7 +3,7 @@ import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
 import type { CrashAnswer, MergingStore } from '../../src/core/contracts/store.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../src/core/job/dedupe.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Identity, Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
 import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { Jobs } from '../../src/jobs.ts';

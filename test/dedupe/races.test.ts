@@ -4,7 +4,7 @@ import type { Session } from '../../src/adapter/sql/session.ts';
 import { runnerOf, sql, type Run } from '../../src/adapter/sql/statement.ts';
 import { Merges } from '../../src/adapter/store/dedupe.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { NotificationChannel } from '../../src/core/stores/notification-channel.ts';
 import { jobEntities } from '../../src/entities/index.ts';

@@ -3,7 +3,7 @@ import { IsolationLevel } from '@mikro-orm/core';
 import { isLockTimeout, isTransient } from '../../src/adapter/sql/database-errors.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { InvalidOptionError, InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { refuseCircle } from '../../src/index.ts';
 import { ended, rescheduled, succeeded } from '../adapter/store/given.ts';
 import { active, change, forEachStore, reindex, replacing, waiting, type Queue } from './queue.ts';

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';

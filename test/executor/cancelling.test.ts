@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { AttemptAbortedError } from '../../src/core/attempts/abort-reason.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { AttemptAbortedError } from '../../src/core/attempts/handler.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import type { StoreHint } from '../../src/core/contracts/store-hint.ts';
+import type { StoreHint } from '../../src/core/contracts/claims.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aborted, latch, turns } from './support/latch.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { latch, turns } from './support/latch.ts';

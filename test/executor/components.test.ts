@@ -1,14 +1,12 @@
 import { describe, expect, test } from '@jest/globals';
-import type { AbortWhy } from '../../src/core/attempts/abort-reason.ts';
+import type { AbortWhy } from '../../src/core/attempts/handler.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
 import { AttemptProgress } from '../../src/executor/attempts/attempt-progress.ts';
-import { Backoff } from '../../src/core/loops/backoff.ts';
+import { Backoff, settlesWithin, sleep, WakeUp } from '../../src/core/loops/waiting.ts';
 import { Poller } from '../../src/executor/claims/poller.ts';
 import { Reconciler } from '../../src/executor/claims/reconciler.ts';
-import { settlesWithin, sleep } from '../../src/core/loops/sleep.ts';
 import { verdictFor, type Ending } from '../../src/executor/attempts/verdict.ts';
-import { WakeUp } from '../../src/core/loops/wake-up.ts';
 import { timers } from '../support/timers.ts';
 import { until } from '../support/until.ts';
 

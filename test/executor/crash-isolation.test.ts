@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import type { ClaimRequest, JobStore } from '../../src/core/contracts/job-store.ts';
-import { suspicions } from '../../src/core/contracts/suspicion-levels.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { FailureReason } from '../../src/core/job/failure-reason.ts';
+import { suspicions } from '../../src/core/contracts/claims.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import type { FailureReason } from '../../src/core/job/states.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { EventStream } from '../../src/core/events/event-stream.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { forEachDriver } from '../support/orm.ts';

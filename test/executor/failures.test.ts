@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Settlement } from '../../src/core/contracts/attempt.ts';
 import { dbNameOf, forEachDriver, isMysql, postgresUrl } from '../support/orm.ts';
 import { until } from '../support/until.ts';

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aborted, latch } from './support/latch.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
 import type { IdempotencyStore } from '../../src/core/contracts/idempotency-store.ts';

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { systemClock, type Clock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { Executor } from '../../src/executor/executor.ts';
 import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';

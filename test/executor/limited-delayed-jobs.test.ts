@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { systemClock } from '../../src/core/basics/clock.ts';
-import type { Micros } from '../../src/core/basics/time.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { systemClock, type Micros } from '../../src/core/basics/clock.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { latch, turns } from './support/latch.ts';

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { EventRecorder } from './support/event-recorder.ts';

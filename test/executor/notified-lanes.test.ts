@@ -1,8 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { systemClock, type Micros } from '../../src/core/basics/clock.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
-import type { Micros } from '../../src/core/basics/time.ts';
 import { NotifiedLanes } from '../../src/executor/claims/notified-lanes.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import {
   AmbientTransactionError,
   AttemptSettledError,

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { ManualClock } from '../../src/conformance/manual-clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import type { DueLanes, NotifiedLane } from '../../src/core/contracts/due-lane.ts';
+import type { DueLanes, NotifiedLane } from '../../src/core/contracts/claims.ts';
 import type { NotifiedClaimAnswer, PollAnswer } from '../../src/core/contracts/store.ts';
 import { PollWaiter } from '../../src/executor/claims/poll-waiter.ts';
 

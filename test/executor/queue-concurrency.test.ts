@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { Executor } from '../../src/executor/executor.ts';
 import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
 import { memoryStores } from '../../src/memory/memory-stores.ts';

@@ -1,14 +1,13 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import { resolveRetention, type ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
-import type { PrunePolicy } from '../../src/core/contracts/prune-policy.ts';
+import type { PrunePolicy } from '../../src/core/contracts/operator-actions.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { ClockJumpGuard } from '../../src/core/loops/clock-jump-guard.ts';
 import { PruneBatches } from '../../src/core/loops/prune-batches.ts';
 import { Pruner } from '../../src/executor/maintenance/pruner.ts';
-import { resolveRetention } from '../../src/core/attempts/retention.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { latch } from './support/latch.ts';

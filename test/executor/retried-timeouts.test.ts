@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachStore } from './support/each-store.ts';
 import { aborted } from './support/latch.ts';
 

@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachStore } from './support/each-store.ts';
 import { aborted, latch, turns } from './support/latch.ts';
 

@@ -2,7 +2,7 @@ import { FlushMode } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import { forEachDriver } from '../support/orm.ts';

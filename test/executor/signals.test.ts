@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
 import { World } from './support/world.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { ExecutorStalledError } from '../../src/core/basics/errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { Log } from './support/log.ts';
 

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { AmbientTransactionError, InvalidOptionError, SchemaMissingError } from '../../src/core/basics/errors.ts';
 import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
 import { latch } from './support/latch.ts';

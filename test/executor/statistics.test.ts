@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import type { PeriodCounts } from '../../src/core/contracts/queries/statistics-queries.ts';
+import type { PeriodCounts } from '../../src/core/contracts/statistics-queries.ts';
 import { AttemptStatistics } from '../../src/executor/maintenance/attempt-statistics.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { dbNameOf, forEachDriver, postgresUrl } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { timers } from '../support/timers.ts';

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import type { JobQueries } from '../../src/core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../../src/core/contracts/job-queries.ts';
 import type { JobStore } from '../../src/core/contracts/job-store.ts';
 import { UnknownAttempts } from '../../src/executor/maintenance/unknown-attempts.ts';
 import { forEachDriver } from '../support/orm.ts';

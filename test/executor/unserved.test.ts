@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { ManualClock } from '../../src/conformance/manual-clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { UnservedWarning } from '../../src/executor/maintenance/unserved-warning.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { isDeepStrictEqual } from 'node:util';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { forEachStore, openHost, runAll, type Host } from './host.ts';

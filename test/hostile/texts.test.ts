@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import type { Submission } from '../../src/core/job/submission.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
 import type { JobMiddleware } from '../../src/core/attempts/middleware.ts';

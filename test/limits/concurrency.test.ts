@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { failed, interrupted, rescheduled, snoozed, succeeded } from '../../src/conformance/builders.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { aJob, forEachStore, idsOf, keyed, Worker, type Keyed } from './keyed-queue.ts';
 
 const one = keyed({ concurrency: 1 });

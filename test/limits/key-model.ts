@@ -1,4 +1,4 @@
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import type { Limit } from '../../src/core/job/limit.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import { labelOf } from '../conformance/sequences/store-runner.ts';

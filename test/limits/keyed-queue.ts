@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { succeeded } from '../../src/conformance/builders.ts';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../src/core/contracts/store.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { LimitOptions } from '../../src/core/job/limit.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
 import { HandlerList } from '../../src/executor/attempts/handler-list.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { rescheduled } from '../adapter/store/given.ts';
 import { forEachStore, keyed } from './keyed-queue.ts';
 

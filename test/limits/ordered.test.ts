@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { failed, interrupted, rescheduled, snoozed } from '../../src/conformance/builders.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { aJob, forEachStore, keyed, type Keyed } from './keyed-queue.ts';
 
 const ordered = keyed({ ordered: true });

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import { limitOf } from '../../src/core/job/limit.ts';
 import { memoryHarness } from '../conformance/memory-harness.ts';
 import { mikroOrmHarness, type OpenHarness } from '../conformance/mikro-orm-harness.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import type { PrunesLimitKeys } from '../../src/core/contracts/queries/limit-queries.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import type { PrunesLimitKeys } from '../../src/core/contracts/limits.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
-import { declaredSchedule, withSchedule } from '../../src/core/recurring/declared-schedule.ts';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import { defineJob, PermanentError, type AnyDefinition } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { aJob, forEachStore, keyed, type Keyed } from './keyed-queue.ts';

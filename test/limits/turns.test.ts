@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { aJob, forEachStore, idsOf, keyed, type Keyed } from './keyed-queue.ts';
 
 const fair = keyed({});

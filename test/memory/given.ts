@@ -1,5 +1,5 @@
 import type { Clock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Logger } from '../../src/core/basics/logger.ts';
 import type { JobState } from '../../src/core/job/states.ts';
 import type { MemoryExecutorOptions, MemoryJobs } from '../../src/memory/index.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { PrunesOrphanedSteps } from '../../src/core/contracts/step-store.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { change, Queue, replacing } from '../dedupe/queue.ts';
 import { commitUnmerged } from '../dedupe/unmerged.ts';

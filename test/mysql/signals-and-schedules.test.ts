@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { scopeHash } from '../../src/core/job/scope.ts';
-import { maxUnreadSignals } from '../../src/core/job/steps/step.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
+import { maxUnreadSignals } from '../../src/core/job/steps.ts';
 import { PermanentError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { countLockWaits } from '../support/lock-waits.ts';

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { defineJob, Jobs, jobEntities, type OutgoingMessage, type Relay } from '../../src/index.ts';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { sendWebhook } from '../../src/transports/webhook/index.ts';
 import { EventRecorder } from '../executor/support/event-recorder.ts';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { ConnectionTimeoutError } from '../../src/core/basics/errors.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobsOptions } from '../../src/jobs-options.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { brokerCall, type BrokerCall } from '../../src/unit-of-work/broker-call.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { DriverException } from '@mikro-orm/core';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { latch } from '../executor/support/latch.ts';
 import type { Executor } from '../../src/executor/executor.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { TransactionEndedError } from '../../src/core/basics/errors.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { latch } from '../executor/support/latch.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import pg from 'pg';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { latch } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
 import { drivers, mikroOrmMajor } from '../support/orm.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { Jobs } from '../../src/jobs.ts';

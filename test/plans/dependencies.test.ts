@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import type { PrunesLimitKeys } from '../../src/core/contracts/queries/limit-queries.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import type { PrunesLimitKeys } from '../../src/core/contracts/limits.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import type { LimitedDefinition } from '../../src/core/contracts/limit-store.ts';
+import type { LimitedDefinition } from '../../src/core/contracts/limits.ts';
 import type { PollAnswer } from '../../src/core/contracts/store.ts';
 import type { Limit } from '../../src/core/job/limit.ts';
 import { Jobs } from '../../src/jobs.ts';

@@ -1,6 +1,6 @@
-import { sha256 } from '../../src/core/basics/sha256.ts';
+import { sha256 } from '../../src/core/basics/text.ts';
 import { firstIdAt } from '../../src/core/basics/timed-id.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { TestOrm } from '../support/orm.ts';
 import { executeStandardSql } from '../support/standard-sql.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { PrunesOrphanedSteps, Redo } from '../../src/core/contracts/step-store.ts';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { addSteps, approval, aStep, deadline, openWait, stepsOf } from '../adapter/store/given-steps.ts';
 import { ended, keyOf } from '../adapter/store/given.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import pg from 'pg';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { Executor } from '../../src/executor/executor.ts';
 import { Jobs } from '../../src/jobs.ts';

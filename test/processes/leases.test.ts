@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
 import { randomNumbers } from '../support/random.ts';

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { EventStream } from '../../src/core/events/event-stream.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Firing, RecurringStore } from '../../src/core/contracts/recurring-store.ts';
-import { dateOf } from '../../src/core/basics/time.ts';
+import { dateOf } from '../../src/core/basics/clock.ts';
 import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
 import { FiringPass } from '../../src/executor/maintenance/firing-pass.ts';
 import { forEachDriver } from '../support/orm.ts';

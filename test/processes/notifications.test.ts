@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import net from 'node:net';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import pg from 'pg';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { Executor } from '../../src/executor/executor.ts';
 import { Jobs } from '../../src/jobs.ts';

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { systemClock, type Clock } from '../../src/core/basics/clock.ts';
 import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';

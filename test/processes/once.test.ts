@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
 import { useSeveral } from './support/several.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { once } from 'node:events';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { latch } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
 import { until } from '../support/until.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
-import { microsOfMs } from '../../src/core/basics/time.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
+import { microsOfMs } from '../../src/core/basics/clock.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { World } from '../executor/support/world.ts';
 import { spawnNode } from '../support/child.ts';

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemClock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Executor } from '../../src/executor/executor.ts';
 import { latch } from '../executor/support/latch.ts';
 import { untilBlocked } from '../adapter/store/contention.ts';

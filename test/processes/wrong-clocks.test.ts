@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { systemClock, type Clock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { fireDue } from '../../src/executor/maintenance/fire-due.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { registerHandler, type RegisteredHandler } from '../../src/core/attempts/handler.ts';
-import { declaredSchedule, withSchedule } from '../../src/core/recurring/declared-schedule.ts';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import { defineJob } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { useJobs } from '../support/builders.ts';

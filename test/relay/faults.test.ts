@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { messagingProblemsOf } from '../../src/core/events/messaging-problems.ts';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import type { OutgoingMessage } from '../../src/index.ts';
 import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { MessageOutcome, OutboxStore } from '../../src/core/contracts/messages/outbox-store.ts';
+import type { MessageOutcome, OutboxStore } from '../../src/core/contracts/messages.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { dropOrm, forEachDriver } from '../support/orm.ts';
 import { ids, World } from './world.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { PermanentError } from '../../src/index.ts';
-import type { StoredMessage } from '../../src/core/contracts/messages/outbox-store.ts';
+import type { StoredMessage } from '../../src/core/contracts/messages.ts';
 import { freezeMessage } from '../../src/core/messages/message.ts';
 import { resolveRelayOptions } from '../../src/relay/relay-options.ts';
 import { Sender } from '../../src/relay/sender.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import type { StoreHint } from '../../src/core/contracts/store-hint.ts';
+import type { StoreHint } from '../../src/core/contracts/claims.ts';
 import { InvalidOptionError, type JobFilter } from '../../src/index.ts';
 import { refOf, succeeded } from '../adapter/store/given.ts';
 import { forEachStore } from '../limits/keyed-queue.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { scopeHash } from '../../src/core/job/scope.ts';
+import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { openTransaction } from '../adapter/store/contention.ts';
 import { rescheduled, setColumns, succeeded } from '../adapter/store/given.ts';

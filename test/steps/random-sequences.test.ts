@@ -3,7 +3,7 @@ import * as build from '../../src/conformance/builders.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import type { ArmedSnooze, StoresSteps } from '../../src/core/contracts/step-store.ts';
 import { finishedStates } from '../../src/core/job/states.ts';
-import type { Checkpoint } from '../../src/core/job/steps/step.ts';
+import type { Checkpoint } from '../../src/core/job/steps.ts';
 import type { Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { aSubmission, anExecutor, ManualClock, sendMail, useJobs } from '../support/builders.ts';

@@ -3,7 +3,7 @@ import { failed, interrupted, rescheduled, snoozed, succeeded } from '../../src/
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
 import type { ArmedSnooze, StepStore, StoresSteps } from '../../src/core/contracts/step-store.ts';
 import { finishedStates } from '../../src/core/job/states.ts';
-import { maxStepValueBytes, maxUnreadSignals, type Checkpoint } from '../../src/core/job/steps/step.ts';
+import { maxStepValueBytes, maxUnreadSignals, type Checkpoint } from '../../src/core/job/steps.ts';
 import { forEachStore } from '../limits/keyed-queue.ts';
 import { anExecutor, aSubmission, sendMail, type SubmissionGiven } from '../support/builders.ts';
 

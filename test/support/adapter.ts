@@ -1,8 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { MikroOrmAdapter, type AdapterOptions } from '../../src/adapter/mikro-orm-adapter.ts';
-import type { Clock } from '../../src/core/basics/clock.ts';
+import { SettableClock, type Clock } from '../../src/core/basics/clock.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
-import { SettableClock } from '../../src/core/basics/settable-clock.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 
 /** The adapter that `Jobs` builds on an ORM, for testing its parts. It doesn't listen to other processes. */

@@ -1,12 +1,11 @@
 import { afterAll, beforeAll, beforeEach } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import type { Clock } from '../../src/core/basics/clock.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { microsOf, type Clock, type Micros } from '../../src/core/basics/clock.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { AnyDefinition } from '../../src/core/job/definition.ts';
-import type { JobQueries } from '../../src/core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../../src/core/contracts/job-queries.ts';
 import type { ClaimRequest, ExecutorRegistration, JobStore } from '../../src/core/contracts/job-store.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
-import { microsOf, type Micros } from '../../src/core/basics/time.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { createOrm, dbNameOf, dropOrm, openOrm, type CreateOptions, type Driver, type TestOrm } from './orm.ts';

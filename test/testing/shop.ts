@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach } from '@jest/globals';
 import { defineEntity, p, type EntityManager } from '@mikro-orm/core';
 import { z } from 'zod';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { HandlerResult, RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';

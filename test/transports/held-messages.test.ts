@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { MessagingProblems } from '../../src/core/events/messaging-problems.ts';
+import { MessagingProblems } from '../../src/core/events/problems.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
 import { HeldMessages } from '../../src/transports/held/held-messages.ts';
 import type { Answer, DeliveryHandle } from '../../src/transports/source.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import { InboxMessage } from '../../src/entities/index.ts';
 import { MessageLostError } from '../../src/unit-of-work/errors.ts';
 import { ReceiptKeeper } from '../../src/unit-of-work/receipt-keeper.ts';

@@ -1,5 +1,4 @@
-import type { Clock } from '../../src/core/basics/clock.ts';
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Clock, Micros } from '../../src/core/basics/clock.ts';
 
 interface Waiting {
   readonly until: Micros;

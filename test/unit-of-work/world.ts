@@ -1,10 +1,10 @@
 import { defineEntity, p, type EntityManager, type EntitySchema } from '@mikro-orm/core';
 import { assertNoAmbientTransaction } from '../../src/adapter/transactions/open-transaction.ts';
-import { defineJob } from '../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import type { LogFields, Logger } from '../../src/core/basics/logger.ts';
 import type { Message } from '../../src/core/messages/message.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
-import type { Micros } from '../../src/core/basics/time.ts';
+import type { Micros } from '../../src/core/basics/clock.ts';
 import { InboxMessage, Job, jobEntities, OutboxMessage } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import type { UnitOfWorkOptions } from '../../src/unit-of-work/options.ts';

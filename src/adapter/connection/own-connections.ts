@@ -1,9 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncResource } from 'node:async_hooks';
-import { uptime } from '../../core/basics/clock.ts';
+import { uptime, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Micros } from '../../core/basics/time.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';

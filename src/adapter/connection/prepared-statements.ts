@@ -1,7 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { createHash } from 'node:crypto';
-import type { Clock } from '../../core/basics/clock.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { nativeClientOf, type Kysely, type RawConnection } from '../patches/native-client.ts';
 import { isPreparedStatementRejected } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

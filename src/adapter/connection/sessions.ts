@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ConnectionTimeoutError, SchemaMissingError, TransactionEndedError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { QueryTooSlowError } from '../../core/contracts/control-errors.ts';
+import { QueryTooSlowError } from '../../core/contracts/operator-actions.ts';
 import { freeLostConnections, mayBeOldServer } from '../patches/free-lost-connections.ts';
 import { guardOf } from '../patches/guard-transactions.ts';
 import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';

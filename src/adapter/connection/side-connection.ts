@@ -1,6 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { uptime } from '../../core/basics/clock.ts';
-import { msBetween } from '../../core/basics/time.ts';
+import { msBetween, uptime } from '../../core/basics/clock.ts';
 import { beforeClose } from '../patches/before-close.ts';
 import { isPlainOptions } from '../patches/native-client.ts';
 import type { Row, Statement } from '../sql/statement.ts';

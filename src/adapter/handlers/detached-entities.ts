@@ -1,5 +1,5 @@
 import { ChangeSetType, helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
-import { StepError } from '../../core/job/steps/step-error.ts';
+import { StepError } from '../../core/job/steps.ts';
 import { copyColumns } from '../patches/entity-state.ts';
 import { collectionsOf, isLoaded, isStored, rowKeyOf, snapshotOf, targetsOf } from '../transactions/entity-graph.ts';
 import { changedColumns, differences, isChanged } from './pending-changes.ts';

@@ -1,8 +1,7 @@
 import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventArgs } from '@mikro-orm/core';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
-import { StepError } from '../../core/job/steps/step-error.ts';
-import { listedName } from '../../core/job/steps/step.ts';
+import { listedName, StepError } from '../../core/job/steps.ts';
 import { discardChanges, evict, forgetDeleted, unschedule } from '../patches/entity-state.ts';
 import {
   collectionsOf,

@@ -1,12 +1,12 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { SettableClock } from '../../core/basics/settable-clock.ts';
+import type { SettableClock } from '../../core/basics/clock.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Stage, StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
-import type { StoreHint } from '../../core/contracts/store-hint.ts';
+import type { StoreHint } from '../../core/contracts/claims.ts';
 import type { StagedText, TestBench, TestStores } from '../../core/contracts/test-bench.ts';
 import { jobNotificationsOnly, type NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { TransactionSession } from '../connection/sessions.ts';

@@ -1,10 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../core/basics/logger.ts';
-import { Backoff } from '../../core/loops/backoff.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
-import { sleep } from '../../core/loops/sleep.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { Backoff, nextTurn, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } from '../patches/client-pool.ts';
 
 interface ListenerDeps {

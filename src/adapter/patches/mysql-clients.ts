@@ -1,6 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { uptime } from '../../core/basics/clock.ts';
-import { msBetween, type Micros } from '../../core/basics/time.ts';
+import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { nativeClientOf } from './native-client.ts';
 

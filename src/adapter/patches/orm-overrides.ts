@@ -1,5 +1,5 @@
 import type { Configuration, EntityManager } from '@mikro-orm/core';
-import { AsyncVariable } from '../../core/loops/async-variable.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 
 type Resolve = (name: string) => EntityManager | undefined;
 

@@ -1,7 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { uptime } from '../../core/basics/clock.ts';
-import { msBetween, type Micros } from '../../core/basics/time.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 
 /** How long statements may run back to back before yielding to the event loop. */
 const maxBlockingMs = 50;

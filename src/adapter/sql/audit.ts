@@ -1,7 +1,7 @@
-import { dateOf, microsOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, microsOf, type Micros } from '../../core/basics/clock.ts';
 import { firstIdAt } from '../../core/basics/timed-id.ts';
 import type { AuditAction, AuditEntry, AuditFilter } from '../../core/contracts/audit-queries.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import { oneOf } from './conditions.ts';
 import { sql, values, type Command, type Row, type Statement } from './statement.ts';

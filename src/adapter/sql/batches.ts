@@ -1,5 +1,5 @@
-import type { Micros } from '../../core/basics/time.ts';
-import { endedMemberStates } from '../../core/job/steps/step-rules.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import { endedMemberStates } from '../../core/job/steps.ts';
 import { isBatch, stateOfParent, type DependenciesBy } from './dependencies.ts';
 import { list, sql, type Command, type Row, type Statement } from './statement.ts';
 import type { Tables } from './tables.ts';

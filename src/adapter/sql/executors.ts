@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { hasNoExecutor } from './attempts.ts';
 import { unmergedKeys } from './dedupe.ts';

@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { hasState } from './conditions.ts';
 import { sql, type Command, type Statement } from './statement.ts';
 import type { Tables } from './tables.ts';

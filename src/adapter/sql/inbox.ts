@@ -1,6 +1,5 @@
-import type { Micros } from '../../core/basics/time.ts';
-import type { InboxFilter, StuckCriteria } from '../../core/contracts/messages/inbox-queries.ts';
-import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { InboxFilter, MessagePosition, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { Delivery } from '../../core/messages/message.ts';
 import { oneOf } from './conditions.ts';
 import { sql, values, type Command, type Statement } from './statement.ts';

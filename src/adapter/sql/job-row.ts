@@ -1,20 +1,19 @@
 import { packTraceState } from '../../core/basics/baggage.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
-import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { BriefJob } from '../../core/contracts/queries/operator-queries.ts';
+import type { BriefJob } from '../../core/contracts/job-queries.ts';
 import { dedupeHashOf, isMergeable, storedDedupeOf } from '../../core/job/dedupe.ts';
 import { storedFailureOf } from '../../core/job/failure-job.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
+import type { AttemptState, FailureReason, JobState, OnInterrupt } from '../../core/job/states.ts';
 import { isRealKey } from '../../core/job/limit.ts';
-import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
+import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
-import type { AttemptState, JobState, OnInterrupt } from '../../core/job/states.ts';
 import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
-import { isCrash } from '../../core/stores/suspicion.ts';
+import { isCrash } from '../../core/stores/claim-rules.ts';
 import type { Job } from '../../entities/index.ts';
 import { Raw, type Row, type Value } from './statement.ts';
 

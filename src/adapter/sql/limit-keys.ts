@@ -1,5 +1,5 @@
-import type { Micros } from '../../core/basics/time.ts';
-import type { KeyChange, KeySearch, StartQuestion } from '../../core/contracts/queries/limit-queries.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { KeyChange, KeySearch, StartQuestion } from '../../core/contracts/limits.ts';
 import type { KeyFragments, KeyPredicates, KeyStatements } from './claims/key-statements.ts';
 import { scanKeys, sweepLanes } from './claims/keyed.ts';
 import type { LaneKey } from './dialect.ts';

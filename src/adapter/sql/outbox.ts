@@ -1,8 +1,6 @@
-import { microsOf, type Micros } from '../../core/basics/time.ts';
-import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
-import type { OutboxFilter } from '../../core/contracts/messages/outbox-queries.ts';
-import type { FrozenMessage } from '../../core/messages/message.ts';
-import { outboxStates, type OutboxState, type StopCode } from '../../core/messages/outbox-states.ts';
+import { microsOf, type Micros } from '../../core/basics/clock.ts';
+import type { MessagePosition, OutboxFilter } from '../../core/contracts/messages.ts';
+import { outboxStates, type FrozenMessage, type OutboxState, type StopCode } from '../../core/messages/message.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
 import type { Session } from './session.ts';
 import { list, Raw, sql, type Command, type Row, type Statement, type Value } from './statement.ts';

@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { sql, values, type Statement, type Value } from './statement.ts';
 import type { Tables } from './tables.ts';
 

@@ -1,10 +1,10 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { PutBack, RecurringJob, RecurringUpsert, Resumption } from '../../core/contracts/recurring-store.ts';
-import { limitKeysOf } from '../../core/job/limit-key.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+import { limitKeysOf } from '../../core/job/limit.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobState, OnInterrupt } from '../../core/job/states.ts';
 import { storedFieldsOf } from '../../core/job/stored-fields.ts';
-import { declaredMetadata } from '../../core/recurring/declared-schedule.ts';
+import { declaredMetadata } from '../../core/recurring/recurring-options.ts';
 import { numberOrNull, snapshotColumns, type RowKey } from './job-row.ts';
 import { oneOf } from './conditions.ts';
 import { Raw, sql, values, type Command, type Row, type Statement } from './statement.ts';

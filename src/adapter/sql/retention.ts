@@ -1,5 +1,5 @@
-import { resultGraceMs } from '../../core/attempts/retention.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { resultGraceMs } from '../../core/attempts/executor-options.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import { isParent } from './dependencies.ts';
 import type { DependenciesBy, JobKeyRow, Prunable } from './dialect.ts';

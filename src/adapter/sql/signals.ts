@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
 import { Raw, sql, type Command, type Statement } from './statement.ts';

@@ -1,5 +1,5 @@
-import type { Micros } from '../../core/basics/time.ts';
-import type { DefinitionCounts, PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { DefinitionCounts, PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import { sql, values, type Command, type Row, type Statement } from './statement.ts';
 import type { Tables } from './tables.ts';

@@ -1,6 +1,6 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { Checkpoint, StepKind, StepState, StoredStep } from '../../core/job/steps/step.ts';
+import type { Checkpoint, StepKind, StepState, StoredStep } from '../../core/job/steps.ts';
 import { hashedKey, type RowKey } from './job-row.ts';
 import { list, prepared, Raw, sql, type Command, type Row, type Statement } from './statement.ts';
 import { isOpenBatch, withPendingMembers } from './batches.ts';

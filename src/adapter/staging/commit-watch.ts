@@ -1,5 +1,5 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
-import { mergedLanes } from '../../core/stores/due-lanes.ts';
+import { mergedLanes } from '../../core/stores/claim-rules.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { pendingCalls, throwUnhandled } from '../transactions/pending-calls.ts';
 import { logSavepoints, watchSavepoint } from '../patches/savepoints.ts';

@@ -1,7 +1,6 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type {
   AttemptStatus,
@@ -13,7 +12,7 @@ import type {
   SettleAnswer,
 } from '../../core/contracts/job-store.ts';
 import { resultIn } from '../../core/contracts/store.ts';
-import type { Keep } from '../../core/job/keep.ts';
+import type { Keep } from '../../core/job/option-checks.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/stores/attempt-status.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';

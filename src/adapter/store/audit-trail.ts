@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { entryOf, noteOfCall, type AuditNote } from '../../core/stores/audit-note.ts';
 import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../sql/audit.ts';

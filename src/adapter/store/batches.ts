@@ -1,12 +1,11 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import type { BatchStore } from '../../core/contracts/step-store.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
-import { batchCountsOf } from '../../core/job/steps/step-rules.ts';
-import type { BatchCounts, Checkpoint } from '../../core/job/steps/step.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
-import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
+import { batchCountsOf, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import type { JobRecord, Transition, TransitionContext } from '../../core/transitions/transition.ts';
 import {

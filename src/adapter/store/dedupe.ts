@@ -1,13 +1,13 @@
 import { slicesOf } from '../../core/basics/slices.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
-import { UpdateRefusedError } from '../../core/contracts/control-errors.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
+import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
 import type { MergedPage } from '../../core/contracts/store.ts';
-import { resolvedBy } from '../../core/events/emit-job-events.ts';
+import { resolvedBy } from '../../core/events/event-stream.ts';
 import type { EventJob } from '../../core/events/events.ts';
 import { storedDedupeOf } from '../../core/job/dedupe.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
-import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { mergeOf, type Merge, type MergedJob } from '../../core/transitions/merge.ts';
 import {

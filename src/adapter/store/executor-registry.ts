@@ -1,7 +1,6 @@
 import type { RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { Clock } from '../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { ExecutorRegistration, RecoverLapsedAnswer, RenewAnswer } from '../../core/contracts/job-store.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import { toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import {

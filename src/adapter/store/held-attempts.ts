@@ -1,8 +1,8 @@
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import { resultIn } from '../../core/contracts/store.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { isRealKey } from '../../core/job/limit.ts';
-import type { Keep } from '../../core/job/keep.ts';
+import type { Keep } from '../../core/job/option-checks.ts';
 import type { Successes, ResultRow } from '../sql/dialect.ts';
 import { attemptKey, toAttempt } from '../sql/job-row.ts';
 import type { Row } from '../sql/statement.ts';

@@ -1,8 +1,7 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import { scopeHash, uniqueHash } from '../../core/job/scope.ts';
+import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import { claimKey, completeKey, pruneKeys, readKey, releaseKey, type KeyRequest } from '../sql/idempotency.ts';
 import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';

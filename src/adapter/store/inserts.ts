@@ -1,17 +1,20 @@
-import type { CreationClock } from '../../core/basics/clock.ts';
+import type { CreationClock, Micros } from '../../core/basics/clock.ts';
 import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
 import { keyText, type JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
-import { parentWontRemain } from '../../core/job/keep.ts';
+import { parentWontRemain } from '../../core/job/option-checks.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
-import { creationTimeOf, orderedKeysOf } from '../../core/stores/key-order.ts';
-import { parentsByKey } from '../../core/stores/parents-by-key.ts';
-import { refuseCircle } from '../../core/stores/refuse-circle.ts';
-import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
+import {
+  creationTimeOf,
+  differencesBetween,
+  orderedKeysOf,
+  parentsByKey,
+  refuseCircle,
+  type RequestFields,
+} from '../../core/stores/insert-rules.ts';
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
 import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
 import { newJobRow, rowKey, snapshotOfNew, toSnapshot, type NewJobRow } from '../sql/job-row.ts';

@@ -1,28 +1,28 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { AuditAnswer, BulkCall } from '../../core/contracts/audit-queries.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
 import type {
+  BriefJob,
   ExecutorSnapshot,
   JobCount,
+  JobFilter,
   JobQueries,
   ListedJob,
   ListPosition,
   ReasonCount,
-} from '../../core/contracts/queries/job-queries.ts';
-import type { BriefJob, SearchAnswer, SearchRequest } from '../../core/contracts/queries/operator-queries.ts';
-import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
+  SearchAnswer,
+  SearchRequest,
+} from '../../core/contracts/job-queries.ts';
+import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
-import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
+import type { FailureReason, JobState } from '../../core/job/states.ts';
+import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { StoredResult } from '../../core/job/result.ts';
-import { scopeHash as hashOf } from '../../core/job/scope.ts';
-import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
-import type { JobState } from '../../core/job/states.ts';
+import { scopeHash as hashOf } from '../../core/job/option-checks.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
-import { problemsField } from '../../core/stores/problems-field.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { problemsField } from '../../core/stores/executor-metadata.ts';
 import { listByKey } from '../sql/dedupe.ts';
 import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';
 import { hashedKey, rowKey, rowKeyOf, toAttemptSnapshot, toBriefJob, toSnapshot } from '../sql/job-row.ts';

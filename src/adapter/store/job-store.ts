@@ -1,10 +1,22 @@
 import { v4 as uuidV4 } from 'uuid';
-import type { Clock, CreationClock } from '../../core/basics/clock.ts';
+import type { Clock, CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { Attempt, AttemptRef, RunningAttempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { FamilyAnswer, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
+import type {
+  CancelAnswer,
+  FamilyAnswer,
+  PruneAnswer,
+  PrunePolicy,
+  Repair,
+  RepairAnswer,
+  RescheduleAnswer,
+  ResurrectAnswer,
+  Resurrection,
+  RetryAnswer,
+  ReturnAnswer,
+  RunNowAnswer,
+} from '../../core/contracts/operator-actions.ts';
 import type {
   AttemptStatus,
   ClaimAnswer,
@@ -22,22 +34,13 @@ import type {
   SettleAnswer,
   StoreCapabilities,
 } from '../../core/contracts/job-store.ts';
-import type {
-  CancelAnswer,
-  RescheduleAnswer,
-  ResurrectAnswer,
-  RetryAnswer,
-  RunNowAnswer,
-} from '../../core/contracts/operator-answers.ts';
-import type { PruneAnswer, PrunePolicy } from '../../core/contracts/prune-policy.ts';
-import type { Repair, RepairAnswer, Resurrection } from '../../core/contracts/repair.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
-import type { StoreHint } from '../../core/contracts/store-hint.ts';
+import type { StoreHint } from '../../core/contracts/claims.ts';
 import type { CrashAnswer, MergedPage } from '../../core/contracts/store.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { jobNotificationsOnly, subscriberHint, type Hints } from '../../core/stores/notification-channel.ts';
-import { recoveredOf } from '../../core/stores/recovered-of.ts';
+import { recoveredOf } from '../../core/stores/attempt-status.ts';
 import { cancel, markSucceeded, repair, reschedule, runNow } from '../../core/transitions/operator-actions.ts';
 import { runningJobs } from '../sql/attempts.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

@@ -1,24 +1,21 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { dateOf, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { Backlog } from '../../core/contracts/queries/job-queries.ts';
-import type {
-  AwaitedParent,
-  BoundedCount,
-  Lane,
-  LaneList,
-  LaneQueries,
-} from '../../core/contracts/queries/lane-queries.ts';
 import {
   boundedCountOf,
   maxCount,
+  type AwaitedParent,
+  type Backlog,
+  type BoundedCount,
+  type JobFilter,
+  type Lane,
+  type LaneList,
+  type LaneQueries,
   type StateCountFilter,
   type StateCounts,
-} from '../../core/contracts/queries/state-counts.ts';
+} from '../../core/contracts/job-queries.ts';
 import { jobStates, type JobState } from '../../core/job/states.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { orphanedJobs } from '../sql/attempts.ts';
 import { countLanes, countLanesBefore, positionOfJob } from '../sql/claims/counts.ts';
 import { awaitedParents } from '../sql/dependencies.ts';

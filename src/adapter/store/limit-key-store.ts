@@ -1,6 +1,6 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type {
   DefinedLimit,
   DueKey,
@@ -11,13 +11,12 @@ import type {
   LaneName,
   LimitKeyStore,
   StartQuestion,
-} from '../../core/contracts/queries/limit-queries.ts';
+} from '../../core/contracts/limits.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { definedLimits } from '../../core/stores/executor-metadata.ts';
-import { maxSkewMs } from '../../core/stores/key-capacity.ts';
-import { defaultKeySettings, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
+import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
 import type { KeyStatements } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import { changeKey, findKeys, interruptedKeys, limitMetadata } from '../sql/limit-keys.ts';

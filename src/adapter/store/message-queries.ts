@@ -1,24 +1,20 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import { sha256 } from '../../core/basics/sha256.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf, type Clock } from '../../core/basics/clock.ts';
+import { sha256 } from '../../core/basics/text.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
   InboxFilter,
   InboxQueries,
-  ReplayAnswer,
-  StuckCriteria,
-} from '../../core/contracts/messages/inbox-queries.ts';
-import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
-import type {
+  MessagePosition,
   OutboxBacklog,
   OutboxChange,
   OutboxCounts,
   OutboxFilter,
   OutboxMessageSnapshot,
   OutboxQueries,
-} from '../../core/contracts/messages/outbox-queries.ts';
-import { contentOf, type Message } from '../../core/messages/message.ts';
-import type { OutboxState, StopCode } from '../../core/messages/outbox-states.ts';
+  ReplayAnswer,
+  StuckCriteria,
+} from '../../core/contracts/messages.ts';
+import { contentOf, type Message, type OutboxState, type StopCode } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

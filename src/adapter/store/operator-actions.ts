@@ -1,10 +1,9 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import type { FamilyAnswer, ReturnAnswer } from '../../core/contracts/bulk-changes.ts';
-import type { RetryAnswer } from '../../core/contracts/operator-answers.ts';
+import type { FamilyAnswer, RetryAnswer, ReturnAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
-import { isRequeued } from '../../core/events/emit-job-events.ts';
-import { isRedone } from '../../core/job/steps/step.ts';
+import { isRequeued } from '../../core/events/event-stream.ts';
+import { isRedone } from '../../core/job/steps.ts';
 import {
   needsRootRequeued,
   requeue,

@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { uptime, type Clock } from '../../core/basics/clock.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type {
   ClaimedMessages,
   MessageClaimRequest,
@@ -8,9 +7,9 @@ import type {
   OnRowRefused,
   OutboxStore,
   StoredMessage,
-} from '../../core/contracts/messages/outbox-store.ts';
-import type { HintListener } from '../../core/contracts/store-hint.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+} from '../../core/contracts/messages.ts';
+import type { HintListener } from '../../core/contracts/claims.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import { isRowRejected } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

@@ -1,5 +1,4 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf, type Clock } from '../../core/basics/clock.ts';
 import type { QueueSettings, QueueStore } from '../../core/contracts/queue-store.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';

@@ -1,7 +1,6 @@
-import type { Clock, CreationClock } from '../../core/basics/clock.ts';
+import type { Clock, CreationClock, Micros } from '../../core/basics/clock.ts';
 import { keyText, type JobKey } from '../../core/basics/job-key.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
   FireAnswer,
@@ -13,13 +12,13 @@ import type {
   Resumption,
 } from '../../core/contracts/recurring-store.ts';
 import type { RecurringBatchReads } from '../../core/contracts/store.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { occurrencesOf } from '../../core/recurring/occurrences-of.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
-import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import type { JobKeyRow, RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import {

@@ -1,10 +1,8 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional } from '../../core/contracts/bulk-changes.ts';
-import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import type { Conditional, PrunePolicy } from '../../core/contracts/operator-actions.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { definedLimits } from '../../core/stores/executor-metadata.ts';

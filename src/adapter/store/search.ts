@@ -1,16 +1,17 @@
-import { microsOf, type Micros } from '../../core/basics/time.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListedJob, ListPosition } from '../../core/contracts/queries/job-queries.ts';
+import { microsOf, type Micros } from '../../core/basics/clock.ts';
 import type {
+  JobFilter,
   JobOrder,
+  ListedJob,
+  ListPosition,
   SearchAnswer,
   SearchPosition,
   SearchRequest,
-} from '../../core/contracts/queries/operator-queries.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+} from '../../core/contracts/job-queries.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../core/job/states.ts';
 import { storedMetadataOf } from '../../core/job/stored-fields.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { oneOf } from '../sql/conditions.ts';
 import { toSnapshot } from '../sql/job-row.ts';
 import { hasOnly, matching } from '../sql/search/filters.ts';

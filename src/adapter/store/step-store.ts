@@ -1,14 +1,23 @@
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import { UpdateRefusedError } from '../../core/contracts/control-errors.ts';
-import type { DueLane } from '../../core/contracts/due-lane.ts';
+import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
+import type { DueLane } from '../../core/contracts/claims.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
-import { exceededLimit, signalRefusal, type SignalLimit, type StepUsage } from '../../core/job/steps/step-rules.ts';
-import type { Checkpoint, SignalAnswer, StepKind, StepState, StoredStep } from '../../core/job/steps/step.ts';
-import { lanesToPollFor } from '../../core/stores/due-lanes.ts';
+import {
+  exceededLimit,
+  signalRefusal,
+  type Checkpoint,
+  type SignalAnswer,
+  type SignalLimit,
+  type StepKind,
+  type StepState,
+  type StepUsage,
+  type StoredStep,
+} from '../../core/job/steps.ts';
+import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { isDataException, withoutData } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

@@ -1,10 +1,10 @@
 import type { Clock, CreationClock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { DueLanes } from '../../core/contracts/due-lane.ts';
-import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
+import type { DueLanes } from '../../core/contracts/claims.ts';
+import type { ResolvedJob } from '../../core/events/event-stream.ts';
 import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { dueLanesOf } from '../../core/stores/due-lanes.ts';
+import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';

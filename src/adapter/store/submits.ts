@@ -1,12 +1,11 @@
-import type { CreationClock } from '../../core/basics/clock.ts';
+import { dateOf, type CreationClock } from '../../core/basics/clock.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { dateOf } from '../../core/basics/time.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
-import { flushMicrotasks, nextTurn } from '../../core/loops/next-turn.ts';
-import { dueLanesOf } from '../../core/stores/due-lanes.ts';
-import { isOrdered } from '../../core/stores/key-order.ts';
+import { flushMicrotasks, nextTurn } from '../../core/loops/waiting.ts';
+import { dueLanesOf } from '../../core/stores/claim-rules.ts';
+import { isOrdered } from '../../core/stores/insert-rules.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import { isRejectedByDatabase, isUniqueViolation } from '../sql/database-errors.ts';

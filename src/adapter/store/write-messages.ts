@@ -1,5 +1,5 @@
 import { compareTexts } from '../../core/basics/text.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import {
   InvalidMessageError,
   MessageContractError,

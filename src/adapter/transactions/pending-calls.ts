@@ -1,4 +1,4 @@
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { isRolledBack, rootOf, type DriverTransaction } from './open-transaction.ts';
 
 /** The last queued call, keyed by root transaction because savepoints share its connection. */

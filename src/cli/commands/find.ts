@@ -1,4 +1,4 @@
-import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
+import { findByTypedId } from '../../core/input/search.ts';
 import type { Jobs } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import type { Command } from './command.ts';

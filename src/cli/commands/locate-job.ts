@@ -1,4 +1,4 @@
-import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
+import { findByTypedId } from '../../core/input/search.ts';
 import type { JobFilter, JobSnapshot, Jobs } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { shellQuote } from '../output/shell-quote.ts';

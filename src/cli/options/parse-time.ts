@@ -1,5 +1,4 @@
-import { parseDuration } from '../../core/input/parse-duration.ts';
-import { parseIsoTimestamp } from '../../core/input/parse-timestamp.ts';
+import { parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import { usageError } from '../cli-error.ts';
 
 /** Each option's direction from now, and the word for it that may accompany a duration. */

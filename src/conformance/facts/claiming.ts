@@ -1,7 +1,7 @@
 import { assert } from '../assert.ts';
-import { defineJob } from '../../core/job/defining/define-job.ts';
+import { defineJob } from '../../core/job/define-job.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { microsOf } from '../../core/basics/time.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import { aJobIn, assertUnchanged, background, idsOf, jobOf, only, settled, submitted } from '../arrange.ts';
 import {
   aClaim,

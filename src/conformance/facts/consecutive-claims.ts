@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { defineJob } from '../../core/job/defining/define-job.ts';
+import { defineJob } from '../../core/job/define-job.ts';
 import { idsOf, only, submitted } from '../arrange.ts';
 import { aClaim, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

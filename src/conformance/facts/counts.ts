@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
-import { defineJob } from '../../core/job/defining/define-job.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import { defineJob } from '../../core/job/define-job.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import { aJobIn, settled, started, startOf, submitted } from '../arrange.ts';
 import { buildReport, failed, rescheduled, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import { assertHas, jobOf, only, startOf, stateOf, storedRecurring, submitted } from '../arrange.ts';
 import { aClaim, aFiring, anExecutor, failed, keyOf, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';

@@ -1,4 +1,4 @@
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import { assert } from '../assert.ts';
 import { startOf, started } from '../arrange.ts';
 import { fact, group } from '../fact.ts';

@@ -1,8 +1,7 @@
 import { assert } from '../assert.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { ListPosition } from '../../core/contracts/queries/job-queries.ts';
-import { microsOf } from '../../core/basics/time.ts';
+import type { JobFilter, ListPosition } from '../../core/contracts/job-queries.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import { aJobIn, idsOf, jobOf, only, settled, started, submitted } from '../arrange.ts';
 import { aRecurringJob, aSubmission, buildReport, failed, keyOf, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

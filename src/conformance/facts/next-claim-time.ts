@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { dateOf, microsOf } from '../../core/basics/time.ts';
+import { dateOf, microsOf } from '../../core/basics/clock.ts';
 import { aJobIn, settled, started, submitted } from '../arrange.ts';
 import { aClaim, buildReport, rescheduled, someSubmissions } from '../builders.ts';
 import { fact, group } from '../fact.ts';

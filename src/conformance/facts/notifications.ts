@@ -1,6 +1,6 @@
 import { assert, isTypeError } from '../assert.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
-import type { StoreHint } from '../../core/contracts/store-hint.ts';
+import type { StoreHint } from '../../core/contracts/claims.ts';
 import { aJobIn, settled, settlements, started, storedRecurring, submitted } from '../arrange.ts';
 import { aFiring, aRecurringJob, keyOf, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

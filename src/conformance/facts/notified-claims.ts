@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import type { DueLane } from '../../core/contracts/due-lane.ts';
+import type { DueLane } from '../../core/contracts/claims.ts';
 import { idsOf, startOf, submitted } from '../arrange.ts';
 import { aClaim, aSubmission, buildReport, sendMail, someSubmissions } from '../builders.ts';
 import { fact, group } from '../fact.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { microsOf } from '../../core/basics/time.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import { assertUnchanged, idsOf, settled, started, stateOf, submitted } from '../arrange.ts';
 import { aClaim, keyOf, someSubmissions, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import type { PruneAnswer } from '../../core/contracts/prune-policy.ts';
+import type { PruneAnswer } from '../../core/contracts/operator-actions.ts';
 import { background, started } from '../arrange.ts';
 import { anExecutor, theExecutor } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

@@ -2,7 +2,7 @@ import { assert } from '../assert.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { finishedStates } from '../../core/job/states.ts';
-import type { PruneAnswer, PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import type { PruneAnswer, PrunePolicy } from '../../core/contracts/operator-actions.ts';
 import {
   aParentAndChild,
   aJobIn,

@@ -1,7 +1,7 @@
 import { assert } from '../assert.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { FamilyReturn } from '../../core/contracts/bulk-changes.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import type { FamilyReturn } from '../../core/contracts/operator-actions.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import { assertHas, idsOf, jobOf, settled, started, startOf, statesOf, submitted } from '../arrange.ts';
 import { failed, keyOf, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';

@@ -11,7 +11,7 @@ import {
   statesOf,
   submitted,
 } from '../arrange.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import { failed, interrupted, keyOf, succeeded } from '../builders.ts';
 import { fact, group } from '../fact.ts';
 

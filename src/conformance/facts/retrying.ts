@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import {
   aJobIn,
   assertHas,

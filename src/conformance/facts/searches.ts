@@ -2,8 +2,7 @@ import { assert } from '../assert.ts';
 import { aJobIn, idsOf, submitted } from '../arrange.ts';
 import { aSubmission, keyOf, someSubmissions } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { JobOrder, SearchAnswer, SearchPosition } from '../../core/contracts/queries/operator-queries.ts';
+import type { JobFilter, JobOrder, SearchAnswer, SearchPosition } from '../../core/contracts/job-queries.ts';
 
 export const searches = group('Searches, where a store has them', [
   fact('a search takes each condition of a filter by the letter', async on => {

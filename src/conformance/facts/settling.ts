@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import type { Settlement } from '../../core/contracts/attempt.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import {
   assertHas,
   attemptOf,

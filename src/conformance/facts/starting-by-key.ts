@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { microsOf } from '../../core/basics/time.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import { aJobIn, assertHas, assertUnchanged, jobOf, only, startOf, submitted } from '../arrange.ts';
 import { aClaim, anExecutor, aSubmission, buildReport, keyOf } from '../builders.ts';
 import { fact, group } from '../fact.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { microsOf } from '../../core/basics/time.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import { assertHas, attemptOf, jobOf, only, settled, started, startOf, submitted } from '../arrange.ts';
 import { aClaim, anExecutor, aReport, aSubmission, keyOf, rescheduled, someSubmissions } from '../builders.ts';
 import { fact, group } from '../fact.ts';

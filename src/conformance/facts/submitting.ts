@@ -1,5 +1,5 @@
 import { assert } from '../assert.ts';
-import { dateOf, microsOf } from '../../core/basics/time.ts';
+import { dateOf, microsOf } from '../../core/basics/clock.ts';
 import {
   aJobIn,
   assertHas,

@@ -1,11 +1,10 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { BriefJob, SearchAnswer } from '../../core/contracts/queries/operator-queries.ts';
-import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
+import type { BriefJob, JobFilter, SearchAnswer } from '../../core/contracts/job-queries.ts';
+import { failureReasons, type FailureReason } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import type { JobLister } from '../../core/contracts/store.ts';
 
 /**

@@ -9,10 +9,10 @@ import { resurrectMany, retryMany, requeueManyWithDescendants } from '../jobs/ch
 import { checkedFilter, filterFieldsInScope, isListOf } from '../jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from '../jobs/job-page.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { failureReasons, type FailureReason } from '../../core/job/failure-reason.ts';
+import { failureReasons, type FailureReason } from '../../core/job/states.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { warnOfUndefined } from '../jobs/undefined-filter.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';

@@ -1,8 +1,8 @@
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedActor } from '../actor.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ChangeMany } from './change-many.ts';

@@ -3,7 +3,7 @@ import { bulk, knownBulkOptions } from './bulk.ts';
 import { bulkActor } from './bulk-actor.ts';
 import { cancelMany } from './change-many.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates } from '../../core/job/states.ts';

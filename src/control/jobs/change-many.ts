@@ -2,17 +2,17 @@ import type { BulkActor } from './bulk-actor.ts';
 import { requeueWithDescendants } from './requeue.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional } from '../../core/contracts/bulk-changes.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { Conditional } from '../../core/contracts/operator-actions.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import {
-  isRequeued,
-  isCancelled,
   emitCancelled,
   emitResurrected,
   emitRetried,
+  isCancelled,
+  isRequeued,
   type EventEmitter,
-} from '../../core/events/emit-job-events.ts';
+} from '../../core/events/event-stream.ts';
 import type { Store } from '../../core/contracts/store.ts';
 
 /** Applies a bulk action to one batch: changes the jobs in `keys` that allow it and still match `onlyIf`. */

@@ -1,10 +1,8 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { JobDetails, JobFamily } from '../../core/job/job-details.ts';
-import { asOption, checkedInteger } from '../../core/job/option-checks.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { checkedId } from '../../core/job/submission-checks.ts';
+import type { JobDetails, JobFamily, JobSnapshot } from '../../core/job/snapshot.ts';
+import { asOption, checkedId, checkedInteger } from '../../core/job/option-checks.ts';
 import type { Store } from '../../core/contracts/store.ts';
 
 export interface GetOptions {

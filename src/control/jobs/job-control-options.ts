@@ -1,4 +1,4 @@
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { ActorOption } from '../actor.ts';
 

@@ -1,41 +1,37 @@
 import { requeueWithoutChildren, requeueWithDescendants, isWithChildren } from './requeue.ts';
 import {
   asOption,
+  checkedId,
   checkedInstant,
+  checkedPriority,
   checkedReason,
   checkedResultRef,
+  checkedScope,
   checkedText,
 } from '../../core/job/option-checks.ts';
-import { limitKeysOf } from '../../core/job/limit-key.ts';
+import { limitKeysOf } from '../../core/job/limit.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
-import { checkedScope } from '../../core/job/scope.ts';
-import type { JobDetails } from '../../core/job/job-details.ts';
-import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
+import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import type { Conditional } from '../../core/contracts/bulk-changes.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import type { OnlyIfOption, RepairOptions, ResurrectOptions, RetryOptions } from './job-control-options.ts';
-import { checkedFilter } from './job-filter.ts';
-import { getJob, type GetOptions } from './find-jobs.ts';
-import { checkedActor, type ActorOption } from '../actor.ts';
 import type {
   CancelAnswer,
+  Conditional,
   MarkSucceededAnswer,
+  Repair,
+  RepairAnswer,
   RescheduleAnswer,
   ResurrectAnswer,
   RetryAnswer,
   RunNowAnswer,
-} from '../../core/contracts/operator-answers.ts';
+} from '../../core/contracts/operator-actions.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
+import type { OnlyIfOption, RepairOptions, ResurrectOptions, RetryOptions } from './job-control-options.ts';
+import { checkedFilter } from './job-filter.ts';
+import { getJob, type GetOptions } from './find-jobs.ts';
+import { checkedActor, type ActorOption } from '../actor.ts';
 import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
-import { checkedId, checkedPriority } from '../../core/job/submission-checks.ts';
-import {
-  cancelAndEmit,
-  markSucceededAndEmit,
-  resurrectAndEmit,
-  retryAndEmit,
-} from '../../core/events/emit-job-events.ts';
-import type { Repair, RepairAnswer } from '../../core/contracts/repair.ts';
+import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
 import { getTypedJob, type TypedJob } from './typed-job.ts';
 import { undefinedKeysOf } from './undefined-filter.ts';
 import { checkedRedo } from '../steps/redo.ts';

@@ -1,4 +1,4 @@
-import type { JobCount } from '../../core/contracts/queries/job-queries.ts';
+import type { JobCount } from '../../core/contracts/job-queries.ts';
 import { jobStates, type JobState } from '../../core/job/states.ts';
 
 /** Job counts. `byState` includes every state, even with a count of 0. */

@@ -1,11 +1,16 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { failureReasons } from '../../core/job/failure-reason.ts';
+import { failureReasons, jobStates } from '../../core/job/states.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { asOption, checkedInstant, checkedText } from '../../core/job/option-checks.ts';
-import { searchConditions, type JobFilter, searchedTexts } from '../../core/contracts/queries/job-filter.ts';
-import { checkedScope } from '../../core/job/scope.ts';
-import { jobStates } from '../../core/job/states.ts';
-import { checkedId, checkedMetadata, checkedName } from '../../core/job/submission-checks.ts';
+import {
+  asOption,
+  checkedId,
+  checkedInstant,
+  checkedMetadata,
+  checkedName,
+  checkedScope,
+  checkedText,
+} from '../../core/job/option-checks.ts';
+import { searchConditions, searchedTexts, type JobFilter } from '../../core/contracts/job-queries.ts';
 
 export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
   'states', 'queues', 'names', 'reasons', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed',

@@ -1,10 +1,9 @@
 import { cursorOf, positionOf, searchCursorOf, searchPositionOf } from '../cursor.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
-import { searchConditions, type JobFilter } from '../../core/contracts/queries/job-filter.ts';
-import { jobOrders, type JobOrder } from '../../core/contracts/queries/operator-queries.ts';
+import { jobOrders, searchConditions, type JobFilter, type JobOrder } from '../../core/contracts/job-queries.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { finishedStates, type JobState } from '../../core/job/states.ts';
 import type { JobLister } from '../../core/contracts/store.ts';

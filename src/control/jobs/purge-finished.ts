@@ -2,7 +2,7 @@ import type { BulkAnswer, BulkOptions } from './bulk-options.ts';
 import { bulk } from './bulk.ts';
 import { bulkActor } from './bulk-actor.ts';
 import { purgeMany } from './change-many.ts';
-import type { JobFilter } from '../../core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
 import { finishedStates } from '../../core/job/states.ts';
 import type { ControlStores } from '../with-stores.ts';

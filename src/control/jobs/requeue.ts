@@ -1,7 +1,7 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Conditional, FamilyAnswer, FamilyReturn } from '../../core/contracts/bulk-changes.ts';
-import { emitResurrected, emitRetried, type EventEmitter } from '../../core/events/emit-job-events.ts';
+import type { Conditional, FamilyAnswer, FamilyReturn } from '../../core/contracts/operator-actions.ts';
+import { emitResurrected, emitRetried, type EventEmitter } from '../../core/events/event-stream.ts';
 import type { Store } from '../../core/contracts/store.ts';
 
 /** Requeues a job and the descendants that were cancelled because of it, and emits an event for each. */

@@ -1,9 +1,8 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { hasResult, type AnyDefinition, type JobResult, type Payload } from '../../core/job/definition.ts';
-import type { JobDetails } from '../../core/job/job-details.ts';
+import type { JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
 
 /** A job snapshot with the parsed payload and result of its definition. */
 export interface TypedJob<D extends AnyDefinition> extends JobSnapshot {

@@ -7,7 +7,7 @@ import { isFinished, type JobState } from '../../core/job/states.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { AnyResultDefinition } from '../../core/job/definition.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
-import type { Keep } from '../../core/job/keep.ts';
+import type { Keep } from '../../core/job/option-checks.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
 import { snapshotOf } from './typed-job.ts';
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/basics/clock.ts';
-import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { Lane } from '../../core/contracts/job-queries.ts';
 import { maxCounted, type Problem } from '../monitoring/problems.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { lanesSince, readDueKeys, type DueLanes } from './key-lag.ts';

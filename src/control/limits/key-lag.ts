@@ -1,8 +1,6 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
-import type { Backlog } from '../../core/contracts/queries/job-queries.ts';
-import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
-import type { DueKey, LaneName } from '../../core/contracts/queries/limit-queries.ts';
+import { dateOf, type Clock, type Micros } from '../../core/basics/clock.ts';
+import type { Backlog, Lane } from '../../core/contracts/job-queries.ts';
+import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
 import { backlogOf } from '../monitoring/queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { KeyReader, type KeyReading } from './key-reader.ts';

@@ -1,17 +1,21 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { dateOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import { dateOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
-import type { LimitKeyStatus } from '../../core/contracts/limit-store.ts';
 import type {
   DefinedLimit,
   DueKey,
   KeyState,
+  LimitKeyStatus,
   LimitKeyStore,
   StartQuestion,
-} from '../../core/contracts/queries/limit-queries.ts';
+} from '../../core/contracts/limits.ts';
 import { effectiveLimit, type Limit } from '../../core/job/limit.ts';
-import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../core/stores/key-capacity.ts';
-import { isConfigured } from '../../core/stores/limit-keys.ts';
+import {
+  isConfigured,
+  keyCapacity,
+  rateWindowEnd,
+  rateWindowStart,
+  type KeyCapacity,
+} from '../../core/stores/limit-keys.ts';
 
 export const maxListed = 1000;
 /** Keys per statement. On SQLite a statement blocks the event loop. */

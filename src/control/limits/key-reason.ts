@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import type { Limit } from '../../core/job/limit.ts';
 import type { JobState } from '../../core/job/states.ts';
 import type { KeyReading } from './key-reader.ts';

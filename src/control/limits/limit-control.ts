@@ -1,10 +1,8 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { LimitKeyStatus } from '../../core/contracts/limit-store.ts';
-import type { KeyChange } from '../../core/contracts/queries/limit-queries.ts';
-import { checkedConcurrency, checkedLimitKey, checkedRate } from '../../core/job/limit-checks.ts';
-import type { LimitOptions } from '../../core/job/limit.ts';
+import type { KeyChange, LimitKeyStatus } from '../../core/contracts/limits.ts';
+import { checkedConcurrency, checkedLimitKey, checkedRate, type LimitOptions } from '../../core/job/limit.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { WithStores } from '../with-stores.ts';

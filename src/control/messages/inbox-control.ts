@@ -1,11 +1,6 @@
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type {
-  DeadLetteredMessage,
-  InboxFilter,
-  InboxQueries,
-  ReplayAnswer,
-} from '../../core/contracts/messages/inbox-queries.ts';
-import type { EventEmitter } from '../../core/events/emit-job-events.ts';
+import type { DeadLetteredMessage, InboxFilter, InboxQueries, ReplayAnswer } from '../../core/contracts/messages.ts';
+import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { checkedText } from '../../core/job/option-checks.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-pages.ts';
 import { doneBy, type ActorOption } from '../actor.ts';

@@ -1,8 +1,8 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { isStorable } from '../../core/basics/text.ts';
-import type { Micros } from '../../core/basics/time.ts';
-import type { MessagePosition } from '../../core/contracts/messages/message-position.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { MessagePosition } from '../../core/contracts/messages.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { PageOptions } from '../jobs/job-page.ts';
 

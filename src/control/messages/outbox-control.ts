@@ -5,12 +5,11 @@ import type {
   OutboxFilter,
   OutboxMessageSnapshot,
   OutboxQueries,
-} from '../../core/contracts/messages/outbox-queries.ts';
-import type { EventEmitter } from '../../core/events/emit-job-events.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+} from '../../core/contracts/messages.ts';
+import type { EventEmitter } from '../../core/events/event-stream.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedInstant, checkedText } from '../../core/job/option-checks.ts';
-import type { Message } from '../../core/messages/message.ts';
-import { outboxStates, stopCodes } from '../../core/messages/outbox-states.ts';
+import { outboxStates, stopCodes, type Message } from '../../core/messages/message.ts';
 import { bulkActor } from '../jobs/bulk-actor.ts';
 import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
 import { bulkBatch, checkedBulk } from '../jobs/bulk.ts';

@@ -1,11 +1,9 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOf, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { timerMs, type Duration } from '../../core/basics/duration.ts';
-import { errorText } from '../../core/basics/error-text.ts';
+import { errorText, withCauses } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { microsOf, type Micros } from '../../core/basics/time.ts';
-import { withCauses } from '../../core/basics/with-causes.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
 import type { Problem } from './problems.ts';
 import type { QueueLag } from './queue-lag.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/basics/clock.ts';
-import type { OutboxQueries } from '../../core/contracts/messages/outbox-queries.ts';
-import type { MessagingProblems } from '../../core/events/messaging-problems.ts';
+import type { OutboxQueries } from '../../core/contracts/messages.ts';
+import type { MessagingProblems } from '../../core/events/problems.ts';
 import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
 import { healthOf } from './health.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';

@@ -1,9 +1,7 @@
-import { microsOf, microsOfMs } from '../../core/basics/time.ts';
-import type { ExecutorProblem } from '../../core/contracts/executor-problem.ts';
-import type { StuckCriteria } from '../../core/contracts/messages/inbox-queries.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
-import type { OutboxBacklog } from '../../core/contracts/messages/outbox-queries.ts';
-import { isMessagingProblem } from '../../core/events/messaging-problems.ts';
+import { microsOf, microsOfMs } from '../../core/basics/clock.ts';
+import type { ExecutorProblem, ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import type { OutboxBacklog, StuckCriteria } from '../../core/contracts/messages.ts';
+import { isMessagingProblem } from '../../core/events/problems.ts';
 import { countOf, type Problem } from './problems.ts';
 
 export interface MessageFacts {

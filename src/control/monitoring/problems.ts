@@ -1,6 +1,4 @@
-import type { ExecutorProblem } from '../../core/contracts/executor-problem.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
-import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
 import type { DeadLetterGroup } from '../dead-letters/dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */

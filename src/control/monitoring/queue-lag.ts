@@ -1,5 +1,4 @@
-import type { Backlog } from '../../core/contracts/queries/job-queries.ts';
-import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { Backlog, Lane } from '../../core/contracts/job-queries.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
 
 /** How far a queue is behind. */

@@ -1,5 +1,4 @@
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
-import type { Lane } from '../../core/contracts/queries/lane-queries.ts';
+import type { ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';

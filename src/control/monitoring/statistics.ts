@@ -1,16 +1,15 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { dateOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { dateOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
 import { addCounts, noCounts, numbersOf } from '../../core/monitoring/attempt-counts.ts';
 import type {
+  AttemptCounts,
   DefinitionCounts,
   DefinitionNumbers,
   PeriodCounts,
   PeriodNumbers,
   Statistics,
-  AttemptCounts,
-} from '../../core/contracts/queries/statistics-queries.ts';
+} from '../../core/contracts/statistics-queries.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
 import type { Store } from '../../core/contracts/store.ts';
 

@@ -1,13 +1,15 @@
-import type { ExecutorProblem } from '../../core/contracts/executor-problem.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
-import type { AwaitedParent, BoundedCount } from '../../core/contracts/queries/lane-queries.ts';
+import type {
+  AwaitedParent,
+  BoundedCount,
+  ExecutorProblem,
+  ExecutorSnapshot,
+} from '../../core/contracts/job-queries.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
-import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
+import { isAtMost, isCrash, suspicionOf } from '../../core/stores/claim-rules.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
+import type { FailureReason, JobState } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import type { JobState } from '../../core/job/states.ts';
-import { microsOf, type Micros } from '../../core/basics/time.ts';
+import { microsOf, type Micros } from '../../core/basics/clock.ts';
 import type { KeyReason } from '../limits/key-reason.ts';
 import type { AwaitedStep } from '../steps/awaited-step.ts';
 

@@ -1,6 +1,5 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOf, type Clock } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { microsOf } from '../../core/basics/time.ts';
 import {
   lanesAheadOf,
   blockingReason,
@@ -13,8 +12,8 @@ import { isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
 import type { Store } from '../../core/contracts/store.ts';
-import type { BoundedCount } from '../../core/contracts/queries/lane-queries.ts';
-import type { LaneName } from '../../core/contracts/queries/limit-queries.ts';
+import type { BoundedCount } from '../../core/contracts/job-queries.ts';
+import type { LaneName } from '../../core/contracts/limits.ts';
 import { KeyReader } from '../limits/key-reader.ts';
 import { keyReason, type KeyReason } from '../limits/key-reason.ts';
 import { awaitedStepOf } from '../steps/awaited-step.ts';

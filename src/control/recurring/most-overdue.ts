@@ -1,6 +1,6 @@
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
-import { isDeclared } from '../../core/recurring/declared-schedule.ts';
+import { isDeclared } from '../../core/recurring/recurring-options.ts';
 
 /**
  * Returns the due recurring job that has waited longest. Ignores declared schedules that none of the active executors

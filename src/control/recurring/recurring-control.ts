@@ -1,18 +1,18 @@
 import type { Clock } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { asOption } from '../../core/job/option-checks.ts';
+import { asOption, checkedId } from '../../core/job/option-checks.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
-import { isDeclared, mayBeDeclared } from '../../core/recurring/declared-schedule.ts';
 import {
+  isDeclared,
+  mayBeDeclared,
   upsertOf,
   type RecurringIntervalOptions,
   type RecurringOptions,
 } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { checkedId } from '../../core/job/submission-checks.ts';
 import {
   occurrencesOf,
   recurringSnapshotOf,

@@ -6,7 +6,7 @@ import {
   type RecurringSnapshot,
 } from './recurring-snapshot.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { RecurringAdminStore } from '../../core/contracts/store.ts';
 

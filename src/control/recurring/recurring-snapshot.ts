@@ -1,9 +1,8 @@
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { Overlap, RecurringJob, Missed } from '../../core/contracts/recurring-store.ts';
-import { isDeclared } from '../../core/recurring/declared-schedule.ts';
-import { formatInterval, intervalSeconds } from '../../core/recurring/interval.ts';
-import { Schedule } from '../../core/recurring/schedule.ts';
+import { isDeclared } from '../../core/recurring/recurring-options.ts';
+import { formatInterval, intervalSeconds, Schedule } from '../../core/recurring/schedule.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
 

@@ -1,7 +1,7 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import type { StepKind, StoredStep } from '../../core/job/steps/step.ts';
+import type { StepKind, StoredStep } from '../../core/job/steps.ts';
 import type { ControlStores } from '../with-stores.ts';
 
 type Stores = Pick<ControlStores, 'jobs' | 'checkSchema'>;

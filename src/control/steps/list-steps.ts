@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { dateOf } from '../../core/basics/time.ts';
+import { dateOf } from '../../core/basics/clock.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
-import type { BatchCounts, StepSnapshot, StoredStep } from '../../core/job/steps/step.ts';
+import type { BatchCounts, StepSnapshot, StoredStep } from '../../core/job/steps.ts';
 
 /** Counts one batch at a time, so that a job with many batches doesn't take every connection of the pool. */
 export async function listSteps(store: StepStore, key: JobKey, withValues: boolean): Promise<StepSnapshot[]> {

@@ -2,8 +2,7 @@ import { describeKey, InvalidOptionError, shown } from '../../core/basics/errors
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isFinished } from '../../core/job/states.ts';
-import { checkedStepName } from '../../core/job/steps/step-definition.ts';
-import { isRedone, maxSteps } from '../../core/job/steps/step.ts';
+import { checkedStepName, isRedone, maxSteps } from '../../core/job/steps.ts';
 
 /**
  * Validates the `redo` option of `resurrect()`. A name that matches no step is refused: with a typo, the job would skip

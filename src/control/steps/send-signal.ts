@@ -1,11 +1,17 @@
 import { describeKey, InvalidOptionError, shown } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Signal, StepStore } from '../../core/contracts/step-store.ts';
-import type { EventEmitter } from '../../core/events/emit-job-events.ts';
+import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { checkDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { brokenRule, validatedText, type ResultOption } from '../../core/job/result.ts';
-import { checkedStepName, hasSteps } from '../../core/job/steps/step-definition.ts';
-import { listedName, maxStepValueBytes, maxUnreadSignals, type SignalAnswer } from '../../core/job/steps/step.ts';
+import {
+  checkedStepName,
+  hasSteps,
+  listedName,
+  maxStepValueBytes,
+  maxUnreadSignals,
+  type SignalAnswer,
+} from '../../core/job/steps.ts';
 
 /** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if it would exceed a limit of the job */
 export async function sendSignal(

@@ -1,8 +1,14 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import type { SchemaInput } from '../../core/job/standard-schema.ts';
-import type { SignalOptions, SignalSchema, StepName, WithSteps } from '../../core/job/steps/step-definition.ts';
-import type { SignalAnswer, StepSnapshot } from '../../core/job/steps/step.ts';
+import type {
+  SignalAnswer,
+  SignalOptions,
+  SignalSchema,
+  StepName,
+  StepSnapshot,
+  WithSteps,
+} from '../../core/job/steps.ts';
 import { wantsPayload, type GetOptions } from '../jobs/find-jobs.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 import { listSteps } from './list-steps.ts';

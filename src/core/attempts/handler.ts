@@ -1,3 +1,6 @@
+import { describeKey, InvalidOptionError, JobsError } from '../basics/errors.ts';
+import type { FromJson } from '../basics/from-json.ts';
+import type { JobKey } from '../basics/job-key.ts';
 import {
   checkDefinition,
   type AnyDefinition,
@@ -7,12 +10,9 @@ import {
   type Returned,
 } from '../job/definition.ts';
 import type { JobFailure } from '../job/failure-job.ts';
-import type { JobKey } from '../basics/job-key.ts';
-import { InvalidOptionError } from '../basics/errors.ts';
-import type { FromJson } from '../basics/from-json.ts';
+import type { TraceContext } from '../job/trace-context.ts';
 import type { OnceOptions } from './once-options.ts';
 import type { StepMethodsOf } from './step-methods.ts';
-import type { TraceContext } from '../job/trace-context.ts';
 
 /** The job that a handler receives. `Em` is the type of your EntityManager, `R` that of the result to return. */
 export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
@@ -134,4 +134,32 @@ export function registerHandler<D extends AnyDefinition, Em>(
   }
 
   return Object.freeze({ definition, run: run as RegisteredHandler<Em>['run'] });
+}
+
+/** Why the signal of an attempt was aborted. */
+export type AbortWhy = 'cancelled' | 'timed_out' | 'stopped' | 'lost';
+
+const explanation: Record<AbortWhy, string> = {
+  cancelled: 'a cancel of the job was requested',
+  timed_out: 'its time is up',
+  stopped: 'the executor is stopping',
+  lost: 'it no longer owns the job',
+};
+
+/**
+ * The `reason` of a handler's aborted signal. If `why` is `lost`, `cause` is a StaleAttemptError or an
+ * AttemptMissingError.
+ */
+export class AttemptAbortedError extends JobsError {
+  readonly code = 'ATTEMPT_ABORTED';
+  readonly key: JobKey;
+  readonly attempt: number;
+  readonly why: AbortWhy;
+
+  constructor(key: JobKey, attempt: number, why: AbortWhy, options?: ErrorOptions) {
+    super(`Attempt ${attempt} of job ${describeKey(key)} was aborted: ${explanation[why]}.`, options);
+    this.key = key;
+    this.attempt = attempt;
+    this.why = why;
+  }
 }

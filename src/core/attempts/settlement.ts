@@ -1,13 +1,34 @@
+import { delayInMs, type Duration } from '../basics/duration.ts';
+import { errorText, withCauses } from '../basics/error-text.ts';
+import { InvalidOptionError, isJobsError } from '../basics/errors.ts';
+import {
+  ResultInvalidError,
+  type KeyInProgressError,
+  type RetryAfterError,
+  type SnoozeError,
+} from '../basics/handler-errors.ts';
+import { latestInstant, microsOf, microsOfMs, type Micros } from '../basics/clock.ts';
 import type { Attempt, AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
-import { classify } from './classification.ts';
-import { errorText } from '../basics/error-text.ts';
-import type { FailureReason } from '../job/failure-reason.ts';
-import { ResultInvalidError } from '../basics/handler-errors.ts';
-import { noResult, type Outcome } from './outcome.ts';
 import type { ResultSettlement } from '../contracts/store.ts';
+import type { FailureReason } from '../job/states.ts';
 import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
 import { retryDelayMs, type ResolvedRetryPolicy } from '../job/retry-policy.ts';
-import { latestInstant, microsOfMs, type Micros } from '../basics/time.ts';
+
+/** How an attempt ended, as its executor saw it. */
+export type Outcome =
+  | { readonly kind: 'returned'; readonly value: unknown }
+  | { readonly kind: 'threw'; readonly error: unknown }
+  /** The stored payload doesn't match the definition, so the handler never started. */
+  | { readonly kind: 'payload_invalid'; readonly error: unknown }
+  /** `job.transactional()` was rolled back because its callback returned an invalid result. */
+  | { readonly kind: 'result_invalid'; readonly error: unknown }
+  /** The timeout expired before the handler ended. An abandoned handler may still be running. */
+  | { readonly kind: 'timed_out'; readonly error: unknown; readonly isAbandoned?: boolean }
+  /** A cancellation was requested, the signal was aborted, and the handler threw. */
+  | { readonly kind: 'cancelled'; readonly error: unknown };
+
+/** The returned value of an attempt whose middleware skipped the handler or caught its error. */
+export const noResult = Symbol('no result');
 
 const hourInMs = 3_600_000;
 
@@ -168,4 +189,65 @@ function base(
   { progress }: SettlementContext,
 ): AttemptRef & { progress: Progress | null } {
   return { scope, id, attempt, token, progress };
+}
+
+/** The class of a handler's error, which decides whether and when the job is retried. */
+type ErrorClass =
+  | { readonly kind: 'transient' }
+  | { readonly kind: 'permanent' }
+  | { readonly kind: 'result_invalid' }
+  | { readonly kind: 'throttled'; readonly at: Micros; readonly isMinimum?: true }
+  | { readonly kind: 'snoozed'; readonly at: Micros };
+
+/**
+ * Classifies a thrown value by the outermost of this library's errors in it, its causes, or the errors of an
+ * AggregateError. Accepts any value and never throws. Programming errors such as TypeError count as transient, so a bad
+ * deployment that is fixed while retries remain loses no job.
+ */
+export function classify(error: unknown, now: Micros): ErrorClass {
+  for (const candidate of withCauses(error)) {
+    const found = classOf(candidate, now);
+    if (found !== null) {
+      return found;
+    }
+  }
+
+  return { kind: 'transient' };
+}
+
+function classOf(error: unknown, now: Micros): ErrorClass | null {
+  try {
+    if (!isJobsError(error)) {
+      return null;
+    }
+    switch (error.code) {
+      case 'PERMANENT':
+        return { kind: 'permanent' };
+      case 'RESULT_INVALID':
+        return { kind: 'result_invalid' };
+      case 'RETRY_AFTER':
+        return {
+          kind: 'throttled',
+          at: instantOf((error as RetryAfterError).after, now),
+          ...('isMinimum' in error && { isMinimum: true }),
+        };
+      case 'SNOOZE':
+      case 'KEY_IN_PROGRESS':
+        return { kind: 'snoozed', at: instantOf((error as SnoozeError | KeyInProgressError).delay, now) };
+      default:
+        return null;
+    }
+  } catch {
+    // Ignore a proxy whose traps throw, and an error with an invalid delay.
+    return null;
+  }
+}
+
+function instantOf(delay: Duration | Date, now: Micros): Micros {
+  const at = delay instanceof Date ? microsOf(delay) : now + microsOfMs(delayInMs(delay, 'delay'));
+  if (Number.isNaN(at)) {
+    throw new InvalidOptionError('delay', 'be a valid Date', delay);
+  }
+
+  return Math.max(now, at);
 }

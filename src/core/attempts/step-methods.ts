@@ -1,8 +1,7 @@
 import type { Duration } from '../basics/duration.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import type { SchemaOutput } from '../job/standard-schema.ts';
-import type { SignalOptions, SignalSchema, StepName, WithSteps } from '../job/steps/step-definition.ts';
-import type { BatchCounts } from '../job/steps/step.ts';
+import type { BatchCounts, SignalOptions, SignalSchema, StepName, WithSteps } from '../job/steps.ts';
 import type { Submission } from '../job/submission.ts';
 
 /**

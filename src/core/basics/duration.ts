@@ -1,4 +1,4 @@
-import { parseDuration, type DurationUnit } from '../input/parse-duration.ts';
+import { parseDuration, type DurationUnit } from '../input/parse-time.ts';
 import { InvalidOptionError } from './errors.ts';
 
 /**

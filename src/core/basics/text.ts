@@ -1,3 +1,5 @@
+import { createHash } from 'node:crypto';
+
 const nul = '\u0000';
 
 /**
@@ -58,4 +60,9 @@ export function shortened(text: string, maxLength: number): string {
 function boundary(text: string, index: number): number {
   const isInsidePair = /^[\ud800-\udbff][\udc00-\udfff]$/.test(text.slice(index - 1, index + 1));
   return isInsidePair ? index - 1 : index;
+}
+
+/** Returns the SHA-256 of the string's UTF-8 bytes, in lower-case hex. */
+export function sha256(text: string): string {
+  return createHash('sha256').update(text, 'utf8').digest('hex');
 }

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { Micros } from './time.ts';
+import type { Micros } from './clock.ts';
 
 /** Generates a UUIDv7 for this time. The ids sort chronologically, with microsecond precision. */
 export function timedId(at: Micros): string {

@@ -1,9 +1,8 @@
 import type { JobFailure } from '../job/failure-job.ts';
-import type { FailureReason } from '../job/failure-reason.ts';
+import type { FailureReason, OnInterrupt } from '../job/states.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../job/retry-policy.ts';
-import type { OnInterrupt } from '../job/states.ts';
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 
 /** Identifies one attempt: its job, its number and its fencing token. */

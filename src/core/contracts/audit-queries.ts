@@ -1,4 +1,4 @@
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 
 /** The operator actions in the audit trail: on jobs, queues, limit keys, recurring jobs and messages. */
 export const auditActions = [

@@ -1,5 +1,5 @@
 import type { AttemptRef } from './attempt.ts';
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 
 /**
  * The storage behind `job.once`: claims on idempotency keys, and their results. All jobs of a scope share its keys.

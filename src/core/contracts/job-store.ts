@@ -1,28 +1,24 @@
+import type { JobKey } from '../basics/job-key.ts';
+import type { Micros } from '../basics/clock.ts';
+import type { FailureReason, FinishedState, JobState } from '../job/states.ts';
+import type { JobSnapshot, StageResult } from '../job/snapshot.ts';
+import type { Submission } from '../job/submission.ts';
 import type { Attempt, AttemptRef, Progress, RunningAttempt, Settlement } from './attempt.ts';
 import type { DoneBy } from './audit-queries.ts';
-import type { BulkChanges, Conditional } from './bulk-changes.ts';
-import type { Repairs, Resurrection } from './repair.ts';
-import type { DueLane } from './due-lane.ts';
-import type { ExecutorRegistration, RecoverLapsedAnswer } from './executor-leases.ts';
-import type { FailureReason } from '../job/failure-reason.ts';
-import type { JobKey } from '../basics/job-key.ts';
-import type { PruneAnswer, PrunePolicy } from './prune-policy.ts';
-import type { JobSnapshot, StageResult } from '../job/snapshot.ts';
-import type { FinishedState, JobState } from '../job/states.ts';
-import type { SlotOffer } from './slot-offer.ts';
-import type { StoreHint } from './store-hint.ts';
-import type { Suspicion } from './suspicion-levels.ts';
-import type { Submission } from '../job/submission.ts';
-import type { Micros } from '../basics/time.ts';
 import type {
+  BulkChanges,
   CancelAnswer,
-  RetryAnswer,
-  ResurrectAnswer,
+  Conditional,
   MarkSucceededAnswer,
+  PruneAnswer,
+  PrunePolicy,
+  Repairs,
+  ResurrectAnswer,
+  Resurrection,
+  RetryAnswer,
   RunNowAnswer,
-} from './operator-answers.ts';
-
-export type { ExecutorRegistration, Recovered, RecoverLapsedAnswer } from './executor-leases.ts';
+} from './operator-actions.ts';
+import type { DueLane, StoreHint, Suspicion } from './claims.ts';
 
 /**
  * The storage contract of an executor. A store makes no decisions: retries, error classification and timeouts are
@@ -291,4 +287,57 @@ export interface RunningFilter {
 export interface ResolveAnswer {
   readonly queued: number;
   readonly cancelled: number;
+}
+
+/** What `JobStore.register()` stores about a starting executor. */
+export interface ExecutorRegistration {
+  /** The executor's id. It is never reused. */
+  readonly id: string;
+  readonly name: string;
+  readonly host: string;
+  /** When other executors may declare this one dead, unless it renews its lease; null for never. */
+  readonly leaseUntil: Micros | null;
+  /** The executor's job definitions, queues and concurrency, shown to operators. */
+  readonly metadata: Readonly<Record<string, unknown>>;
+}
+
+/** The result of `JobStore.recoverLapsed()`. */
+export interface RecoverLapsedAnswer {
+  /** The ids of the executors that this `JobStore.recoverLapsed()` call declared dead because their lease expired. */
+  readonly lapsed: readonly string[];
+  /** The attempts that the call ended because their executor is gone, each with its job's new state. */
+  readonly recovered: readonly Recovered[];
+  /**
+   * When the next lease expires, if that is no later than the `horizon` passed to `JobStore.recoverLapsed()`. The
+   * executor calls that method again at this time.
+   */
+  readonly nextLapseAt?: Micros;
+}
+
+/** An attempt that was recovered from a dead executor, with its job's new state. */
+export interface Recovered {
+  readonly attempt: RunningAttempt;
+  readonly state: 'queued' | 'interrupted' | 'cancelled';
+}
+
+/**
+ * Returns a free handler slot for a job that is being inserted, if there is one.
+ * @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`.
+ */
+export type SlotOffer = (job: Pick<DueLane, 'queue' | 'name' | 'version'>) => OfferedSlot | null;
+
+/**
+ * A handler slot that a `SlotOffer` has reserved.
+ * @deprecated Unused: executors offer a store no free handler slots, and start jobs with `JobStore.claim()`.
+ */
+export interface OfferedSlot {
+  readonly executorId: string;
+  /** The attempt's fencing token, known to the executor even if the store's response is lost. */
+  readonly token: string;
+  /** The job was stored, and runs under this token. */
+  begin(attempt: Attempt): void;
+  /** The job wasn't started. */
+  free(): void;
+  /** The response was lost, so the job may have been started. */
+  doubt(): void;
 }

@@ -3,7 +3,7 @@ import type { DoneBy } from './audit-queries.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 
 /**
  * Whether an occurrence (a time that the cron expression matches) enqueues its job (`queue`) or is skipped (`skip`)

@@ -1,7 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/time.ts';
-import type { SignalLimit } from '../job/steps/step-rules.ts';
-import type { BatchCounts, Checkpoint, SignalAnswer, StoredStep } from '../job/steps/step.ts';
+import type { Micros } from '../basics/clock.ts';
+import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
 
 /** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */

@@ -1,14 +1,13 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 import type { DedupeKey } from '../job/dedupe.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
-import type { RescheduleAnswer } from './operator-answers.ts';
-import type { JobQueries } from './queries/job-queries.ts';
-import type { StateCountFilter, StateCounts } from './queries/state-counts.ts';
+import type { RescheduleAnswer } from './operator-actions.ts';
+import type { JobQueries, StateCountFilter, StateCounts } from './job-queries.ts';
 import type { RecurringJob, RecurringStore } from './recurring-store.ts';
 import type { StoresSteps } from './step-store.ts';
 

@@ -2,14 +2,14 @@ import type { ExecutorEnvironment } from './executor-environment.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { IdempotencyStore } from './idempotency-store.ts';
 import type { RecurringStore } from './recurring-store.ts';
-import type { SettableClock } from '../basics/settable-clock.ts';
+import type { SettableClock } from '../basics/clock.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobStore } from './job-store.ts';
-import type { JobQueries } from './queries/job-queries.ts';
-import type { LimitKeyStore } from './queries/limit-queries.ts';
+import type { JobQueries } from './job-queries.ts';
+import type { LimitKeyStore } from './limits.ts';
 import type { MergingStore } from './store.ts';
 import type { Stage } from './step-environment.ts';
-import type { StoreHint } from './store-hint.ts';
+import type { StoreHint } from './claims.ts';
 
 /**
  * The key under which `Jobs` exposes its internals to the testing kit (`mikro-orm-jobs/testing`). It is a registered

@@ -1,10 +1,9 @@
-import type { SettlementOutcome } from '../contracts/attempt.ts';
-import type { FailureReason } from '../job/failure-reason.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import type { JobState } from '../job/states.ts';
-import type { StepKind } from '../job/steps/step.ts';
+import type { AttemptRef, SettlementOutcome } from '../contracts/attempt.ts';
+import type { FailureReason, JobState } from '../job/states.ts';
+import type { StepKind } from '../job/steps.ts';
 import type { TraceContext } from '../job/trace-context.ts';
-import type { StopCode } from '../messages/outbox-states.ts';
+import type { StopCode } from '../messages/message.ts';
 
 /** The job that an event is about. */
 export interface EventJob extends JobKey {
@@ -205,4 +204,17 @@ export type JobsListener = (event: JobsEvent) => void | Promise<void>;
 export interface JobsEvents {
   /** Adds a listener. @returns a function that removes the listener */
   subscribe(listener: JobsListener): () => void;
+}
+
+/**
+ * The fields that identify an attempt in the log. The fencing token is omitted, so that a reader of the log can't
+ * use it to write the attempt's outcome.
+ */
+export function attemptFields({ scope, id, attempt }: AttemptRef): { scope: string; id: string; attempt: number } {
+  return { scope, id, attempt };
+}
+
+/** The fields that identify an attempt in an event, also without the fencing token. */
+export function eventAttempt({ scope, id, name, version, queue, attempt }: EventAttempt): EventAttempt {
+  return { scope, id, name, version, queue, attempt };
 }

@@ -1,10 +1,14 @@
-import { maxConcurrency, maxPeriodMs, maxStarts } from './limit-ranges.ts';
-import { parseDuration } from './parse-duration.ts';
+import { parseDuration } from './parse-time.ts';
 
 interface Rate {
   readonly max: number;
   readonly perMs: number;
 }
+
+export const maxConcurrency = 1_000_000;
+
+/** The largest `rate.max`. Each claim counts up to this many attempt rows of a key. */
+export const maxStarts = 100_000;
 
 /** What the parsers accept, for error messages. */
 export const limitRules = {
@@ -55,3 +59,6 @@ export function formatRate({ max, perMs }: Rate): string {
   const [unit, unitMs] = units.find(([, unitMs]) => perMs % unitMs === 0) ?? ['ms', 1];
   return `${max}/${perMs / unitMs}${unit}`;
 }
+
+/** The longest period of a rate limit, and so the longest time for which an attempt row counts. */
+export const maxPeriodMs = 86_400_000;

@@ -2,9 +2,9 @@ import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
-import { sha256 } from '../basics/sha256.ts';
+import { sha256 } from '../basics/text.ts';
 import { readStored } from './stored-fields.ts';
-import { asSubmission, checkedName } from './submission-checks.ts';
+import { asSubmission, checkedName } from './option-checks.ts';
 
 /** The `dedupe` option of a submission. */
 export interface DedupeOptions {

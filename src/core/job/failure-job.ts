@@ -1,7 +1,6 @@
 import { InvalidOptionError } from '../basics/errors.ts';
-import type { FailureReason } from './failure-reason.ts';
-import type { Keep } from './keep.ts';
-import type { OnInterrupt } from './states.ts';
+import type { FailureReason, OnInterrupt } from './states.ts';
+import type { Keep } from './option-checks.ts';
 import { readStored } from './stored-fields.ts';
 
 /** Which job a failure job (`onFailure`) was enqueued for, and how that job ended. It is in the same scope. */

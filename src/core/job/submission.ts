@@ -1,13 +1,12 @@
 import { v7 as uuidV7 } from 'uuid';
+import { storableBaggage } from '../basics/baggage.ts';
 import { delayInMs, type Duration } from '../basics/duration.ts';
-import { InvalidSubmissionError } from '../basics/errors.ts';
+import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
+import type { Logger } from '../basics/logger.ts';
+import { instantOf, type Micros, type SettableClock } from '../basics/clock.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
-import { keepOf, keepOverridden, type Keep } from './keep.ts';
-import type { KeysOf, LimitKeys } from './limit-key.ts';
-import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
-import { checkedScope } from './scope.ts';
 import {
   asSubmission,
   checkedId,
@@ -18,11 +17,17 @@ import {
   checkedParents,
   checkedPayload,
   checkedPriority,
+  checkedScope,
   checkedTimeout,
-} from './submission-checks.ts';
-import { instantOf, type Micros } from '../basics/time.ts';
-import { traceContextOf, type TraceContext } from './trace-context.ts';
+  keepOf,
+  keepOverridden,
+  type Keep,
+} from './option-checks.ts';
+import type { KeysOf, LimitKeys } from './limit.ts';
+import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
+import type { StageResult } from './snapshot.ts';
 import type { OnInterrupt } from './states.ts';
+import { traceContextOf, type TraceContext } from './trace-context.ts';
 
 /** The options of a submission. Omitted options come from the definition. */
 export interface SubmissionOptions {
@@ -236,7 +241,7 @@ export function hasGeneratedId(submission: Submission): boolean {
 }
 
 /** Returns a copy of the submission with this trace context. */
-export function withTrace(submission: Submission, trace: TraceContext): Submission {
+function withTrace(submission: Submission, trace: TraceContext): Submission {
   const properties = Object.getOwnPropertyDescriptors(submission);
   return Object.freeze(
     Object.create(Object.prototype, { ...properties, trace: { value: trace, enumerable: true } }) as Submission,
@@ -287,4 +292,150 @@ function checkedInstant(instant: Date): number {
   }
 
   return instant.getTime();
+}
+
+/** Returns the current trace context, for example OpenTelemetry's active one; undefined if there is none. */
+export type TraceHook = () => TraceContext | undefined;
+
+interface MessageTrace {
+  readonly traceParent?: string | null;
+  readonly traceState?: string | null;
+  readonly baggage?: string | null;
+}
+
+interface HasBaggage {
+  baggage?(): string | undefined;
+}
+
+/**
+ * Adds the current trace context, which a `TraceHook` returns, to submissions. If the hook throws, the job is enqueued
+ * without a context, and the first such error is logged.
+ */
+export class Tracing {
+  readonly #hook: TraceHook | undefined;
+  readonly #logger: Logger;
+  readonly #telemetry: HasBaggage | undefined;
+  #hasFailed = false;
+  #hasTruncated = false;
+
+  /** @throws InvalidOptionError */
+  constructor(hook: TraceHook | undefined, logger: Logger, telemetry?: HasBaggage) {
+    if (hook !== undefined && typeof hook !== 'function') {
+      throw new InvalidOptionError('trace', 'be a function that returns a trace context', hook);
+    }
+
+    this.#hook = hook;
+    this.#logger = logger;
+    this.#telemetry = telemetry;
+  }
+
+  /** Adds the current trace context to the submissions that have none of their own. */
+  applied(submissions: readonly Submission[]): readonly Submission[] {
+    const trace = submissions.some(submission => submission.trace === null) ? this.#current().trace : null;
+
+    return trace === null
+      ? submissions
+      : submissions.map(submission => (submission.trace === null ? withTrace(submission, trace) : submission));
+  }
+
+  /** Like `applied`, for the options of an outgoing message, which carries baggage even outside a trace. */
+  appliedTo<O extends MessageTrace>(options?: O): O | undefined {
+    if (options?.traceParent !== undefined) {
+      return options;
+    }
+
+    const { trace, baggage: current } = this.#current();
+    const baggage = options?.baggage === undefined ? current : options.baggage;
+    return trace === null && current === null ? options : { ...(options as O), ...trace, baggage };
+  }
+
+  #current(): { readonly trace: TraceContext | null; readonly baggage: string | null } {
+    try {
+      const given = this.#hook?.();
+      const trace = traceContextOf(given);
+      const baggage = this.#storable(given?.baggage ?? this.#telemetry?.baggage?.(), trace?.traceState ?? null);
+      return { trace: trace === null || baggage === null ? trace : Object.freeze({ ...trace, baggage }), baggage };
+    } catch (error) {
+      if (!this.#hasFailed) {
+        this.#hasFailed = true;
+        this.#logger.error(
+          { event: 'trace_failed', error },
+          'the `trace` option threw; jobs are added without a trace context',
+        );
+      }
+      return { trace: null, baggage: null };
+    }
+  }
+
+  #storable(header: string | undefined, traceState: string | null): string | null {
+    const baggage = storableBaggage(header, traceState);
+    if (!this.#hasTruncated && header && header.split(',').length > (baggage?.split(',').length ?? 0)) {
+      this.#hasTruncated = true;
+      this.#logger.warn(
+        { event: 'baggage_truncated' },
+        'baggage entries were dropped: they are invalid, or exceed 497 characters together with `tracestate`',
+      );
+    }
+
+    return baggage;
+  }
+}
+
+/**
+ * Returns the function that validates submissions before they are stored. A definition's `create()` computes a `delay`
+ * from the wall clock; while a test has frozen the clock, it is recomputed from the frozen time. The result is cached,
+ * so that resubmitting the same submission gives the same `notBefore`, and doesn't conflict with the stored job.
+ */
+export function acceptedBy(clock: SettableClock, logger: Logger): (value: unknown) => Submission {
+  const delayed = new WeakMap<Submission, Submission>();
+  const warnedNames = new Set<string>();
+
+  return value => {
+    const submission = checkedSubmission(value);
+    if (keepOverridden in submission && !warnedNames.has(submission.name)) {
+      warnedNames.add(submission.name);
+      warnOfKeep(logger, submission);
+    }
+    if (clock.isStopped && !delayed.has(submission)) {
+      delayed.set(submission, delayedFrom(submission, clock.now()));
+    }
+
+    return delayed.get(submission) ?? submission;
+  };
+}
+
+/** BullMQ's `jobId` with `removeOnComplete` can be reused once the job has finished, and `id` can't. */
+function warnOfKeep(logger: Logger, { name, scope, id }: Submission): void {
+  logger.warn(
+    { event: 'keep_overridden', name, scope, id },
+    `${name} has \`keep: 'nothing'\`, but a job with an \`id\` is kept, so that id won't run again until its retention ends. ` +
+      "For a reusable key, use `dedupe: { key }`. If the job must run only once, pass `keep: 'job'` with the `id`.",
+  );
+}
+
+/**
+ * Stores one submission or an array of them, and returns one result or an array to match.
+ * @param args the arguments of `stage()` or `submit()`
+ */
+export async function oneOrSeveral(
+  [given, ...others]: readonly unknown[],
+  accepted: (value: unknown) => Submission,
+  store: (submissions: readonly Submission[]) => Promise<StageResult[]>,
+): Promise<StageResult | StageResult[]> {
+  refuseOthers(others);
+  const isList = Array.isArray(given);
+  const submissions = (isList ? (given as readonly unknown[]) : [given]).map(accepted);
+  const results = await store(submissions);
+
+  return isList ? results : results[0]!;
+}
+
+/** @throws InvalidSubmissionError */
+function refuseOthers(others: readonly unknown[]): void {
+  if (others.length > 0) {
+    const rule = 'be one submission or an array of submissions';
+    throw new InvalidSubmissionError('submissions', rule, {
+      message: `Invalid submission: got ${others.length + 1} arguments in place of one. Pass \`definition.create(payload)\`, or an array of them.`,
+    });
+  }
 }

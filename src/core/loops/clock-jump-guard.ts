@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { uptime, type Clock } from '../basics/clock.ts';
+import { microsOfMs, uptime, type Clock, type Micros } from '../basics/clock.ts';
 import type { Logger } from '../basics/logger.ts';
-import { microsOfMs, type Micros } from '../basics/time.ts';
 
 const toleranceMs = 60_000;
 /** A clock jump that lasts this long is accepted: the clock was corrected, or the machine had been asleep. */

@@ -1,6 +1,5 @@
 import type { Logger } from '../basics/logger.ts';
-import { AsyncVariable } from './async-variable.ts';
-import { Permits } from './permits.ts';
+import { AsyncVariable } from './async-context.ts';
 
 /**
  * The pool connections left for short statements: lease renewals, job claims, writes of job outcomes, the outbox relay
@@ -9,7 +8,7 @@ import { Permits } from './permits.ts';
 export const reservedConnections = 2;
 
 /** The database connection pool that a `ConnectionBudget` divides. */
-export interface BudgetedPool {
+interface BudgetedPool {
   /** The pool size. Null: unknown, so nothing is limited. `'single'`: the database has one connection and no pool. */
   readonly size: () => Promise<number | 'single' | null>;
   /** Whether the calling code is part of a running job handler that uses this pool. */
@@ -17,7 +16,7 @@ export interface BudgetedPool {
 }
 
 /** What a `ConnectionBudget` needs to know about a started executor to limit its handlers. */
-export interface BudgetedExecutor {
+interface BudgetedExecutor {
   readonly concurrency: number;
   /** Whether the user set `concurrency`. If so, the pool size doesn't cap it: the handlers may need no connection. */
   readonly isExplicit: boolean;
@@ -248,4 +247,84 @@ function quarterOf(size: number): number {
 
 function tooSmall(subject: string, needed: number, connections: number): string {
   return `${subject} up to ${needed} connections, but the pool has ${connections}; increase the pool size or lower \`concurrency\``;
+}
+
+interface Waiter {
+  readonly signal: AbortSignal;
+  readonly resolve: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+/** A counting semaphore whose limit may change. Waiters get their permits in the order of their calls. */
+class Permits {
+  readonly #limit: () => number;
+  readonly #waiting = new Set<Waiter>();
+  /** Waiters of one signal share one listener, because Node warns about more than ten listeners on a signal. */
+  readonly #bySignal = new Map<AbortSignal, Set<Waiter>>();
+  #taken = 0;
+
+  constructor(limit: () => number) {
+    this.#limit = limit;
+  }
+
+  get taken(): number {
+    return this.#taken;
+  }
+
+  /** @returns false if the caller has to `wait()` */
+  tryTake(): boolean {
+    const isFree = this.#waiting.size === 0 && this.#taken < this.#limit();
+    if (isFree) {
+      this.#taken++;
+    }
+
+    return isFree;
+  }
+
+  /** Resolves with a permit taken, or rejects with the reason of the signal, which must not be aborted yet. */
+  wait(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const waiter = { signal, resolve, reject };
+      this.#waiting.add(waiter);
+      this.#bySignal.set(signal, (this.#bySignal.get(signal) ?? new Set<Waiter>()).add(waiter));
+      signal.addEventListener('abort', this.#rejectAborted);
+    });
+  }
+
+  release(): void {
+    this.#taken--;
+    this.admit();
+  }
+
+  /** Hands free permits to waiters. Call it when the limit may have grown. */
+  admit(): void {
+    for (const waiter of this.#waiting) {
+      if (this.#taken >= this.#limit()) {
+        return;
+      }
+
+      this.#taken++;
+      this.#remove(waiter);
+      waiter.resolve();
+    }
+  }
+
+  readonly #rejectAborted = ({ target }: Event): void => {
+    for (const waiter of this.#bySignal.get(target as AbortSignal) ?? []) {
+      this.#remove(waiter);
+      waiter.reject(waiter.signal.reason);
+    }
+  };
+
+  #remove(waiter: Waiter): void {
+    const { signal } = waiter;
+    const siblings = this.#bySignal.get(signal)!;
+    this.#waiting.delete(waiter);
+    siblings.delete(waiter);
+
+    if (siblings.size === 0) {
+      this.#bySignal.delete(signal);
+      signal.removeEventListener('abort', this.#rejectAborted);
+    }
+  }
 }

@@ -1,7 +1,6 @@
 import { constants } from 'node:os';
-import { uptime } from '../basics/clock.ts';
+import { msBetween, uptime, type Micros } from '../basics/clock.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
-import { msBetween, type Micros } from '../basics/time.ts';
 
 /** An executor or outbox relay that a process signal stops. */
 interface Stoppable {

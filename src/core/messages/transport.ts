@@ -39,3 +39,19 @@ export interface Transport {
   /** Called when the outbox relay (`jobs.relay()`) that uses this transport has stopped. */
   close?(): Promise<void>;
 }
+
+/**
+ * A registered symbol, because a transport and the outbox relay may come from different builds (ESM, CommonJS) of this
+ * package.
+ */
+const key = Symbol.for('mikro-orm-jobs.rejectsOnlyInOutage');
+
+/**
+ * A marker to spread into a transport whose `publish()` returns an error result for each message that the receiver
+ * refuses. The relay then knows that a rejected `publish()` promise means an outage, not a bad message.
+ */
+export const outageOnly: object = { [key]: true };
+
+export function rejectsOnlyInOutage(transport: Transport): boolean {
+  return key in transport;
+}

@@ -1,4 +1,4 @@
-import type { AttemptNumbers, Quantiles, Buckets, AttemptCounts } from '../contracts/queries/statistics-queries.ts';
+import type { AttemptCounts, AttemptNumbers, Buckets, Quantiles } from '../contracts/statistics-queries.ts';
 
 export function noCounts(): AttemptCounts {
   return { started: 0, succeeded: 0, failed: 0, retried: 0, wait: {}, run: {} };

@@ -1,5 +1,4 @@
-import type { ExecutorSnapshot, JobQueries } from '../contracts/queries/job-queries.ts';
-import type { Lane } from '../contracts/queries/lane-queries.ts';
+import type { ExecutorSnapshot, JobQueries, Lane } from '../contracts/job-queries.ts';
 
 /** Queued jobs that no active executor handles, because of their definition or queue. */
 export interface UnknownJobs {

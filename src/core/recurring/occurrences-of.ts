@@ -1,8 +1,8 @@
 import { v7 as uuidV7 } from 'uuid';
 import type { RecurringJob } from '../contracts/recurring-store.ts';
-import { fromStoredKey } from '../job/limit-key.ts';
+import { fromStoredKey } from '../job/limit.ts';
 import type { Submission } from '../job/submission.ts';
-import { dateOf, type Micros } from '../basics/time.ts';
+import { dateOf, type Micros } from '../basics/clock.ts';
 
 /**
  * Creates the submissions for the given occurrences, where null is a manual run. With overlap `skip`, only one job may

@@ -1,9 +1,8 @@
 import { Cron } from 'croner';
+import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
-import { microsOf, type Micros } from '../basics/time.ts';
+import { microsOf, type Micros } from '../basics/clock.ts';
 import type { Missed } from '../contracts/recurring-store.ts';
-import { expandCron } from './expand-cron.ts';
-import { intervalSeconds } from './interval.ts';
 
 /**
  * An occurrence (a time that the cron expression matches) counts as missed if no executor checked for it within this
@@ -195,4 +194,76 @@ function checkZone(timeZone: string): void {
   } catch {
     throw new InvalidOptionError('timeZone', `be an IANA time zone such as 'Europe/Berlin'`, timeZone);
   }
+}
+
+const aliases = new Map([
+  ['@yearly', '0 0 1 1 *'],
+  ['@annually', '0 0 1 1 *'],
+  ['@monthly', '0 0 1 * *'],
+  ['@weekly', '0 0 * * 0'],
+  ['@weekdays', '0 0 * * 1-5'],
+  ['@weekends', '0 0 * * 0,6'],
+  ['@daily', '0 0 * * *'],
+  ['@midnight', '0 0 * * *'],
+  ['@hourly', '0 * * * *'],
+  ['@minutely', '* * * * *'],
+  ['@secondly', '* * * * * *'],
+]);
+
+/** The highest value of each field, from seconds to weekdays. The week ends with Sunday as 7. */
+const highest = [59, 59, 23, 31, 12, 7];
+/** A list item that is a step from a single value: `0/15` or `JAN/3`. */
+const openStep = /(?<=^|,)(\d{1,2}|[a-z]{3})(?=\/\d+(?:,|$))/gi;
+
+/**
+ * Expands aliases (`@daily`) and steps without an end (`0/15` to `0-59/15`), and leaves any other expression unchanged.
+ * Schedules are stored expanded, because processes of version 0.2 can't parse the short forms.
+ */
+export function expandCron(cron: string): string {
+  if (typeof cron !== 'string' || cron.length > 255) {
+    return cron;
+  }
+
+  const fields = cron.trim().split(/\s+/);
+  // The cron library reads a string with a colon as a date, in which `12/31` isn't a step.
+  if (![5, 6].includes(fields.length) || cron.includes(':')) {
+    return aliases.get(cron.trim().toLowerCase()) ?? cron;
+  }
+
+  const ends = highest.slice(-fields.length);
+  return cron.replace(/\S+/g, field => field.replace(openStep, `$1-${ends.shift()}`));
+}
+
+/** An interval is stored in the `cron` column in this form. Ten digits cover the longest duration, 100 years. */
+const storedForm = /^@every ([1-9]\d{0,9})s$/;
+const maxSeconds = 36_525 * 86_400;
+const units = [['d', 86_400], ['h', 3600], ['m', 60], ['s', 1]] as const; // prettier-ignore
+
+/**
+ * Returns the stored form of the `every` option, such as `@every 5400s`.
+ * @throws InvalidOptionError unless it is a whole number of seconds
+ */
+export function storedInterval(every: Duration): string {
+  // Rounded to microseconds, because 1.1 hours aren't 3,960,000 ms in floating point.
+  const seconds = Math.round(durationMs(every, 'every') * 1000) / 1_000_000;
+  if (!Number.isInteger(seconds) || seconds < 1) {
+    throw new InvalidOptionError('every', `be a whole number of seconds, at least '1s'`, every);
+  }
+
+  return `@every ${seconds}s`;
+}
+
+/** Returns the seconds of a stored interval, or null for anything else, such as a cron expression. */
+export function intervalSeconds(cron: string): number | null {
+  const seconds = Number(typeof cron === 'string' ? storedForm.exec(cron)?.[1] : NaN);
+
+  return seconds <= maxSeconds ? seconds : null;
+}
+
+/** Formats an interval without rounding: `1h30m`. */
+export function formatInterval(seconds: number): string {
+  return units
+    .map(([unit, length], index) => [Math.floor((seconds % (units[index - 1]?.[1] ?? Infinity)) / length), unit])
+    .flatMap(([amount, unit]) => (amount === 0 ? [] : `${amount}${unit}`))
+    .join('');
 }

@@ -1,6 +1,6 @@
-import type { AttemptRef, Settlement } from '../contracts/attempt.ts';
+import type { AttemptRef, RunningAttempt, Settlement } from '../contracts/attempt.ts';
+import type { AttemptStatus, NotEnded, RecoverAnswer, Recovered } from '../contracts/job-store.ts';
 import type { AttemptState, JobState } from '../job/states.ts';
-import type { AttemptStatus, NotEnded } from '../contracts/job-store.ts';
 
 /** The stored state of an attempt and its job, from which a store determines why a write didn't apply. */
 export interface AttemptFate {
@@ -91,4 +91,16 @@ function hasRequeued({ attempt }: AttemptRef, { job }: AttemptFate): boolean | n
   }
 
   return job.state === 'succeeded' || job.state === 'failed' || job.state === 'interrupted' ? false : null;
+}
+
+/** Pairs attempts with the results of `JobStore.recover()`, and keeps those that the call ended. */
+export function recoveredOf(attempts: readonly RunningAttempt[], answers: readonly RecoverAnswer[]): Recovered[] {
+  return attempts.flatMap((attempt, index) => {
+    const state = answers[index]!;
+    return isRecovered(state) ? [{ attempt, state }] : [];
+  });
+}
+
+export function isRecovered(answer: RecoverAnswer | undefined): answer is Recovered['state'] {
+  return answer === 'queued' || answer === 'interrupted' || answer === 'cancelled';
 }

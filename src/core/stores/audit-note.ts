@@ -1,7 +1,7 @@
 import { timedId } from '../basics/timed-id.ts';
-import { dateOf, type Micros } from '../basics/time.ts';
+import { dateOf, type Micros } from '../basics/clock.ts';
 import type { AuditAction, AuditEntry, BulkCall, DoneBy } from '../contracts/audit-queries.ts';
-import type { Resurrection } from '../contracts/repair.ts';
+import type { Resurrection } from '../contracts/operator-actions.ts';
 
 /** The part of an audit entry that describes an action on one target. */
 export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer' | 'details'>;

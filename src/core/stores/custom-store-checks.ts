@@ -1,6 +1,6 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { Submission } from '../job/submission.ts';
-import { refuseCircle as refuseCycle } from './refuse-circle.ts';
+import { refuseCircle as refuseCycle } from './insert-rules.ts';
 
 /**
  * For a custom store's `submit`: checks the jobs of one call for a dependency cycle. It also refuses `dedupe`, which the

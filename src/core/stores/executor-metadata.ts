@@ -1,9 +1,14 @@
+import type { ExecutorProblem } from '../contracts/job-queries.ts';
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
-import { checkedKeep } from '../job/keep.ts';
-import { checkedConcurrency, checkedRate } from '../job/limit-checks.ts';
-import { limitOf, type Limit } from '../job/limit.ts';
+import {
+  checkedKeep,
+  checkedMaxAttempts,
+  checkedName,
+  checkedOnInterrupt,
+  checkedPriority,
+} from '../job/option-checks.ts';
+import { checkedConcurrency, checkedRate, limitOf, type Limit } from '../job/limit.ts';
 import { readStored } from '../job/stored-fields.ts';
-import { checkedMaxAttempts, checkedName, checkedOnInterrupt, checkedPriority } from '../job/submission-checks.ts';
 
 interface DefinitionKey {
   readonly name: string;
@@ -115,7 +120,7 @@ function checkedOptions(options: Partial<FailureJobOptions>): FailureJobOptions 
 }
 
 /** Returns a definition's limits, or null if it has none or no executor handles it. */
-export type LimitLookup = (definition: DefinitionKey) => Limit | null;
+type LimitLookup = (definition: DefinitionKey) => Limit | null;
 
 /** Like `failureJobLookup`, for the `limit` option. */
 export function limitLookup(metadataTexts: readonly unknown[]): LimitLookup {
@@ -151,4 +156,18 @@ function limitsIn(metadata: unknown): Array<DefinitionKey & { readonly limit: Li
 /** Names and versions contain no NUL, so the key is unambiguous. */
 function keyOf({ name, version }: DefinitionKey): string {
   return `${name}\0${version}`;
+}
+
+/** The `problems` field of an executor's snapshot, from its stored metadata. Skips malformed entries. */
+export function problemsField(stored: unknown): { readonly problems?: readonly ExecutorProblem[] } {
+  const problems = (Array.isArray(stored) ? (stored as unknown[]) : [])
+    .filter(isProblem)
+    .map(({ code, message }) => Object.freeze({ code, message }));
+
+  return problems.length === 0 ? {} : { problems: Object.freeze(problems) };
+}
+
+function isProblem(value: unknown): value is ExecutorProblem {
+  const { code, message } = Object(value) as Partial<ExecutorProblem>;
+  return typeof code === 'string' && typeof message === 'string';
 }

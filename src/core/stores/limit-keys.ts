@@ -1,7 +1,8 @@
-import { microsOfMs, type Micros } from '../basics/time.ts';
-import type { PrunePolicy } from '../contracts/prune-policy.ts';
-import type { DefinedLimit, KeyChange, KeySettings } from '../contracts/queries/limit-queries.ts';
-import { maxPeriodMs } from '../input/limit-ranges.ts';
+import { microsOfMs, type Micros } from '../basics/clock.ts';
+import type { DefinedLimit, KeyChange, KeySettings, TurnOrders } from '../contracts/limits.ts';
+import type { PrunePolicy } from '../contracts/operator-actions.ts';
+import { maxPeriodMs } from '../input/parse-limit.ts';
+import type { Limit } from '../job/limit.ts';
 import type { AuditNote } from './audit-note.ts';
 
 /** The settings of a key that no operator has changed. */
@@ -51,4 +52,111 @@ export function sparedJobs(defined: readonly DefinedLimit[], overriddenMs: numbe
     finishedFrom: longestMs === 0 ? null : now - microsOfMs(longestMs),
     orderedNames: [...new Set(defined.filter(({ limit }) => limit.ordered).map(({ name }) => name))],
   };
+}
+
+/** What counts against the limits of a key. Jobs of all scopes, queues and definitions count. */
+export interface KeyLoad {
+  readonly running: number;
+  /** The starts later than `rateWindowStart()`, but only the newest `rate.max` of them. 0 without a rate limit. */
+  readonly starts: number;
+  /** The earliest of the starts that are counted in `starts`; null if there is none. */
+  readonly oldestStartAt: Micros | null;
+}
+
+export interface KeyCapacity {
+  /** How many more jobs may start now; `Infinity` without limits. */
+  readonly room: number;
+  /** The limit that leaves no room. If both do, `concurrency`, because nobody can tell when that ends. */
+  readonly full: 'concurrency' | 'rate' | null;
+  /** When the rate limit allows the next start; null unless the rate is used up. */
+  readonly nextStartAt: Micros | null;
+}
+
+/**
+ * How many jobs of a key may start, and when the next may. Whether the key is paused, and which job of an ordered key is
+ * first, is for the caller to check.
+ *
+ * @param limit the result of `effectiveLimit()`
+ */
+export function keyCapacity({ concurrency, rate }: Limit, { running, starts, oldestStartAt }: KeyLoad): KeyCapacity {
+  const places = Math.max((concurrency ?? Infinity) - running, 0);
+  const startsLeft = Math.max((rate?.max ?? Infinity) - starts, 0);
+
+  return {
+    room: Math.min(places, startsLeft),
+    full: places === 0 ? 'concurrency' : startsLeft === 0 ? 'rate' : null,
+    nextStartAt: startsLeft === 0 ? oldestStartAt! + microsOfMs(rate!.perMs) : null,
+  };
+}
+
+/** How far another process's clock may be ahead. Later times come from a clock that was wrong. */
+export const maxSkewMs = 60_000;
+
+/** Starts later than this count for the rate. */
+export function rateWindowStart({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
+  return now - microsOfMs(perMs);
+}
+
+/** Starts up to this time count, because another process's clock may be ahead. One that was far ahead mustn't block a key. */
+export function rateWindowEnd({ perMs }: NonNullable<Limit['rate']>, now: Micros): Micros {
+  return now + microsOfMs(Math.max(perMs, maxSkewMs));
+}
+
+/** Each priority has its own order, and an application may use any number of priorities. */
+const maxOrders = 1000;
+
+/**
+ * The order in which names take turns, such as the limit keys of a priority: first in, first out. A name that has had its
+ * turn rejoins after those that have appeared meanwhile. The order is stored in a map, so that it can outlive the store
+ * (see `TurnsRequest`).
+ */
+export class Turns {
+  readonly #stored: TurnOrders;
+  readonly #id: string;
+
+  constructor(stored: TurnOrders, id: string) {
+    this.#stored = stored;
+    this.#id = id;
+  }
+
+  /** Sorts `names`, and forgets all others. New names join in the given order. */
+  orderOf(names: readonly string[]): readonly string[] {
+    const { waiting = [], served = [] } = this.#stored.get(this.#id) ?? {};
+    const unplaced = new Set(names);
+    const stillWaiting = waiting.filter(name => unplaced.delete(name));
+    const stillServed = served.filter(name => unplaced.delete(name));
+    const order = stillWaiting.concat([...unplaced], stillServed);
+
+    this.#write(order, []);
+    return order;
+  }
+
+  /** Moves names to the end, each to the place of its last occurrence. */
+  served(names: readonly string[]): void {
+    const { waiting = [], served = [] } = this.#stored.get(this.#id) ?? {};
+    const last = new Set([...served, ...names].reverse());
+
+    this.#write(
+      waiting.filter(name => !last.has(name)),
+      [...last].reverse(),
+    );
+  }
+
+  #write(waiting: readonly string[], served: readonly string[]): void {
+    this.#stored.delete(this.#id);
+    if (this.#stored.set(this.#id, { waiting, served }).size > maxOrders) {
+      const [oldest] = this.#stored.keys();
+      this.#stored.delete(oldest!);
+    }
+  }
+}
+
+interface DueKey {
+  readonly key: string;
+  readonly dueAt: Micros;
+}
+
+/** The order in which new keys join. Ties are broken by key, so that it doesn't depend on the order of rows. */
+export function byArrival(a: DueKey, b: DueKey): number {
+  return a.dueAt - b.dueAt || Number(a.key > b.key) - Number(a.key < b.key);
 }

@@ -1,7 +1,6 @@
-import type { Micros } from '../basics/time.ts';
-import type { DueLanes, NotifiedLane } from '../contracts/due-lane.ts';
+import type { Micros } from '../basics/clock.ts';
+import type { DueLanes, DueLaterHint, Hint, HintListener, NotifiedLane, StoreHint } from '../contracts/claims.ts';
 import { consoleLogger, type Logger } from '../basics/logger.ts';
-import type { DueLaterHint, StoreHint, Hint, HintListener } from '../contracts/store-hint.ts';
 
 /** Sends wake-up notifications to other processes, and listens for theirs (PostgreSQL's LISTEN/NOTIFY). */
 export interface RemoteNotifier {

@@ -1,8 +1,9 @@
-import type { TraceContext } from '../job/trace-context.ts';
 import type { JobMiddleware } from '../attempts/middleware.ts';
-import type { Backlog } from '../contracts/queries/job-queries.ts';
+import type { Backlog } from '../contracts/job-queries.ts';
 import type { JobsEvent } from '../events/events.ts';
 import type { Submission } from '../job/submission.ts';
+import type { TraceContext } from '../job/trace-context.ts';
+import { runDetached } from '../loops/async-context.ts';
 import type { Message } from '../messages/message.ts';
 import type { OutgoingMessage } from '../messages/transport.ts';
 
@@ -66,4 +67,49 @@ export interface JobsTelemetry {
   listen(event: JobsEvent): void;
   /** Runs the loops of an executor or a relay outside any trace. */
   detached<T>(work: () => T): T;
+}
+
+type Store<T> = (submissions: readonly Submission[]) => Promise<T>;
+
+/**
+ * Wraps `store`, the function that inserts submitted jobs, in the `send` telemetry hook. Without telemetry it returns
+ * `store` itself, which adds no allocation or await per job.
+ */
+export function measured<T>(
+  telemetry: JobsTelemetry | undefined,
+  operation: 'stage' | 'submit',
+  store: Store<T>,
+): Store<T> {
+  return telemetry === undefined
+    ? store
+    : submissions => telemetry.send(operation, submissions, () => store(submissions));
+}
+
+/** Returns a function that runs background loops outside any request context and trace. */
+export function detachedBy(telemetry: JobsTelemetry | undefined): <T>(work: () => T) => T {
+  return telemetry === undefined ? runDetached : work => runDetached(() => telemetry.detached(work));
+}
+
+interface Context {
+  deleteValue(key: symbol): Context;
+}
+
+interface ContextManager {
+  active(): Context;
+  with<T>(context: Context, work: () => T): T;
+}
+
+/**
+ * All copies of `@opentelemetry/api` 1.x share their state under these symbols, so the package needn't be installed.
+ */
+const api = Symbol.for('opentelemetry.js.api.1');
+const baggageKey = Symbol.for('OpenTelemetry Baggage Key');
+
+/**
+ * Runs `work` in the active trace but without baggage, which an instrumented HTTP client would send to a third party.
+ */
+export function withoutBaggage<T>(work: () => T): T {
+  const manager = (globalThis as { readonly [api]?: { readonly context?: ContextManager } })[api]?.context;
+
+  return manager === undefined ? work() : manager.with(manager.active().deleteValue(baggageKey), work);
 }

@@ -1,11 +1,16 @@
 import { describeKey } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/time.ts';
+import { firstLineOf } from '../basics/text.ts';
+import type { Micros } from '../basics/clock.ts';
+import { timedId } from '../basics/timed-id.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
 import { resultIn } from '../contracts/store.ts';
+import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
+import { fromStoredKey } from '../job/limit.ts';
 import type { JobState } from '../job/states.ts';
+import type { Submission } from '../job/submission.ts';
 import { enter, noProgress, type AttemptPatch, type JobPatch, type JobRecord, type Transition } from './transition.ts';
 
 /**
@@ -174,5 +179,43 @@ function progressAfter(job: JobRecord, report: Progress | null): Pick<JobRecord,
   return {
     progress: Math.max(job.progress, report?.value ?? 0),
     progressMessage: report?.message ?? job.progressMessage,
+  };
+}
+
+/**
+ * What a failure job (`onFailure`) is told about this transition; null unless it makes the job `failed` or
+ * `interrupted`. The message is the attempt's, because the job's `lastError` may stem from an earlier attempt.
+ */
+export function failureOf(
+  { id, name }: Pick<JobRecord, 'id' | 'name'>,
+  { job, attempt }: Transition<unknown>,
+): JobFailure | null {
+  if (job?.state !== 'failed' && job?.state !== 'interrupted') {
+    return null;
+  }
+
+  const message = firstLineOf((typeof attempt === 'object' && attempt.error) || null);
+  return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
+}
+
+/** A failure job with a new id. The store takes its payload, metadata and trace context from the original. */
+export function failureSubmission(
+  options: FailureJobOptions,
+  { scope, failureLimitKey }: { readonly scope: string; readonly failureLimitKey?: string | null },
+  now: Micros,
+): Submission {
+  return {
+    ...options,
+    ...fromStoredKey(failureLimitKey),
+    scope,
+    id: timedId(now),
+    payload: 'null',
+    metadata: null,
+    trace: null,
+    notBefore: null,
+    timeoutMs: null,
+    retryPolicy: null,
+    uniqueKey: null,
+    after: [],
   };
 }

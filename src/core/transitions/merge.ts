@@ -1,5 +1,5 @@
 import type { JobKey } from '../basics/job-key.ts';
-import { microsOfMs, type Micros } from '../basics/time.ts';
+import { microsOfMs, type Micros } from '../basics/clock.ts';
 import { isMergeable, type Dedupe } from '../job/dedupe.ts';
 import type { JobState } from '../job/states.ts';
 

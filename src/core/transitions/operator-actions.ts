@@ -1,20 +1,24 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/time.ts';
+import type { Micros } from '../basics/clock.ts';
 import type { DoneBy } from '../contracts/audit-queries.ts';
-import type { Conditional, FamilyReturn } from '../contracts/bulk-changes.ts';
-import type {
-  CancelAnswer,
-  MarkSucceededAnswer,
-  RescheduleAnswer,
-  RetryAnswer,
-  RunNowAnswer,
-} from '../contracts/operator-answers.ts';
-import type { Repair, RepairAnswer } from '../contracts/repair.ts';
+import {
+  RepairMismatchError,
+  type CancelAnswer,
+  type Conditional,
+  type FamilyReturn,
+  type MarkSucceededAnswer,
+  type Repair,
+  type RepairAnswer,
+  type RescheduleAnswer,
+  type Resurrection,
+  type RetryAnswer,
+  type RunNowAnswer,
+} from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
-import { limitKeysOf } from '../job/limit-key.ts';
+import { limitKeysOf } from '../job/limit.ts';
+import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
-import { refuseForeignRepair } from '../stores/refuse-foreign-repair.ts';
 import { hasAttemptsLeft } from './executor-transitions.ts';
 import {
   enter,
@@ -236,4 +240,18 @@ function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch
 
 function changedBy({ actor }: DoneBy): JobPatch {
   return { changedBy: actor ?? null };
+}
+
+/**
+ * Validates a repair before a store applies it.
+ *
+ * @throws RepairMismatchError if an operator's replacement payload is for another definition or version than the job
+ */
+export function refuseForeignRepair(
+  job: Pick<JobSnapshot, 'scope' | 'id' | 'name' | 'version'>,
+  repair: Resurrection['repair'],
+): void {
+  if (repair !== undefined && (repair.name !== job.name || repair.version !== job.version)) {
+    throw new RepairMismatchError({ scope: job.scope, id: job.id }, job, repair);
+  }
 }

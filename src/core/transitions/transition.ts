@@ -1,7 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/time.ts';
-import type { FailureReason } from '../job/failure-reason.ts';
-import { isFinished, type AttemptState, type JobState, type OnInterrupt } from '../job/states.ts';
+import type { Micros } from '../basics/clock.ts';
+import { isFinished, type AttemptState, type FailureReason, type JobState, type OnInterrupt } from '../job/states.ts';
 
 /**
  * A change to a job, as decided by a pure function such as `settle` or `cancel`. A store writes both patches

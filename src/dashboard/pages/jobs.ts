@@ -1,4 +1,4 @@
-import { findByTypedId } from '../../core/input/find-by-typed-id.ts';
+import { findByTypedId } from '../../core/input/search.ts';
 import type { JobPage, JobSnapshot, StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk/bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';

@@ -1,4 +1,4 @@
-import { parseIsoTimestamp } from '../../core/input/parse-timestamp.ts';
+import { parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import { failureReasons, type JobFilter, type JobKey, type JobOrder, type JobState } from '../../index.ts';
 import type { Query } from '../links.ts';
 import type { ListFilter } from './list-filter.ts';

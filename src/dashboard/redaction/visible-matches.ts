@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { textMatcher } from '../../core/input/text-search.ts';
+import { textMatcher } from '../../core/input/search.ts';
 import type { JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import { redacted, withoutSecrets } from './secrets.ts';

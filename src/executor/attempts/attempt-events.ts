@@ -1,10 +1,9 @@
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
-import type { JobsEvent } from '../../core/events/events.ts';
+import { attemptFields, eventAttempt, type JobsEvent } from '../../core/events/events.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { dateOf, msBetween, type Micros } from '../../core/basics/time.ts';
+import { dateOf, msBetween, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
 
 /** An attempt that has ended and whose settlement (the outcome to record) is yet to be stored. */
 export interface Ended {

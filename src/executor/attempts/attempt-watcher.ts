@@ -3,12 +3,11 @@ import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptStatus, JobStore } from '../../core/contracts/job-store.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import type { Problems } from '../../core/events/problems.ts';
+import { eventAttempt } from '../../core/events/events.ts';
+import { LoopHealth, type Problems } from '../../core/events/problems.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { WakeUp } from '../../core/loops/waiting.ts';
 
 /** `pollsStatus`: whether every tick reads the statuses, because other processes can't notify it of a cancel. */
 type WatcherOptions = ResolvedExecutorOptions & { readonly pollsStatus?: boolean };

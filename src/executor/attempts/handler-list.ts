@@ -1,10 +1,10 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
-import { declaredBy, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
+import { declaredBy, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { EnforcesLimits, LimitedDefinition } from '../../core/contracts/limit-store.ts';
+import type { EnforcesLimits, LimitedDefinition } from '../../core/contracts/limits.ts';
 import { limitOf } from '../../core/job/limit.ts';
-import { hasSteps } from '../../core/job/steps/step-definition.ts';
+import { hasSteps } from '../../core/job/steps.ts';
 import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
@@ -13,9 +13,8 @@ import {
   waitForKeyMs,
   type OnceOptions,
 } from '../../core/attempts/once-options.ts';
-import { microsOfMs } from '../../core/basics/time.ts';
-import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
-import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
+import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { retryUntilAborted } from '../../core/loops/waiting.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 export interface OnceParts<Em> {

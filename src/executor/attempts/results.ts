@@ -1,17 +1,16 @@
 import type { HandlerResult, RunningJob } from '../../core/attempts/handler.ts';
 import { throughMiddleware, type JobMiddleware, type MiddlewareJob } from '../../core/attempts/middleware.ts';
-import { noResult, type Outcome } from '../../core/attempts/outcome.ts';
+import { noResult, type Outcome } from '../../core/attempts/settlement.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { storesResults, type ResultEnvironment, type ResultStore } from '../../core/contracts/store.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import { eventAttempt } from '../../core/events/events.ts';
 import { checkedResultDefinition, hasResult, type AnyDefinition } from '../../core/job/definition.ts';
-import { asOption } from '../../core/job/option-checks.ts';
+import { asOption, checkedId } from '../../core/job/option-checks.ts';
 import { parsedResult } from '../../core/job/result.ts';
-import { checkedId } from '../../core/job/submission-checks.ts';
 import type { HandlerList } from './handler-list.ts';
 
 export interface ResultParts<Em> {

@@ -1,8 +1,8 @@
-import { AttemptAbortedError, type AbortWhy } from '../../core/attempts/abort-reason.ts';
+import { AttemptAbortedError, type AbortWhy } from '../../core/attempts/handler.ts';
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
 import { StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
 import { longestTimerMs } from '../../core/basics/duration.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { AttemptProgress } from './attempt-progress.ts';
 
 /** The state of an attempt from its start until its outcome is decided: abort signal, timeout and progress. */

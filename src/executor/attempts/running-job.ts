@@ -1,8 +1,8 @@
 import type { RunningJob } from '../../core/attempts/handler.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import { dateOf } from '../../core/basics/time.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
+import { dateOf } from '../../core/basics/clock.ts';
+import { attemptFields } from '../../core/events/events.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { Completion } from './completion.ts';
 import type { Once } from './once.ts';

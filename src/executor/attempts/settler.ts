@@ -1,13 +1,11 @@
 import { failureForRefusedResult } from '../../core/attempts/settlement.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { Backoff, nextTurn, WakeUp } from '../../core/loops/waiting.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
-import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
+import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
-import { Backoff } from '../../core/loops/backoff.ts';
 import { settledEvent, type Ended } from './attempt-events.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
 import { groupSize, maxGroup } from './group-size.ts';
 
 /** The minimum interval between batches under load, unless a batch is full. */

@@ -1,9 +1,8 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
-import type { Clock } from '../../core/basics/clock.ts';
+import { msBetween, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { msBetween, type Micros } from '../../core/basics/time.ts';
 import type { Attempt, Progress } from '../../core/contracts/attempt.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 import type { RunningAttempts } from './running-attempts.ts';

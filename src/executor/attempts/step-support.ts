@@ -3,7 +3,7 @@ import type { ExecutorEnvironment } from '../../core/contracts/executor-environm
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { runsSteps, type Stage } from '../../core/contracts/step-environment.ts';
 import { storesSteps } from '../../core/contracts/step-store.ts';
-import { hasSteps } from '../../core/job/steps/step-definition.ts';
+import { hasSteps } from '../../core/job/steps.ts';
 import type { StepParts } from '../steps/step-parts.ts';
 import type { HandlerList } from './handler-list.ts';
 

@@ -1,5 +1,5 @@
-import type { AbortWhy } from '../../core/attempts/abort-reason.ts';
-import type { Outcome } from '../../core/attempts/outcome.ts';
+import type { AbortWhy } from '../../core/attempts/handler.ts';
+import type { Outcome } from '../../core/attempts/settlement.ts';
 
 /** How a handler ended, before aborts of its signal (cancel, timeout, shutdown, lost job) are taken into account. */
 export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'payload_invalid' | 'result_invalid' }>;

@@ -1,7 +1,7 @@
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
+import { attemptFields } from '../../core/events/events.ts';
 
 /** Warns if a handler has returned or is suspended with changes in its EntityManager that are never written. */
 export function warnOfUnwritten<Em>(

@@ -1,5 +1,5 @@
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
-import { Backoff } from '../../core/loops/backoff.ts';
+import { Backoff } from '../../core/loops/waiting.ts';
 
 /**
  * Tracks whether the concurrency limit of a queue or key is blocking jobs. If so, wakes the poller (the executor's claim loop)

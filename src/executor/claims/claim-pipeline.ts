@@ -1,10 +1,9 @@
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
-import type { DueLanes } from '../../core/contracts/due-lane.ts';
+import type { DueLanes } from '../../core/contracts/claims.ts';
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
-import type { LoopHealth } from '../../core/events/loop-health.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
-import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
+import type { LoopHealth } from '../../core/events/problems.ts';
+import { nextTurn, retryUntilAborted } from '../../core/loops/waiting.ts';
 import type { PollWaiter } from './poll-waiter.ts';
 import type { Reconciler } from './reconciler.ts';
 

@@ -1,13 +1,12 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
-import type { Suspicion } from '../../core/contracts/suspicion-levels.ts';
-import { interruptionsOf, isAtMost, suspicionOf, type CrashHistory } from '../../core/stores/suspicion.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
+import type { Suspicion } from '../../core/contracts/claims.ts';
+import { interruptionsOf, isAtMost, suspicionOf, type CrashHistory } from '../../core/stores/claim-rules.ts';
+import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
-import { settlesWithin } from '../../core/loops/sleep.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 
 /**
  * How long suspects (jobs that were running during a crash) wait for other handlers to end. Also a job's probation

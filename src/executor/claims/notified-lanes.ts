@@ -1,5 +1,5 @@
-import { mergedLanes } from '../../core/stores/due-lanes.ts';
-import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
+import { mergedLanes } from '../../core/stores/claim-rules.ts';
+import type { DueLane, DueLanes } from '../../core/contracts/claims.ts';
 
 /** Bounds the buffer: while the executor is too busy to claim jobs, any number of notifications may arrive. */
 const maxBuffered = 1000;

@@ -1,10 +1,7 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
-import type { DueLane, DueLanes } from '../../core/contracts/due-lane.ts';
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
+import type { DueLane, DueLanes } from '../../core/contracts/claims.ts';
 import type { NotifiedClaimAnswer, PollAnswer } from '../../core/contracts/store.ts';
-import { Backoff } from '../../core/loops/backoff.ts';
-import { sleep } from '../../core/loops/sleep.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { Backoff, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import { CapacityWatch } from './capacity-watch.ts';
 import { NotifiedLanes } from './notified-lanes.ts';
 

@@ -1,7 +1,6 @@
-import type { DueLanes } from '../../core/contracts/due-lane.ts';
+import type { DueLanes } from '../../core/contracts/claims.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import type { Problems } from '../../core/events/problems.ts';
+import { LoopHealth, type Problems } from '../../core/events/problems.ts';
 import { ClaimPipeline, releaseBefore, type ClaimPipelineParts, type PipelineResult } from './claim-pipeline.ts';
 import { PollWaiter, type PollWaiterParts, type Wait } from './poll-waiter.ts';
 import { Reconciler } from './reconciler.ts';

@@ -1,5 +1,5 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
-import type { DueLanes } from '../../core/contracts/due-lane.ts';
+import type { DueLanes } from '../../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { QueueClaimRequest } from '../../core/contracts/store.ts';
 

@@ -1,10 +1,9 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
-import type { Clock } from '../../core/basics/clock.ts';
-import { microsOfMs, msBetween, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, msBetween, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import { countDuration, noCounts } from '../../core/monitoring/attempt-counts.ts';
 import type { SettleAnswer } from '../../core/contracts/job-store.ts';
-import type { DefinitionCounts, StatisticsQueries } from '../../core/contracts/queries/statistics-queries.ts';
+import type { DefinitionCounts, StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
 import type { JobState } from '../../core/job/states.ts';
 
 const periodMs = 300_000;

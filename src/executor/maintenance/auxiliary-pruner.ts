@@ -1,13 +1,13 @@
-import type { ResolvedRetention } from '../../core/attempts/retention.ts';
-import { microsOfMs } from '../../core/basics/time.ts';
+import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
+import { microsOfMs } from '../../core/basics/clock.ts';
 import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import type { StatisticsQueries } from '../../core/contracts/queries/statistics-queries.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
-import type { PrunesLimitKeys } from '../../core/contracts/queries/limit-queries.ts';
+import type { PrunesLimitKeys } from '../../core/contracts/limits.ts';
 import type { PrunesOrphanedSteps } from '../../core/contracts/step-store.ts';
 import type { ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 

@@ -1,7 +1,6 @@
-import { uptime, type Clock } from '../../core/basics/clock.ts';
+import { microsOf, microsOfMs, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/queries/job-queries.ts';
-import { microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { ClockJumpGuard } from '../../core/loops/clock-jump-guard.ts';
 

@@ -1,11 +1,10 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
-import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { RecurringBatchReads } from '../../core/contracts/store.ts';
-import { isDeclared, type DeclaredSchedule } from '../../core/recurring/declared-schedule.ts';
+import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { ClockCheck } from './clock-check.ts';
 

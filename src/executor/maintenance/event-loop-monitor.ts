@@ -1,5 +1,4 @@
-import { uptime } from '../../core/basics/clock.ts';
-import { msBetween, type Micros } from '../../core/basics/time.ts';
+import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 
 /** Measures how long timers couldn't fire: the event loop was blocked, or the process was suspended. */
 export class EventLoopMonitor {

@@ -1,9 +1,8 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import type { FireAnswer, Firing, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import { FiringPass } from './firing-pass.ts';
 
 /** The maximum number of jobs created per transaction. On SQLite, the transaction blocks the process. */

@@ -1,9 +1,8 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
-import { isDeclared } from '../../core/recurring/declared-schedule.ts';
+import { isDeclared } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import { RefusedFirings } from './refused-firings.ts';
 
 const batch = 100;

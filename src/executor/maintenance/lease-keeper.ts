@@ -1,18 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { uptime, type Clock } from '../../core/basics/clock.ts';
+import { msBetween, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore, RenewAnswer } from '../../core/contracts/job-store.ts';
-import { msBetween, type Micros } from '../../core/basics/time.ts';
-import { Backoff } from '../../core/loops/backoff.ts';
-import { sleep } from '../../core/loops/sleep.ts';
+import { Backoff, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import { LeaseTerm, reconnectMs } from './lease-term.ts';
 import { liveExecutors } from './recover-orphans.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { LoopHealth } from '../../core/events/problems.ts';
 
 export interface LeaseKeeperParts {
   readonly store: Pick<JobStore, 'register' | 'renew' | 'retire'> & Partial<Pick<JobQueries, 'executors'>>;

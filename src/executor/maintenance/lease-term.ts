@@ -1,8 +1,7 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
-import { uptime, type Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, msBetween, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { longestTimerMs } from '../../core/basics/duration.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { microsOfMs, msBetween, type Micros } from '../../core/basics/time.ts';
 import { EventLoopMonitor } from './event-loop-monitor.ts';
 
 /** After a blocked event loop, a renewal has this long to confirm that no other executor has taken over. */

@@ -1,10 +1,8 @@
-import { uptime } from '../../core/basics/clock.ts';
-import { msBetween } from '../../core/basics/time.ts';
+import { msBetween, uptime } from '../../core/basics/clock.ts';
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import type { Problems } from '../../core/events/problems.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { LoopHealth, type Problems } from '../../core/events/problems.ts';
+import { WakeUp } from '../../core/loops/waiting.ts';
 
 /** After this time, a task that works in batches yields to the other tasks. */
 const maxRunMs = 15_000;

@@ -1,9 +1,7 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import type { MessagingProblems } from '../../core/events/messaging-problems.ts';
-import { Problems } from '../../core/events/problems.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { LoopHealth, Problems, type MessagingProblems } from '../../core/events/problems.ts';
+import { WakeUp } from '../../core/loops/waiting.ts';
 
 export interface ProblemPublisherParts {
   readonly store: Pick<JobStore, 'updateExecutor'>;

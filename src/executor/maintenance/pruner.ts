@@ -1,10 +1,9 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ResolvedRetention } from '../../core/attempts/retention.ts';
+import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import type { ClockCheck } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';

@@ -1,11 +1,10 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { isRecovered } from '../../core/stores/recovered-of.ts';
+import { isRecovered } from '../../core/stores/attempt-status.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
+import { retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import { recover } from './recover.ts';
-import { sleep } from '../../core/loops/sleep.ts';
 
 const lockedDelayMs = 100;
 

@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { CrashAnswer } from '../../core/contracts/store.ts';

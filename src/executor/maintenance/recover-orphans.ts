@@ -1,6 +1,6 @@
 import type { Logger } from '../../core/basics/logger.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { isRecovered } from '../../core/stores/recovered-of.ts';
+import { isRecovered } from '../../core/stores/attempt-status.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { recoverLapsed } from './recover-lapsed.ts';
 import { recover } from './recover.ts';

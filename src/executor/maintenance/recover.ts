@@ -1,10 +1,9 @@
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { EventAttempt } from '../../core/events/events.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
+import { eventAttempt, type EventAttempt } from '../../core/events/events.ts';
+import type { FailureReason } from '../../core/job/states.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import { isRecovered } from '../../core/stores/recovered-of.ts';
+import { isRecovered } from '../../core/stores/attempt-status.ts';
 import type { JobStore, RecoverAnswer, Recovered } from '../../core/contracts/job-store.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
 
 /** Ends attempts that no executor is running any more, and applies each job's `onInterrupt` policy. */
 export async function recover(

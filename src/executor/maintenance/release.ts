@@ -1,8 +1,7 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { EventAttempt } from '../../core/events/events.ts';
+import { eventAttempt, type EventAttempt } from '../../core/events/events.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { eventAttempt } from '../../core/events/attempt-fields.ts';
 
 /** Returns claimed attempts whose handlers never started to the queue. */
 export async function release(

@@ -1,9 +1,8 @@
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
-import { microsOfMs } from '../../core/basics/time.ts';
 
 export interface ScheduleRepairParts {
   readonly recurring: Pick<RecurringStore, 'farthest' | 'putBack'>;

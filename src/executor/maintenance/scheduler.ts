@@ -2,9 +2,8 @@ import type { DeclaredSchedules } from './declared-schedules.ts';
 import { fireDue, type Fired, type FiringParts } from './fire-due.ts';
 import { FiringPass } from './firing-pass.ts';
 import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
-import { LoopHealth } from '../../core/events/loop-health.ts';
-import type { Problems } from '../../core/events/problems.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { LoopHealth, type Problems } from '../../core/events/problems.ts';
+import { WakeUp } from '../../core/loops/waiting.ts';
 
 const longestAfterFailureMs = 5000;
 const shortestAfterFailureMs = 1000;

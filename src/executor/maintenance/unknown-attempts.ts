@@ -1,10 +1,10 @@
 import type { Logger } from '../../core/basics/logger.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { isRecovered } from '../../core/stores/recovered-of.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
+import { isRecovered } from '../../core/stores/attempt-status.ts';
+import { attemptFields } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { LeaseKeeper } from './lease-keeper.ts';
 import { recover } from './recover.ts';

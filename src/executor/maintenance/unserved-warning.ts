@@ -1,7 +1,6 @@
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
-import type { Clock } from '../../core/basics/clock.ts';
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/queries/job-queries.ts';
+import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import { unservedJobs, type UnknownJobs } from '../../core/monitoring/unserved-jobs.ts';
 
 interface Parts {

@@ -1,9 +1,8 @@
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
-import { attemptFields, eventAttempt } from '../../core/events/attempt-fields.ts';
-import { StepError } from '../../core/job/steps/step-error.ts';
-import type { Checkpoint, StepKind } from '../../core/job/steps/step.ts';
-import { retryUntilAborted } from '../../core/loops/retry-until-aborted.ts';
+import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { StepError, type Checkpoint, type StepKind } from '../../core/job/steps.ts';
+import { retryUntilAborted } from '../../core/loops/waiting.ts';
 import type { RetryBudget } from './retry-budget.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';

@@ -1,7 +1,7 @@
 import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
-import type { Checkpoint } from '../../core/job/steps/step.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
 import { Refused, type Checkpoints } from './checkpoints.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import type { StepSequence } from './step-sequence.ts';

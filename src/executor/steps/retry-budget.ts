@@ -1,7 +1,7 @@
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import type { StoredStep } from '../../core/job/steps/step.ts';
+import type { StoredStep } from '../../core/job/steps.ts';
 
 /** The attempts, backoff and retry lifetime of a job with steps, which begin again whenever it makes progress. */
 export class RetryBudget {

@@ -1,9 +1,15 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { byteLength } from '../../core/basics/text.ts';
-import type { WithSteps } from '../../core/job/steps/step-definition.ts';
-import { StepError } from '../../core/job/steps/step-error.ts';
-import { listedName, maxSteps, maxStepValueBytes, type Checkpoint, type StepKind } from '../../core/job/steps/step.ts';
+import {
+  listedName,
+  maxSteps,
+  maxStepValueBytes,
+  StepError,
+  type Checkpoint,
+  type StepKind,
+  type WithSteps,
+} from '../../core/job/steps.ts';
 
 const limitAdvice = 'Use `job.iterate()` or a batch for many items, or continue in a follow-up job.';
 

@@ -1,7 +1,6 @@
-import type { AbortWhy } from '../../core/attempts/abort-reason.ts';
-import type { Clock } from '../../core/basics/clock.ts';
+import type { AbortWhy } from '../../core/attempts/handler.ts';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';

@@ -1,10 +1,9 @@
 import { AmbientTransactionError, AttemptSettledError } from '../../core/basics/errors.ts';
 import { ResultInvalidError, SnoozeError } from '../../core/basics/handler-errors.ts';
-import { uptime } from '../../core/basics/clock.ts';
-import { dateOf, msBetween, type Micros } from '../../core/basics/time.ts';
-import { StepError } from '../../core/job/steps/step-error.ts';
-import { AsyncVariable } from '../../core/loops/async-variable.ts';
-import { nextTurn } from '../../core/loops/next-turn.ts';
+import { dateOf, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import { StepError } from '../../core/job/steps.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 
 /** One call of a step method. */

@@ -1,9 +1,8 @@
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
-import { checkedStepName } from '../../core/job/steps/step-definition.ts';
-import type { Checkpoint } from '../../core/job/steps/step.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import { checkedStepName, type Checkpoint } from '../../core/job/steps.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { Refused, type Checkpoints } from './checkpoints.ts';
 import type { PlainSteps } from './plain-steps.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
-import type { Checkpoint } from '../../core/job/steps/step.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
 
 /** Bounds the memory of an iteration, and so the length of the cycles that are found. */
 const maxCursors = 100_000;

@@ -1,7 +1,6 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { attemptFields } from '../../core/events/attempt-fields.ts';
-import { StepError } from '../../core/job/steps/step-error.ts';
-import { listedName, type Checkpoint } from '../../core/job/steps/step.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { storedValue } from '../../core/attempts/once-options.ts';
 import { openStep } from './checkpoints.ts';
 import { Suspension } from './step-sequence.ts';

@@ -1,6 +1,5 @@
-import type { CreationClock } from '../../core/basics/clock.ts';
+import type { CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { NotEnded, RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';

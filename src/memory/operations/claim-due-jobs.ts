@@ -1,9 +1,9 @@
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
-import { isAtMost, isCrash, suspicionOf } from '../../core/stores/suspicion.ts';
-import type { Micros } from '../../core/basics/time.ts';
-import type { LimitedDefinition, TurnsRequest } from '../../core/contracts/limit-store.ts';
+import { isAtMost, isCrash, suspicionOf } from '../../core/stores/claim-rules.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { LimitedDefinition, TurnsRequest } from '../../core/contracts/limits.ts';
 import type { Limit } from '../../core/job/limit.ts';
 import { KeyCapacities, type KeyBlock } from './key-capacities.ts';
 import { KeyTurns } from './key-turns.ts';

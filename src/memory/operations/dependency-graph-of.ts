@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { JobFamily } from '../../core/job/job-details.ts';
+import type { JobFamily } from '../../core/job/snapshot.ts';
 import type { JobTable } from '../tables/job-table.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

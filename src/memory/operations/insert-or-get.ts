@@ -1,18 +1,21 @@
-import type { CreationClock } from '../../core/basics/clock.ts';
+import { dateOf, type CreationClock, type Micros } from '../../core/basics/clock.ts';
 import { JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
-import { parentWontRemain } from '../../core/job/keep.ts';
-import { creationTimeOf, isOrdered } from '../../core/stores/key-order.ts';
-import { parentsByKey } from '../../core/stores/parents-by-key.ts';
-import { differencesBetween, type RequestFields } from '../../core/stores/same-request.ts';
+import { parentWontRemain } from '../../core/job/option-checks.ts';
+import {
+  creationTimeOf,
+  differencesBetween,
+  isOrdered,
+  parentsByKey,
+  refuseCircle,
+  type RequestFields,
+} from '../../core/stores/insert-rules.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
 import { holdingStates } from '../../core/job/states.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
 import { keyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import { refuseCircle } from '../../core/stores/refuse-circle.ts';
 import { resolveJobs } from './resolve-jobs.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import { heldKeyOf, newJob, type StoredJob } from '../tables/stored-job.ts';

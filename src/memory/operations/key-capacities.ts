@@ -1,8 +1,8 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import { effectiveLimit, isRealKey, type Limit } from '../../core/job/limit.ts';
 import { holdingStates } from '../../core/job/states.ts';
-import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyLoad } from '../../core/stores/key-capacity.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyLoad } from '../../core/stores/limit-keys.ts';
 import { keyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

@@ -1,6 +1,6 @@
-import type { TurnOrders } from '../../core/contracts/limit-store.ts';
+import type { TurnOrders } from '../../core/contracts/limits.ts';
 import { unlimitedKey } from '../../core/job/limit.ts';
-import { byArrival, Turns } from '../../core/stores/turns.ts';
+import { byArrival, Turns } from '../../core/stores/limit-keys.ts';
 import { groupBy } from '../tables/group-by.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 

@@ -1,6 +1,6 @@
-import { type JobFilter, searchedTexts, type SearchedText } from '../../core/contracts/queries/job-filter.ts';
-import { microsOf, type Micros } from '../../core/basics/time.ts';
-import { textMatcher } from '../../core/input/text-search.ts';
+import { searchedTexts, type JobFilter, type SearchedText } from '../../core/contracts/job-queries.ts';
+import { microsOf, type Micros } from '../../core/basics/clock.ts';
+import { textMatcher } from '../../core/input/search.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 

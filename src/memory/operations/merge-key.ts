@@ -1,5 +1,5 @@
-import type { Micros } from '../../core/basics/time.ts';
-import { resolvedBy } from '../../core/events/emit-job-events.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import { resolvedBy } from '../../core/events/event-stream.ts';
 import { dedupeHashOf } from '../../core/job/dedupe.ts';
 import { mergeOf } from '../../core/transitions/merge.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';

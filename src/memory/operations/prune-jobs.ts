@@ -1,7 +1,7 @@
-import type { PrunePolicy } from '../../core/contracts/prune-policy.ts';
+import type { PrunePolicy } from '../../core/contracts/operator-actions.ts';
 import { finishedStates, isFinished } from '../../core/job/states.ts';
-import { resultGraceMs } from '../../core/attempts/retention.ts';
-import { microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { resultGraceMs } from '../../core/attempts/executor-options.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { isRealKey } from '../../core/job/limit.ts';

@@ -1,8 +1,8 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional } from '../../core/contracts/bulk-changes.ts';
+import type { Conditional } from '../../core/contracts/operator-actions.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { deleteFinishedJobs } from './delete-finished-jobs.ts';

@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
-import { isRedone } from '../../core/job/steps/step.ts';
+import { isRedone } from '../../core/job/steps.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 
 /** Implements `Redo`. Call it inside `atomically()`. */

@@ -1,7 +1,7 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
-import type { FamilyAnswer } from '../../core/contracts/bulk-changes.ts';
-import { isRequeued } from '../../core/events/emit-job-events.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
+import { isRequeued } from '../../core/events/event-stream.ts';
 import {
   needsRootRequeued,
   requeue,

@@ -1,6 +1,6 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import { withoutWait, type ParentsState } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';

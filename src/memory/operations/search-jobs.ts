@@ -1,12 +1,7 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type {
-  JobOrder,
-  SearchAnswer,
-  SearchPosition,
-  SearchRequest,
-} from '../../core/contracts/queries/operator-queries.ts';
-import { scopeHash } from '../../core/job/scope.ts';
+import type { JobOrder, SearchAnswer, SearchPosition, SearchRequest } from '../../core/contracts/job-queries.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
 import { snapshotOf } from '../tables/snapshots.ts';
 import type { StoredJob } from '../tables/stored-job.ts';
 

@@ -1,8 +1,8 @@
 import { v4 as uuidV4 } from 'uuid';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
 import { isRealKey } from '../../core/job/limit.ts';
-import { isCrash } from '../../core/stores/suspicion.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import { isCrash } from '../../core/stores/claim-rules.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { attemptKeyOf } from '../tables/keys.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/stored-job.ts';

@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import { isRealKey, type Limit } from '../../core/job/limit.ts';
 import { limitLookup } from '../../core/stores/executor-metadata.ts';

@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { isFinished } from '../../core/job/states.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 

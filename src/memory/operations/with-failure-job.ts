@@ -1,7 +1,7 @@
 import type { CreationClock } from '../../core/basics/clock.ts';
 import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
-import { creationTimeOf } from '../../core/stores/key-order.ts';
-import { failureOf, failureSubmission } from '../../core/transitions/failure-jobs.ts';
+import { creationTimeOf } from '../../core/stores/insert-rules.ts';
+import { failureOf, failureSubmission } from '../../core/transitions/executor-transitions.ts';
 import type { Transition } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { newJob, type StoredJob } from '../tables/stored-job.ts';

@@ -1,7 +1,7 @@
 import { entryOf, type AuditNote } from '../../core/stores/audit-note.ts';
 import type { AuditAnswer, AuditEntry, AuditFilter, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { Journal } from './journal.ts';
 import { Table } from './table.ts';
 

@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 
 /** An index of the attempts table: the start times of each limit key. */

@@ -1,6 +1,6 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { endedMemberStates } from '../../core/job/steps/step-rules.ts';
+import { endedMemberStates } from '../../core/job/steps.ts';
 import type { Journal } from './journal.ts';
 import { keyOf } from './keys.ts';
 import { SetIndex } from './set-index.ts';

@@ -1,9 +1,9 @@
 import { NotificationChannel } from '../../core/stores/notification-channel.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { PeriodCounts } from '../../core/contracts/queries/statistics-queries.ts';
+import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
-import type { Micros } from '../../core/basics/time.ts';
-import type { ResolvedJob } from '../../core/events/emit-job-events.ts';
+import type { Micros } from '../../core/basics/clock.ts';
+import type { ResolvedJob } from '../../core/events/event-stream.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { holdingStates, type JobState } from '../../core/job/states.ts';
 import { AuditLog } from './audit-log.ts';

@@ -1,8 +1,7 @@
-import type { JobDetails } from '../../core/job/job-details.ts';
+import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { isRealKey } from '../../core/job/limit.ts';
-import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { StoredAttempt } from './stored-attempt.ts';
 import type { StoredJob } from './stored-job.ts';
 

@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { StoredStep } from '../../core/job/steps/step.ts';
+import type { StoredStep } from '../../core/job/steps.ts';
 import type { Journal } from './journal.ts';
 import { keyOf } from './keys.ts';
 import { SetIndex } from './set-index.ts';

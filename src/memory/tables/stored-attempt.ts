@@ -1,7 +1,6 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
-import type { AttemptState } from '../../core/job/states.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { AttemptState, FailureReason } from '../../core/job/states.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 
 /** The row of one attempt (execution) of a job. */
 export interface StoredAttempt extends AttemptRef {

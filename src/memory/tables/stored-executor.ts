@@ -1,7 +1,7 @@
-import { problemsField } from '../../core/stores/problems-field.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/queries/job-queries.ts';
+import { problemsField } from '../../core/stores/executor-metadata.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
-import { dateOf, type Micros } from '../../core/basics/time.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 
 /** The row of an executor. */
 export interface StoredExecutor {

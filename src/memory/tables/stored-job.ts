@@ -1,13 +1,12 @@
 import type { JobFailure } from '../../core/job/failure-job.ts';
 import { dedupeHashOf, isMergeable, type Dedupe } from '../../core/job/dedupe.ts';
-import type { FailureReason } from '../../core/job/failure-reason.ts';
+import type { FailureReason, JobState, OnInterrupt } from '../../core/job/states.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import type { Keep } from '../../core/job/keep.ts';
-import { limitKeysOf, type LimitKeys } from '../../core/job/limit-key.ts';
-import type { JobState, OnInterrupt } from '../../core/job/states.ts';
+import type { Keep } from '../../core/job/option-checks.ts';
+import { limitKeysOf, type LimitKeys } from '../../core/job/limit.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import { microsOf, microsOfMs, type Micros } from '../../core/basics/time.ts';
+import { microsOf, microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { TraceContext } from '../../core/job/trace-context.ts';
 import { uniqueKeyOf } from './keys.ts';
 

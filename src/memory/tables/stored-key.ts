@@ -1,5 +1,5 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 
 /** An idempotency key of `job.once()`: a claim in progress, or a stored result. */
 export interface StoredKey {

@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/time.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { LimitOverride } from '../../core/job/limit.ts';
 
 /** An operator's settings for a limit key. */

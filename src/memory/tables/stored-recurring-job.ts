@@ -1,5 +1,5 @@
 import type { JobTemplate, RecurringJob, RecurringUpsert } from '../../core/contracts/recurring-store.ts';
-import { limitKeysOf } from '../../core/job/limit-key.ts';
+import { limitKeysOf } from '../../core/job/limit.ts';
 import type { StoredJob } from './stored-job.ts';
 
 /** The row of a recurring job, deeply frozen. */

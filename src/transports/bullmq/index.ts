@@ -2,10 +2,9 @@ import type { Queue } from 'bullmq';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { sha256 } from '../../core/basics/sha256.ts';
+import { sha256 } from '../../core/basics/text.ts';
 import type { Message } from '../../core/messages/message.ts';
-import { outageOnly } from '../../core/messages/outage-only.ts';
-import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
+import { outageOnly, type OutgoingMessage, type PublishAnswer, type Transport } from '../../core/messages/transport.ts';
 
 /** The options of `bullmq()`. */
 export interface BullmqOptions {

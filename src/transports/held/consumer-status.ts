@@ -1,7 +1,6 @@
 import { loggableError } from '../../core/basics/error-text.ts';
-import { guardedLogger } from '../../core/basics/guarded-logger.ts';
-import type { Logger } from '../../core/basics/logger.ts';
-import type { ProblemReporter } from '../../core/events/messaging-problems.ts';
+import { guardedLogger, type Logger } from '../../core/basics/logger.ts';
+import type { ProblemReporter } from '../../core/events/problems.ts';
 
 /** A flaky database can pause and resume a consumer several times a second. */
 const pauseLogIntervalMs = 30_000;

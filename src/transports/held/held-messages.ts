@@ -1,5 +1,5 @@
-import { Backoff } from '../../core/loops/backoff.ts';
-import { runDetached } from '../../core/loops/run-detached.ts';
+import { Backoff } from '../../core/loops/waiting.ts';
+import { runDetached } from '../../core/loops/async-context.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';

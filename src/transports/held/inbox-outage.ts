@@ -1,5 +1,4 @@
-import { Backoff } from '../../core/loops/backoff.ts';
-import { sleep } from '../../core/loops/sleep.ts';
+import { Backoff, sleep } from '../../core/loops/waiting.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 const probeTimeoutMs = 30_000;

@@ -1,4 +1,4 @@
-import type { Backoff } from '../../core/loops/backoff.ts';
+import type { Backoff } from '../../core/loops/waiting.ts';
 import type { TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { DeliveryHandle } from '../source.ts';
 

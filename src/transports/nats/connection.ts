@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { settlesWithin } from '../../core/loops/sleep.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Connection } from '../lazy-connection.ts';
 import { clientOf } from '../missing-package-error.ts';
 import type { ResolvedNatsOptions } from './options.ts';

@@ -1,6 +1,5 @@
 import type { ConsumerInfo, JsMsg } from '@nats-io/jetstream';
-import { Backoff } from '../../core/loops/backoff.ts';
-import { sleep } from '../../core/loops/sleep.ts';
+import { Backoff, sleep } from '../../core/loops/waiting.ts';
 import type { Answer, Deliveries, DeliveryHandle, Intake } from '../source.ts';
 import type { OpenJetStream } from './connection.ts';
 import type { Durable } from './durable.ts';

@@ -1,6 +1,6 @@
 import type { MsgHdrs } from '@nats-io/transport-node';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
-import { sha256 } from '../../core/basics/sha256.ts';
+import { sha256 } from '../../core/basics/text.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 import { LazyConnection } from '../lazy-connection.ts';
 import { keyHeader } from '../read-document.ts';

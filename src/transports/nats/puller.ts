@@ -1,7 +1,6 @@
 import type { ConsumerMessages, JsMsg } from '@nats-io/jetstream';
 import type { Subscription } from '@nats-io/transport-node';
-import { settlesWithin, sleep } from '../../core/loops/sleep.ts';
-import { WakeUp } from '../../core/loops/wake-up.ts';
+import { settlesWithin, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import type { Intake } from '../source.ts';
 import type { Durable } from './durable.ts';
 

@@ -1,6 +1,6 @@
 import type { Channel, ChannelModel, SocketOptions } from 'amqplib';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { settlesWithin } from '../../core/loops/sleep.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 import { clientOf } from '../missing-package-error.ts';
 import type { Connection } from '../lazy-connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';

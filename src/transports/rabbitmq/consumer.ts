@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { ConsumeMessage } from 'amqplib';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
-import { settlesWithin } from '../../core/loops/sleep.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
 import { keyHeader, readDocument } from '../read-document.ts';

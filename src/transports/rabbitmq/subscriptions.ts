@@ -1,5 +1,5 @@
 import type { Channel, ConsumeMessage } from 'amqplib';
-import { sleep } from '../../core/loops/sleep.ts';
+import { sleep } from '../../core/loops/waiting.ts';
 import type { Answer, DeliveryHandle, Intake } from '../source.ts';
 
 export interface SubscriptionsParts {

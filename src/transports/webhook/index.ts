@@ -1,5 +1,5 @@
 import { PermanentError, retryNoEarlierThan } from '../../core/basics/handler-errors.ts';
-import { withoutBaggage } from '../../core/telemetry/without-baggage.ts';
+import { withoutBaggage } from '../../core/telemetry/telemetry.ts';
 import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
 export type { Webhook };

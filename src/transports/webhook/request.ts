@@ -2,7 +2,7 @@ import { createHmac } from 'node:crypto';
 import { timerMs, type Duration } from '../../core/basics/duration.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnownRedacted } from '../../core/basics/known-options.ts';
-import { sha256 } from '../../core/basics/sha256.ts';
+import { sha256 } from '../../core/basics/text.ts';
 import { decoded, redactorOf } from './redact.ts';
 
 /** The request that `sendWebhook()` signs and sends. */

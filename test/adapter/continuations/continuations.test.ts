@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { Attempt, Settlement } from '../../../src/core/contracts/attempt.ts';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { JobState } from '../../../src/core/job/states.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import { resolveAwaiting } from '../../../src/executor/maintenance/resolve-awaiting.ts';

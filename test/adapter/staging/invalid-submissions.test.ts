@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { StandardSchema } from '../../../src/core/job/standard-schema.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import { aSubmission, sendMail } from '../../support/builders.ts';

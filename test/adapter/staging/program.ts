@@ -1,4 +1,4 @@
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import type { Driver, TestOrm } from '../../support/orm.ts';

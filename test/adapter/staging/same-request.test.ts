@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { Submission, SubmissionOptions } from '../../../src/core/job/submission.ts';
 import type { StageResult } from '../../../src/core/job/snapshot.ts';
 import { aSubmission } from '../../support/builders.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
-import { nextTurn } from '../../../src/core/loops/next-turn.ts';
+import { nextTurn } from '../../../src/core/loops/waiting.ts';
 import { aSubmission } from '../../support/builders.ts';
 import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
 import { jobIds, orderIds, useHost, type Host } from './host.ts';

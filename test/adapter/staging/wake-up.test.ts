@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
-import type { StoreHint } from '../../../src/core/contracts/store-hint.ts';
+import type { StoreHint } from '../../../src/core/contracts/claims.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { anExecutor, aSubmission, someSubmissions } from '../../support/builders.ts';
 import { dropOrm, forEachDriver } from '../../support/orm.ts';

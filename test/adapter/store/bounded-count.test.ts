@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { JobFilter } from '../../../src/core/contracts/queries/job-filter.ts';
+import type { JobFilter } from '../../../src/core/contracts/job-queries.ts';
 import { jobStates } from '../../../src/core/job/states.ts';
 import { buildReport, useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
-import type { Keep } from '../../../src/core/job/keep.ts';
+import type { Keep } from '../../../src/core/job/option-checks.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { Log } from '../../executor/support/log.ts';
 import { aClaim, anExecutor, useJobs, type TestJobs } from '../../support/builders.ts';

@@ -1,6 +1,6 @@
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { ArmedSnooze, Signal, StepStore, StoresSteps } from '../../../src/core/contracts/step-store.ts';
-import type { Checkpoint } from '../../../src/core/job/steps/step.ts';
+import type { Checkpoint } from '../../../src/core/job/steps.ts';
 import type { SubmissionGiven, TestJobs } from '../../support/builders.ts';
 import { aRunningJob, snoozed } from './given.ts';
 

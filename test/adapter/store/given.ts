@@ -1,10 +1,9 @@
 import type { Attempt, AttemptRef, Progress, Settlement } from '../../../src/core/contracts/attempt.ts';
-import type { FailureReason } from '../../../src/core/job/failure-reason.ts';
+import type { FailureReason, JobState } from '../../../src/core/job/states.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
-import { scopeHash } from '../../../src/core/job/scope.ts';
-import type { JobState } from '../../../src/core/job/states.ts';
+import { scopeHash } from '../../../src/core/job/option-checks.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
-import type { Micros } from '../../../src/core/basics/time.ts';
+import type { Micros } from '../../../src/core/basics/clock.ts';
 import { aSubmission, type SubmissionGiven, type TestJobs } from '../../support/builders.ts';
 import type { TestOrm } from '../../support/orm.ts';
 

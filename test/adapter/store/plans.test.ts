@@ -1,8 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { AuditFilter } from '../../../src/core/contracts/audit-queries.ts';
-import type { JobFilter } from '../../../src/core/contracts/queries/job-filter.ts';
-import type { JobOrder } from '../../../src/core/contracts/queries/operator-queries.ts';
+import type { JobFilter, JobOrder } from '../../../src/core/contracts/job-queries.ts';
 import { aClaim, createJobs, someSubmissions, type TestJobs } from '../../support/builders.ts';
 import { dropOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aDueJob, aRunningJob, dueJobs, someRunningJobs, stored, succeeded } from './given.ts';

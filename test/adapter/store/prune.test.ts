@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
 import { mysqlCollation } from '../../../src/entities/mysql-schema.ts';
-import { scopeHash } from '../../../src/core/job/scope.ts';
+import { scopeHash } from '../../../src/core/job/option-checks.ts';
 import { aSubmission, openJobs, useJobs } from '../../support/builders.ts';
 import { closeOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aDueJob, aJobIn, ended, keyOf, setColumns, start, succeeded } from './given.ts';

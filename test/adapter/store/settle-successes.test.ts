@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
-import { scopeHash } from '../../../src/core/job/scope.ts';
+import { scopeHash } from '../../../src/core/job/option-checks.ts';
 import { useJobs } from '../../support/builders.ts';
 import { forEachDriver, isMysql } from '../../support/orm.ts';
 import {

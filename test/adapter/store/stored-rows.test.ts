@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
-import { scopeHash } from '../../../src/core/job/scope.ts';
+import { scopeHash } from '../../../src/core/job/option-checks.ts';
 import { aClaim, anExecutor, aSubmission, sendMail, useJobs, type TestJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { aRunningJob, keyOf, rescheduled, someRunningJobs, stored, type StoredRow } from './given.ts';

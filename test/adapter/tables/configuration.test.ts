@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import pg from 'pg';
-import { sha256 } from '../../../src/core/basics/sha256.ts';
+import { sha256 } from '../../../src/core/basics/text.ts';
 import { Job, jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { schemaDiff } from '../../entities/schema-diff.ts';

@@ -1,5 +1,5 @@
 import type { EntityMetadata } from '@mikro-orm/core';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
 import type { Jobs } from '../../../src/jobs.ts';
 import { createTables, dbNameOf, openOrm, type OrmOptions, type TestOrm } from '../../support/orm.ts';

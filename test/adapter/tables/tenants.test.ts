@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { InboxMessage, Job, jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../../support/orm.ts';

@@ -1,4 +1,4 @@
-import { sleep } from '../../../src/core/loops/sleep.ts';
+import { sleep } from '../../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs } from '../../../src/index.ts';
 import { runUntilTerminated } from '../../processes/programs/run-until-terminated.ts';
 import { openOrm } from '../../support/orm.ts';

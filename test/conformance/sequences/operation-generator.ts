@@ -1,10 +1,9 @@
 import * as build from '../../../src/conformance/builders.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
-import type { Micros } from '../../../src/core/basics/time.ts';
+import type { Micros } from '../../../src/core/basics/clock.ts';
 import type { AttemptRef, Settlement } from '../../../src/core/contracts/attempt.ts';
-import type { Conditional } from '../../../src/core/contracts/bulk-changes.ts';
-import type { Repair } from '../../../src/core/contracts/repair.ts';
-import { suspicions } from '../../../src/core/contracts/suspicion-levels.ts';
+import type { Conditional, Repair } from '../../../src/core/contracts/operator-actions.ts';
+import { suspicions } from '../../../src/core/contracts/claims.ts';
 import { finishedStates, type JobState } from '../../../src/core/job/states.ts';
 import { randomNumbers } from '../../support/random.ts';
 import { definitions, labelOf, type JobRequest, type Operation, type StoredJob } from './store-runner.ts';

@@ -1,14 +1,13 @@
 import { aClaim, anExecutor, buildReport, refOf, sendMail, theExecutor } from '../../../src/conformance/builders.ts';
 import type { Subject } from '../../../src/conformance/harness.ts';
 import type { JobKey } from '../../../src/core/basics/job-key.ts';
-import type { Micros } from '../../../src/core/basics/time.ts';
+import type { Micros } from '../../../src/core/basics/clock.ts';
 import type { Attempt, AttemptRef, Settlement } from '../../../src/core/contracts/attempt.ts';
 import type { ClaimRequest, JobStore, ProgressReport, Recovery } from '../../../src/core/contracts/job-store.ts';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { limitOf, type LimitOptions } from '../../../src/core/job/limit.ts';
 import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
-import type { JobDetails } from '../../../src/core/job/job-details.ts';
-import type { AttemptSnapshot, JobSnapshot } from '../../../src/core/job/snapshot.ts';
+import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../../src/core/job/snapshot.ts';
 import { finishedStates } from '../../../src/core/job/states.ts';
 import { delayedFrom, type Submission, type SubmissionOptions } from '../../../src/core/job/submission.ts';
 

@@ -1,5 +1,5 @@
 import { systemClock } from '../../../src/core/basics/clock.ts';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { entities, World } from '../support/world.ts';
 

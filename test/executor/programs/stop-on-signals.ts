@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { systemClock } from '../../../src/core/basics/clock.ts';
-import { defineJob } from '../../../src/core/job/defining/define-job.ts';
+import { defineJob } from '../../../src/core/job/define-job.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { entities, World } from '../support/world.ts';
 

@@ -1,5 +1,4 @@
-import type { Clock } from '../../../src/core/basics/clock.ts';
-import type { Micros } from '../../../src/core/basics/time.ts';
+import type { Clock, Micros } from '../../../src/core/basics/clock.ts';
 
 /** A clock that moves only when the test moves it. */
 export class ManualClock implements Clock {

@@ -1,4 +1,4 @@
-import { declaredSchedule, withSchedule } from '../../../src/core/recurring/declared-schedule.ts';
+import { declaredSchedule, withSchedule } from '../../../src/core/recurring/recurring-options.ts';
 import type { ItemState, Role } from '../contracts.ts';
 import { besideJobs } from '../harness/beside-jobs.ts';
 import type { Cell } from '../harness/cell.ts';

@@ -1,5 +1,5 @@
-import type { Micros } from '../../../core/basics/time.ts';
-import type { Suspicion } from '../../../core/contracts/suspicion-levels.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
+import type { Suspicion } from '../../../core/contracts/claims.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 

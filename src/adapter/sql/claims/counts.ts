@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { LaneKey, LanePosition } from '../dialect.ts';
 import { hasState } from '../conditions.ts';
 import { sql, type Statement } from '../statement.ts';

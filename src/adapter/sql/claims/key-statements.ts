@@ -1,6 +1,6 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
-import type { StartQuestion } from '../../../core/contracts/queries/limit-queries.ts';
+import type { StartQuestion } from '../../../core/contracts/limits.ts';
 import type { Limit } from '../../../core/job/limit.ts';
 import type { Lane, LaneKey, LanePosition } from './conditions.ts';
 import type { ColumnType } from '../job-row.ts';

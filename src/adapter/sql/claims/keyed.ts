@@ -1,4 +1,4 @@
-import { microsOfMs, type Micros } from '../../../core/basics/time.ts';
+import { microsOfMs, type Micros } from '../../../core/basics/clock.ts';
 import type { Limit } from '../../../core/job/limit.ts';
 import type { LaneKey, LanePosition, Start } from '../dialect.ts';
 import { hasState } from '../conditions.ts';

@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { LaneKey, Poll, QueuedRange } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';

@@ -1,5 +1,5 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { isLockTimeout } from '../database-errors.ts';
 import { parentsState, resolveCandidates, type Candidates, type DependenciesBy } from '../dependencies.ts';
 import type { WritingSession } from '../dialect.ts';

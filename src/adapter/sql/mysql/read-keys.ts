@@ -1,8 +1,8 @@
-import type { Micros } from '../../../core/basics/time.ts';
-import type { StartQuestion } from '../../../core/contracts/queries/limit-queries.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
+import type { StartQuestion } from '../../../core/contracts/limits.ts';
 import { effectiveLimit, isRealKey, type Limit } from '../../../core/job/limit.ts';
 import { holdingStates } from '../../../core/job/states.ts';
-import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../core/stores/key-capacity.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../core/stores/limit-keys.ts';
 import type { LaneKey, LanePosition } from '../claims/conditions.ts';
 import { numberOrNull } from '../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';

@@ -1,5 +1,5 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
-import { caseVariants } from '../../../core/input/text-search.ts';
+import { caseVariants } from '../../../core/input/search.ts';
 import { hasOwner } from '../batches.ts';
 import { beforeAllLanes } from '../claims/conditions.ts';
 import { isBatch } from '../dependencies.ts';

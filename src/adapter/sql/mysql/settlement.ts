@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { isParent } from '../dependencies.ts';
 import type { SettledTokens, Successes } from '../dialect.ts';

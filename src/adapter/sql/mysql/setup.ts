@@ -1,5 +1,4 @@
-import { SchemaMissingError } from '../../../core/basics/errors.ts';
-import { UnsupportedDatabaseError } from '../../../core/basics/unsupported-database-error.ts';
+import { SchemaMissingError, UnsupportedDatabaseError } from '../../../core/basics/errors.ts';
 import { mysqlCollations } from '../../../entities/mysql-schema.ts';
 import { isPermissionDenied } from '../database-errors.ts';
 import type { DatabaseSetup } from '../dialect.ts';

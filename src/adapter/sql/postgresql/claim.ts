@@ -1,5 +1,5 @@
 import { v4 as uuidV4 } from 'uuid';
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { recordStarts } from '../attempts.ts';
 import { andSuspicionAtMost, andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../claims/conditions.ts';
 import { hasState } from '../conditions.ts';

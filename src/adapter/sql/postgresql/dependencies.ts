@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { resolveCandidates, stateOfParent, type Candidates, type DependenciesBy } from '../dependencies.ts';
 import type { RowKey } from '../job-row.ts';

@@ -1,5 +1,5 @@
-import type { Micros } from '../../../core/basics/time.ts';
-import type { Keep } from '../../../core/job/keep.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
+import type { Keep } from '../../../core/job/option-checks.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { hasState } from '../conditions.ts';
 import { isParent } from '../dependencies.ts';

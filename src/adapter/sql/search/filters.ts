@@ -1,6 +1,6 @@
-import { microsOf } from '../../../core/basics/time.ts';
-import { searchedTexts, type JobFilter, type SearchedText } from '../../../core/contracts/queries/job-filter.ts';
-import { scopeHash } from '../../../core/job/scope.ts';
+import { microsOf } from '../../../core/basics/clock.ts';
+import { searchedTexts, type JobFilter, type SearchedText } from '../../../core/contracts/job-queries.ts';
+import { scopeHash } from '../../../core/job/option-checks.ts';
 import { isFinished } from '../../../core/job/states.ts';
 import { atOrAfter, oneOf } from '../conditions.ts';
 import type { DependenciesBy } from '../dependencies.ts';

@@ -1,10 +1,8 @@
-import { dateOf, type Micros } from '../../../core/basics/time.ts';
-import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
-import type { JobOrder } from '../../../core/contracts/queries/operator-queries.ts';
+import { dateOf, type Micros } from '../../../core/basics/clock.ts';
+import type { JobFilter, JobOrder } from '../../../core/contracts/job-queries.ts';
 import { storedFailureOf } from '../../../core/job/failure-job.ts';
-import type { JobDetails } from '../../../core/job/job-details.ts';
-import type { Keep } from '../../../core/job/keep.ts';
-import { scopeHash } from '../../../core/job/scope.ts';
+import type { JobDetails } from '../../../core/job/snapshot.ts';
+import { scopeHash, type Keep } from '../../../core/job/option-checks.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
 import type { LaneKey, SqlDialect } from '../dialect.ts';
 import { numberOrNull, snapshotColumns, toSnapshot, type RowKey } from '../job-row.ts';

@@ -1,7 +1,6 @@
-import { microsOf } from '../../../core/basics/time.ts';
-import type { JobFilter } from '../../../core/contracts/queries/job-filter.ts';
-import type { JobOrder, SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
-import { scopeHash } from '../../../core/job/scope.ts';
+import { microsOf } from '../../../core/basics/clock.ts';
+import type { JobFilter, JobOrder, SearchPosition } from '../../../core/contracts/job-queries.ts';
+import { scopeHash } from '../../../core/job/option-checks.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
 import { oneOf } from '../conditions.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';

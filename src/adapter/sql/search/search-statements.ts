@@ -1,5 +1,5 @@
-import type { Micros } from '../../../core/basics/time.ts';
-import type { SearchPosition } from '../../../core/contracts/queries/operator-queries.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
+import type { SearchPosition } from '../../../core/contracts/job-queries.ts';
 import type { FinishedState } from '../../../core/job/states.ts';
 import { atOrAfter } from '../conditions.ts';
 import { snapshotColumns, type RowKey } from '../job-row.ts';

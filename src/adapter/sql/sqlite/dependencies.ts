@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
 import type { DependenciesBy } from '../dialect.ts';

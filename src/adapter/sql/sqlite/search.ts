@@ -1,4 +1,4 @@
-import { caseVariants } from '../../../core/input/text-search.ts';
+import { caseVariants } from '../../../core/input/search.ts';
 import { isBatch } from '../dependencies.ts';
 import { beforeAllLanes } from '../dialect.ts';
 import { snapshotColumns } from '../job-row.ts';

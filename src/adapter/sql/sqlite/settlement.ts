@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { hasState } from '../conditions.ts';
 import { isParent } from '../dependencies.ts';

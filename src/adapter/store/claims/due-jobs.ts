@@ -1,16 +1,14 @@
-import type { Clock } from '../../../core/basics/clock.ts';
+import type { Clock, Micros } from '../../../core/basics/clock.ts';
 import type { JobKey } from '../../../core/basics/job-key.ts';
-import type { Micros } from '../../../core/basics/time.ts';
-import type { NotifiedLane } from '../../../core/contracts/due-lane.ts';
+import type { NotifiedLane, StoreHint } from '../../../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
-import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import type {
   ExhaustiveRequest,
   NotifiedClaimAnswer,
   PollAnswer,
   QueueClaimRequest,
 } from '../../../core/contracts/store.ts';
-import { nextTurn } from '../../../core/loops/next-turn.ts';
+import { nextTurn } from '../../../core/loops/waiting.ts';
 import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import { unstartableJobs } from '../../sql/claims/poll.ts';
 import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';

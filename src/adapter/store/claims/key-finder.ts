@@ -1,5 +1,5 @@
-import type { Micros } from '../../../core/basics/time.ts';
-import { byArrival } from '../../../core/stores/turns.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
+import { byArrival } from '../../../core/stores/limit-keys.ts';
 import type { KeyedLane, KeyScan, ProposedKey } from '../../sql/claims/key-statements.ts';
 import { maxEndJobs, maxSweptJobs } from '../../sql/claims/keyed.ts';
 import type { LanePosition } from '../../sql/dialect.ts';

@@ -1,10 +1,10 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
-import type { TurnOrders, TurnsRequest } from '../../../core/contracts/limit-store.ts';
-import type { StoreHint } from '../../../core/contracts/store-hint.ts';
+import type { TurnOrders, TurnsRequest } from '../../../core/contracts/limits.ts';
+import type { StoreHint } from '../../../core/contracts/claims.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
-import { byArrival, Turns } from '../../../core/stores/turns.ts';
+import { byArrival, Turns } from '../../../core/stores/limit-keys.ts';
 import type { KeyClaim, KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
 import { isLockTimeout } from '../../sql/database-errors.ts';
 import { byClaimOrder } from '../../sql/job-row.ts';

@@ -1,8 +1,7 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { Attempt } from '../../../core/contracts/attempt.ts';
-import type { DueLane } from '../../../core/contracts/due-lane.ts';
+import type { DueLane, StoreHint } from '../../../core/contracts/claims.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
-import type { StoreHint } from '../../../core/contracts/store-hint.ts';
 import { isRealKey } from '../../../core/job/limit.ts';
 import { limitLookup } from '../../../core/stores/executor-metadata.ts';
 import { limitsOfJob, lockKey } from '../../sql/claims/keyed.ts';

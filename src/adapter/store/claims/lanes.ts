@@ -1,6 +1,6 @@
-import type { Micros } from '../../../core/basics/time.ts';
+import type { Micros } from '../../../core/basics/clock.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
-import type { LimitedDefinition } from '../../../core/contracts/limit-store.ts';
+import type { LimitedDefinition } from '../../../core/contracts/limits.ts';
 import type { QueueClaimRequest } from '../../../core/contracts/store.ts';
 import type { Limit } from '../../../core/job/limit.ts';
 import type { Lane, LanePosition } from '../../sql/dialect.ts';

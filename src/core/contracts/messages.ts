@@ -1,0 +1,227 @@
+import type { Micros } from '../basics/clock.ts';
+import type { FrozenMessage, Message, OutboxState, StopCode } from '../messages/message.ts';
+import type { DoneBy } from './audit-queries.ts';
+import type { HintListener } from './claims.ts';
+
+/**
+ * The storage contract of the outbox relay, which sends stored outgoing messages. The relay decides on retries;
+ * the store only writes them, and takes all times from its `Clock`, never from the database.
+ */
+export interface OutboxStore {
+  /** @throws SchemaMissingError if the table or one of its columns is missing */
+  check(): Promise<void>;
+  /** Whether any message is due, even one that is blocked by an earlier message with the same ordering key. */
+  isAnyDue(): Promise<boolean>;
+  /**
+   * Claims at most `limit` due messages under a new fencing token: either messages without a key, longest due first, or
+   * the first unfinished message of each key, round-robin over the keys. A message whose outcome isn't written with
+   * `settle` becomes due again some time after `leaseUntil`.
+   */
+  claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages>;
+  /** Writes the outcomes of messages, except those that another relay has claimed since. Returns the written ids. */
+  settle(token: string, outcomes: readonly MessageOutcome[], onRefused?: OnRowRefused): Promise<ReadonlySet<string>>;
+  /** Deletes at most `limit` messages that were sent or discarded before this time, and returns how many. */
+  prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number>;
+  /**
+   * Counts the messages added and due before `before` that no relay has ever claimed; null if there are none. `since`
+   * is when the oldest was added.
+   */
+  neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null>;
+  /** Calls the listener after messages were committed. @returns a function that unsubscribes */
+  subscribe(listener: HintListener): () => Promise<void>;
+}
+
+/** Called for a row that a constraint or trigger refuses to change. The other rows are changed without it. */
+export type OnRowRefused = (id: string, error: unknown) => void;
+
+export interface MessageClaimRequest {
+  /** Whether to claim messages with an ordering key, rather than those without. */
+  readonly isOrdered: boolean;
+  readonly limit: number;
+  readonly leaseMs: number;
+  /** The ids of messages to skip. */
+  readonly except?: ReadonlySet<string>;
+}
+
+export interface ClaimedMessages {
+  readonly token: string;
+  readonly leaseUntil: Micros;
+  readonly messages: readonly StoredMessage[];
+}
+
+export interface StoredMessage extends FrozenMessage {
+  /** The number of sends started, including this one. */
+  readonly sendCount: number;
+  readonly failureCount: number;
+  readonly createdAt: Micros;
+  /** Whether its last failure was that a relay's claim on it expired without an outcome. */
+  readonly wasAbandoned: boolean;
+}
+
+/** The outcome of a claimed message. `wasSent`: whether the receiver may have it; if not, the send isn't counted. */
+export type MessageOutcome = { readonly id: string } & (
+  | { readonly state: 'sent'; readonly receipt: string | null }
+  | {
+      readonly state: 'pending';
+      readonly nextSendAt: Micros;
+      /** Null if the send didn't fail. */
+      readonly error: string | null;
+      readonly wasSent: boolean;
+    }
+  | { readonly state: 'review'; readonly stopCode: StopCode; readonly error: string | null; readonly wasSent: boolean }
+);
+
+/** A snapshot of an outgoing message, without its content. */
+export interface OutboxMessageSnapshot extends Omit<Message, 'content'> {
+  readonly destination: string | null;
+  readonly key: string | null;
+  readonly state: OutboxState;
+  /** Why it is in the state `review` (waiting for an operator, or discarded by one); otherwise null. */
+  readonly stopCode: StopCode | null;
+  /** Whether the receiver may have the message although it isn't `sent`, because a send had an unknown outcome. */
+  readonly mayHaveArrived: boolean;
+  readonly sendCount: number;
+  readonly failureCount: number;
+  readonly lastError: string | null;
+  /** When it is next sent; null if it won't be. */
+  readonly nextSendAt: Date | null;
+  readonly sendBefore: Date | null;
+  /** The string that the transport returned when the receiver accepted the message. */
+  readonly receipt: string | null;
+  readonly correlationId: string | null;
+  /** Who resent or discarded it last. */
+  readonly changedBy: string | null;
+  readonly createdAt: Date;
+  /** When it was sent or discarded. */
+  readonly finishedAt: Date | null;
+}
+
+/** Selects outgoing messages. All conditions must hold. */
+export interface OutboxFilter {
+  readonly ids?: readonly string[];
+  readonly states?: readonly OutboxState[];
+  /** Why they are in `review`. */
+  readonly reasons?: readonly StopCode[];
+  readonly names?: readonly string[];
+  readonly destinations?: readonly string[];
+  readonly keys?: readonly string[];
+  /** Added at or after this time. */
+  readonly createdFrom?: Date;
+  /** Added before this time. */
+  readonly createdBefore?: Date;
+}
+
+/** The number of unsent messages, and their lag. */
+export interface OutboxCounts {
+  /** Waiting to be sent, or being sent. */
+  readonly pending: number;
+  /** Waiting for an operator. */
+  readonly review: number;
+  /** How long ago the earliest `nextSendAt` of the pending messages passed, in ms. */
+  readonly lagMs: number;
+}
+
+/** A summary of the unsent messages for health checks, from at most `upTo` messages of each state (see `backlog()`). */
+export interface OutboxBacklog extends Pick<OutboxCounts, 'lagMs'> {
+  /**
+   * The ms since the oldest message was added, among the `pending` and `sending` ones with the earliest due times.
+   * Unlike `lagMs`, a retry doesn't reset it.
+   */
+  readonly oldestMs: number;
+  /** The number of messages that wait for an operator. */
+  readonly stopped: number;
+}
+
+/** An operator's bulk change to outgoing messages. */
+export interface OutboxChange extends DoneBy {
+  readonly to: 'resent' | 'discarded';
+  /** The maximum number of messages to change. */
+  readonly limit: number;
+}
+
+/** The queries behind the admin API for outgoing messages. */
+export interface OutboxQueries {
+  /** Lists matching messages, newest first. */
+  list(
+    filter: OutboxFilter,
+    after: MessagePosition | null,
+    limit: number,
+  ): Promise<ReadonlyArray<{ readonly message: OutboxMessageSnapshot; readonly position: MessagePosition }>>;
+  /** Returns a message with its content, or null if there is none. */
+  get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
+  counts(): Promise<OutboxCounts>;
+  /** How long ago the earliest `nextSendAt` of the pending messages passed, in ms. */
+  lagMs(): Promise<number>;
+  /** @param upTo the maximum number of messages to read for each state */
+  backlog(upTo: number): Promise<OutboxBacklog>;
+  /**
+   * Counts the matching messages, and those of them that can be resent or discarded (`to`). If the filter has no `ids`,
+   * both counts include only the latter.
+   */
+  changeable(
+    filter: OutboxFilter,
+    to: OutboxChange['to'],
+  ): Promise<{ readonly matched: number; readonly affected: number }>;
+  /** Applies the change, and returns the number of changed messages. */
+  change(filter: OutboxFilter, change: OutboxChange): Promise<number>;
+}
+
+/** A received message that failed permanently, or reached its broker's delivery limit. Its content isn't stored. */
+export interface DeadLetteredMessage extends Omit<Message, 'content'> {
+  readonly consumer: string;
+  readonly failureCount: number;
+  readonly lastError: string | null;
+  readonly receivedAt: Date;
+  readonly deadLetteredAt: Date;
+}
+
+/** Selects received messages. All conditions must hold. */
+export interface InboxFilter {
+  readonly consumers?: readonly string[];
+  readonly names?: readonly string[];
+}
+
+/**
+ * The result of a replay. `resent`: the message is also in this database's outbox, and the outbox relay
+ * (`jobs.relay()`) sends it again. `waits_for_delivery`: redeliver it from your broker. `not_dead_lettered`: nothing
+ * was changed.
+ */
+export type ReplayAnswer = 'resent' | 'waits_for_delivery' | 'not_dead_lettered' | 'not_found';
+
+/**
+ * When an unfinished receipt (the inbox row of a received message) counts as stuck. A receipt is due when its lease
+ * expires or its retry may start.
+ */
+export interface StuckCriteria {
+  /** A receipt is stuck if it has failed at least this often. */
+  readonly failures: number;
+  /** A receipt is also stuck if it was due before this time. */
+  readonly overdueBefore: Micros;
+  /** Receipts that were due before this time are ignored. */
+  readonly dueFrom: Micros;
+}
+
+/** The queries behind the admin API for received messages. */
+export interface InboxQueries {
+  /** Lists dead-lettered messages, most recently failed first. */
+  list(
+    filter: InboxFilter,
+    after: MessagePosition | null,
+    limit: number,
+  ): Promise<ReadonlyArray<{ readonly message: DeadLetteredMessage; readonly position: MessagePosition }>>;
+  /**
+   * Returns the consumer of each stuck message. Examines only recent receipts, because no index covers unfinished ones.
+   */
+  stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]>;
+  /** Resets a dead-lettered message, so that its next delivery is handled like the first. */
+  replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer>;
+}
+
+/** The position of a message in a list, for keyset pagination. */
+export interface MessagePosition {
+  /** The sort key: when an outgoing message was added, or when a received one was dead-lettered. */
+  readonly at: Micros;
+  readonly id: string;
+  /** The consumer name of a received message; empty for an outgoing one. */
+  readonly consumer: string;
+}

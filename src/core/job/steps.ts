@@ -1,0 +1,253 @@
+import { InvalidOptionError, JobsError } from '../basics/errors.ts';
+import { byteLength } from '../basics/text.ts';
+import type { Micros } from '../basics/clock.ts';
+import { asOption, checkedId } from './option-checks.ts';
+import { checkedResultOption, type ResultOption } from './result.ts';
+import { isStandardSchema } from './standard-schema.ts';
+import type { JobState } from './states.ts';
+
+/** `cursor` is a `job.iterate()`; `step` is a `job.step()` or a `job.transactionalStep()`. */
+export type StepKind = 'step' | 'cursor' | 'sleep' | 'signal' | 'batch';
+
+/** `open`: a wait or an iteration that has begun. `sent`: a signal that the job hasn't read yet. */
+export type StepState = 'open' | 'sent' | 'done';
+
+/** The progress of a batch. Interrupted members count as pending. */
+export interface BatchCounts {
+  readonly total: number;
+  readonly succeeded: number;
+  readonly failed: number;
+  readonly cancelled: number;
+  readonly pending: number;
+}
+
+/** One step of a job, as `jobs.steps()` returns it. */
+export interface StepSnapshot {
+  readonly name: string;
+  readonly kind: StepKind;
+  readonly state: StepState;
+  /** The progress of a batch; null for other kinds. */
+  readonly counts: BatchCounts | null;
+  /** When a wait ends at the latest; null for other kinds, and before the wait has begun. */
+  readonly deadline: Date | null;
+  /** The pages of an iteration or the members of a batch so far; 0 for other kinds. */
+  readonly total: number;
+  readonly createdAt: Date;
+  readonly updatedAt: Date;
+  /** The stored JSON string, or null if there is none. Present only if asked for with `{ payload: true }`. */
+  readonly valueText?: string | null;
+}
+
+/**
+ * The result of `jobs.signal()`. Only `sent` changes anything. `timed_out`: the job has stopped waiting for this signal.
+ * `finished`: the job has succeeded or was cancelled.
+ */
+export type SignalAnswer = 'sent' | 'already_sent' | 'timed_out' | 'finished' | 'not_found';
+
+/** What an attempt writes of a step. */
+export interface Checkpoint {
+  readonly name: string;
+  readonly kind: StepKind;
+  readonly state: StepState;
+  /**
+   * A JSON string. Null if a step returned undefined, or a signal timed out. In an open batch the store owns this field,
+   * and a checkpoint resets it.
+   */
+  readonly value: string | null;
+  readonly deadline: Micros | null;
+  readonly total: number;
+  /** `batch <uuid>`, which is no job's id. The members of the batch are stored as its dependencies. */
+  readonly batchId: string | null;
+}
+
+export interface StoredStep extends Checkpoint {
+  readonly createdAt: Micros;
+  readonly updatedAt: Micros;
+}
+
+/** Every attempt reads all steps of its job, so their number and size are bounded. */
+export const maxSteps = 1000;
+export const maxStepValueBytes = 8_000_000;
+export const maxUnreadSignals = 1000;
+export const maxBatchMembers = 100_000;
+
+/** The name that a definition lists: `charge` for `charge:42`. */
+export function listedName(name: string): string {
+  return name.split(':', 1)[0]!;
+}
+
+/** Whether the `redo` option names this step. A listed name stands for all its suffixes too. */
+export function isRedone(name: string, redo: readonly string[]): boolean {
+  return redo.includes(name) || redo.includes(listedName(name));
+}
+
+/** The `signals` option: a schema for each signal's value, or `true` for any JSON. */
+export type SignalOptions = Readonly<Record<string, ResultOption>>;
+
+/** The fields of a definition with the `steps` or `signals` option. It has both, even if one is empty. */
+export interface WithSteps<Step extends string = string, Signals extends SignalOptions = SignalOptions> {
+  /** The names of its steps, iterations, sleeps and batches. */
+  readonly steps: readonly Step[];
+  readonly signals: Signals;
+}
+
+/** A listed name, or one with a suffix, such as `charge:42`. */
+export type StepName<Listed extends string> = Listed | `${Listed}:${string}`;
+
+/** The schema of the signal with this name, which may have a suffix. */
+export type SignalSchema<Signals, Name> = Signals[(Name extends `${infer Listed}:${string}` ? Listed : Name) &
+  keyof Signals];
+
+interface GivenOptions {
+  readonly steps?: unknown;
+  readonly signals?: unknown;
+}
+
+export function hasSteps<D extends object>(definition: D): definition is D & WithSteps {
+  return 'steps' in definition;
+}
+
+export function declaresSteps({ steps, signals }: GivenOptions): boolean {
+  return steps !== undefined || signals !== undefined;
+}
+
+/** Validates and copies the options `steps` and `signals`; undefined if there is neither. @throws InvalidOptionError */
+export function stepFieldsOf(options: GivenOptions): WithSteps | undefined {
+  if (!declaresSteps(options)) {
+    return undefined;
+  }
+
+  const { steps = [], signals = {} } = options;
+  const fields = { steps: checkedSteps(steps), signals: checkedSignals(signals) };
+  // Steps and signals are stored under their name alone.
+  const shared = fields.steps.find(name => Object.hasOwn(fields.signals, name));
+  if (shared !== undefined) {
+    throw new InvalidOptionError('signals', 'not have a name that `steps` lists too', shared);
+  }
+
+  return fields;
+}
+
+/** @throws InvalidOptionError unless the name of a step or signal, with its suffix, is valid as an id */
+export function checkedStepName(option: string, name: unknown): string {
+  return asOption(option, name, checkedId);
+}
+
+function checkedSteps(steps: unknown): readonly string[] {
+  if (!Array.isArray(steps)) {
+    throw new InvalidOptionError('steps', 'be an array of names', steps);
+  }
+
+  const names = new Set<string>();
+  for (const [index, name] of (steps as unknown[]).entries()) {
+    if (names.has(name as string)) {
+      throw new InvalidOptionError('steps', 'list each name once', name);
+    }
+    names.add(checkedListedName(`steps[${index}]`, name));
+  }
+
+  return Object.freeze([...names]);
+}
+
+function checkedSignals(signals: unknown): SignalOptions {
+  if (typeof signals !== 'object' || signals === null || Symbol.iterator in signals || isStandardSchema(signals)) {
+    throw new InvalidOptionError('signals', 'be an object with a schema or `true` for each name', signals);
+  }
+
+  const entries = Object.entries(signals).map(([name, schema]) => {
+    return [checkedListedName('signals', name), checkedResultOption(`signals.${name}`, schema)] as const;
+  });
+
+  return Object.freeze(Object.fromEntries(entries));
+}
+
+function checkedListedName(option: string, value: unknown): string {
+  const name = checkedStepName(option, value);
+  if (name.includes(':')) {
+    throw new InvalidOptionError(option, 'have no `:`; list the name alone, and add the suffix where you use it', name);
+  }
+
+  return name;
+}
+
+/**
+ * Why a signal can't be stored, or null if it can. A failed job accepts signals, for its retry.
+ *
+ * @param job undefined if it doesn't exist
+ * @param step the job's step with the signal's name, if it has one
+ * @param definition the name of the definition that the sender has given
+ * @throws StepError if the step is of another kind, as it can be in a job of another version
+ */
+export function signalRefusal(
+  job: { readonly name: string; readonly state: JobState } | undefined,
+  step: Pick<Checkpoint, 'name' | 'kind' | 'state' | 'value'> | undefined,
+  definition: string,
+): Exclude<SignalAnswer, 'sent'> | null {
+  if (job?.name !== definition) {
+    return 'not_found';
+  }
+  if (step !== undefined && step.kind !== 'signal') {
+    const { name, kind } = step;
+    throw new StepError(name, `The job has a ${kind} named ${JSON.stringify(name)}. Give the signal another name.`);
+  }
+  if (step !== undefined && step.state !== 'open') {
+    return step.value === null ? 'timed_out' : 'already_sent';
+  }
+
+  return job.state === 'succeeded' || job.state === 'cancelled' ? 'finished' : null;
+}
+
+/** What a job stores in its steps. */
+export interface StepUsage {
+  readonly unreadSignals: number;
+  readonly unreadBytes: number;
+  /** The size of all values, including those of the unread signals. */
+  readonly bytes: number;
+}
+
+/** `too_many`: `maxUnreadSignals`. `too_large`: `maxStepValueBytes`. */
+export type SignalLimit = 'too_many' | 'too_large';
+
+/**
+ * The limit that a signal would exceed, or null. Unread signals don't count against one that the job waits for, or
+ * signals that it never reads could keep it waiting.
+ */
+export function exceededLimit(usage: StepUsage, value: string, isAwaited: boolean): SignalLimit | null {
+  if (!isAwaited && usage.unreadSignals >= maxUnreadSignals) {
+    return 'too_many';
+  }
+
+  const stored = isAwaited ? usage.bytes - usage.unreadBytes : usage.bytes;
+  return stored + byteLength(value) > maxStepValueBytes ? 'too_large' : null;
+}
+
+/** The states in which a member doesn't keep its batch waiting. An interrupted one may still be retried. */
+export const endedMemberStates: readonly JobState[] = ['succeeded', 'failed', 'cancelled'];
+
+/**
+ * Derives `succeeded` from the total, because deleting a succeeded member also deletes its membership.
+ *
+ * @param members how many members are in each state; one that was deleted without succeeding is `cancelled`
+ */
+export function batchCountsOf(total: number, members: Iterable<readonly [JobState, number]>): BatchCounts {
+  const counts = { failed: 0, cancelled: 0, pending: 0 };
+  for (const [state, count] of members) {
+    if (state !== 'succeeded') {
+      counts[state === 'failed' || state === 'cancelled' ? state : 'pending'] += count;
+    }
+  }
+
+  return { total, succeeded: total - counts.failed - counts.cancelled - counts.pending, ...counts };
+}
+
+/** A handler has broken a rule for steps. The attempt fails and is retried, so a deployment can fix the handler. */
+export class StepError extends JobsError {
+  readonly code = 'STEP';
+  /** The name of the step. */
+  readonly step: string;
+
+  constructor(step: string, message: string) {
+    super(message);
+    this.step = step;
+  }
+}

@@ -1,0 +1,25 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+
+/** The values of all variables. A map is never changed, because async work that started earlier still reads it. */
+const storage = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
+
+/**
+ * A value that follows the async context. Use it instead of an `AsyncLocalStorage` per instance: before Node 24, each
+ * storage that was ever entered slows down every promise of the process, and is never garbage collected.
+ */
+export class AsyncVariable<T> {
+  get(): T | undefined {
+    return storage.getStore()?.get(this) as T | undefined;
+  }
+
+  /** Sets the value for `work` and the async work that it starts. Other variables keep their values. */
+  run<R>(value: T, work: () => R): R {
+    return storage.run(new Map(storage.getStore()).set(this, value), work);
+  }
+}
+
+/**
+ * Runs a function in the async context in which this module was loaded, outside any request or transaction. An
+ * executor's background work outlives the code that started, woke or stopped it, and must not inherit its context.
+ */
+export const runDetached = AsyncLocalStorage.snapshot();

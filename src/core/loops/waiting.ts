@@ -1,0 +1,130 @@
+import { setImmediate } from 'node:timers/promises';
+import { longestTimerMs } from '../basics/duration.ts';
+
+/**
+ * Resolves after `ms` (null: no timeout), when the signal is aborted, or when the function passed to `onWake` is
+ * called. The timer and the abort listener are removed before it resolves.
+ */
+export function sleep(ms: number | null, signal: AbortSignal, onWake?: (wake: () => void) => void): Promise<void> {
+  if (signal.aborted) {
+    return Promise.resolve();
+  }
+
+  return new Promise(resolve => {
+    const wake = () => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', wake);
+      resolve();
+    };
+    const timer = ms === null ? undefined : setTimeout(wake, Math.min(ms, longestTimerMs));
+
+    signal.addEventListener('abort', wake);
+    onWake?.(wake);
+  });
+}
+
+/** Returns whether the promise settles within `ms`. Leaves no timer behind. */
+export async function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
+  const settled = new AbortController();
+  const watched = promise.then(
+    () => settled.abort(),
+    () => settled.abort(),
+  );
+
+  await Promise.race([watched, sleep(ms, settled.signal)]);
+  return settled.signal.aborted;
+}
+
+// Captured at load time, so that fake timers in an application's tests don't block this library's calls.
+const nextTick = process.nextTick.bind(process);
+
+/** Resolves in the next turn of the event loop. */
+export const nextTurn = setImmediate;
+
+/** Resolves once the pending microtasks have run. */
+export async function flushMicrotasks(): Promise<void> {
+  await Promise.resolve();
+  // If fake timers were installed before this module loaded (Jest's `enableGlobally`), only `nextTurn()` resolves.
+  await Promise.race([new Promise<void>(resolve => nextTick(resolve)), nextTurn()]);
+}
+
+/** Lets a loop sleep until it is notified. A notification before `wait()` is kept, and ends that wait immediately. */
+export class WakeUp {
+  #isPending = false;
+  #wake: (() => void) | null = null;
+
+  /** Only sets a flag and resolves a promise, so the waiter resumes in its own async context, not the caller's. */
+  notify(): void {
+    this.#isPending = true;
+    this.#wake?.();
+  }
+
+  /** Whether `notify()` was called since the last `clear()`. */
+  get isPending(): boolean {
+    return this.#isPending;
+  }
+
+  /** Discards the pending notification. Call it before polling, so that a notification during the poll isn't lost. */
+  clear(): void {
+    this.#isPending = false;
+  }
+
+  /** Resolves on a notification, on abort, or after `ms` (null: no timeout). Supports one waiter at a time. */
+  async wait(ms: number | null, signal: AbortSignal): Promise<void> {
+    if (!this.#isPending) {
+      await sleep(ms, signal, wake => (this.#wake = wake));
+      this.#wake = null;
+    }
+  }
+}
+
+/** Exponential backoff: the delay doubles with each failure, up to a limit, and is reset after a success. */
+export class Backoff {
+  readonly #firstMs: number;
+  readonly #longestMs: number;
+  #failures = 0;
+
+  constructor(firstMs: number, longestMs: number) {
+    this.#firstMs = firstMs;
+    this.#longestMs = longestMs;
+  }
+
+  /** The number of failures since the last success. */
+  get failures(): number {
+    return this.#failures;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failures > 0;
+  }
+
+  next(): number {
+    return Math.min(this.#firstMs * 2 ** this.#failures++, this.#longestMs);
+  }
+
+  reset(): void {
+    this.#failures = 0;
+  }
+}
+
+const firstDelayMs = 100;
+const longestDelayMs = 5000;
+
+/**
+ * Retries `action` with backoff until it succeeds or `budget` is aborted. It runs at least once.
+ * @throws the last error
+ */
+export async function retryUntilAborted<T>(action: () => Promise<T>, budget: AbortSignal): Promise<T> {
+  const backOff = new Backoff(firstDelayMs, longestDelayMs);
+
+  for (;;) {
+    try {
+      return await action();
+    } catch (error) {
+      if (budget.aborted) {
+        throw error;
+      }
+      await sleep(backOff.next(), budget);
+    }
+  }
+}
