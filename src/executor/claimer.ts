@@ -6,12 +6,12 @@ import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-
 import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
 import type { Problems } from '../core/events/problems.ts';
-import { AbandonedHandlers } from './attempts/abandoned-handlers.ts';
+import { AbandonedHandlers } from './attempts/stuck-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
 import { CrashIsolation } from './claims/crash-isolation.ts';
-import { QueueSlots } from './claims/queue-slots.ts';
-import type { LeaseKeeper } from './maintenance/lease-keeper.ts';
-import { release } from './maintenance/release.ts';
+import { QueueSlots } from './claims/slots.ts';
+import type { LeaseKeeper } from './maintenance/lease.ts';
+import { release } from './maintenance/recovery.ts';
 
 interface ClaimerParts<Em> {
   readonly store: Pick<JobStore, 'claim' | 'release'>;

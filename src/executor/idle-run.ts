@@ -3,7 +3,7 @@ import { ExecutorStalledError } from '../core/basics/errors.ts';
 import type { DueLanes } from '../core/contracts/claims.ts';
 import type { SettleAnswer } from '../core/contracts/job-store.ts';
 import type { PollAnswer } from '../core/contracts/store.ts';
-import type { Ended } from './attempts/attempt-events.ts';
+import type { Ended } from './attempts/settler.ts';
 
 /** The options of `Executor.runUntilIdle()`. */
 export interface RunUntilIdleOptions {

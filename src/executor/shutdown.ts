@@ -2,14 +2,13 @@ import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.
 import { longestTimerMs } from '../core/basics/duration.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
-import type { RunningAttempt } from './attempts/running-attempt.ts';
-import type { RunningAttempts } from './attempts/running-attempts.ts';
+import type { RunningAttempt, RunningAttempts } from './attempts/running-attempt.ts';
 import type { Settler } from './attempts/settler.ts';
-import type { StallWatch } from './attempts/stall-watch.ts';
+import type { StallWatch } from './attempts/stuck-handlers.ts';
 import type { RunningHost } from './executor-host.ts';
 import type { AttemptStatistics } from './maintenance/attempt-statistics.ts';
-import type { LeaseKeeper } from './maintenance/lease-keeper.ts';
-import { recoverInterrupted } from './maintenance/recover-interrupted.ts';
+import type { LeaseKeeper } from './maintenance/lease.ts';
+import { recoverInterrupted } from './maintenance/recovery.ts';
 
 /** How long a shutdown waits for its final database writes after `drainTimeout` + `abortGrace`. */
 export const finalWritesMs = 2000;

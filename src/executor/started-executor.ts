@@ -1,33 +1,32 @@
-import type { Attempt } from '../core/contracts/attempt.ts';
-import type { DueLane, DueLanes } from '../core/contracts/claims.ts';
-import type { ClaimAnswer } from '../core/contracts/job-store.ts';
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
+import type { Attempt } from '../core/contracts/attempt.ts';
+import type { DueLane, DueLanes, DueLaterHint, StoreHint } from '../core/contracts/claims.ts';
+import type { ClaimAnswer } from '../core/contracts/job-store.ts';
+import type { Problems } from '../core/events/problems.ts';
+import { runDetached } from '../core/loops/async-context.ts';
+import { reservedConnections } from '../core/loops/connection-budget.ts';
+import { sleep } from '../core/loops/waiting.ts';
+import { emitStarted, logUndecided, maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { AttemptRunner } from './attempts/attempt-runner.ts';
 import { AttemptWatcher } from './attempts/attempt-watcher.ts';
-import type { RunningHost } from './executor-host.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
-import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
+import { RunningAttempts, type RunningAttempt } from './attempts/running-attempt.ts';
+import { StallWatch } from './attempts/stuck-handlers.ts';
 import { Claimer } from './claimer.ts';
-import { LeaseKeeper } from './maintenance/lease-keeper.ts';
-import { emitStarted, logUndecided } from './attempts/attempt-events.ts';
-import { runDetached } from '../core/loops/async-context.ts';
-import { handleNotification } from './handle-notification.ts';
 import { Poller } from './claims/poller.ts';
-import { ProblemPublisher } from './maintenance/problem-publisher.ts';
-import type { Problems } from '../core/events/problems.ts';
-import { release } from './maintenance/release.ts';
-import { UnknownAttempts } from './maintenance/unknown-attempts.ts';
-import { recoverOrphans } from './maintenance/recover-orphans.ts';
-import type { RunningAttempt } from './attempts/running-attempt.ts';
-import { RunningAttempts } from './attempts/running-attempts.ts';
-import { BackgroundTasks } from './maintenance/background-tasks.ts';
-import { maxPendingOutcomes, Settler } from './attempts/settler.ts';
 import { Slots, type SharedPool } from './claims/slots.ts';
-import { reservedConnections } from '../core/loops/connection-budget.ts';
-import { StallWatch } from './attempts/stall-watch.ts';
-import { sleep } from '../core/loops/waiting.ts';
+import type { RunningHost } from './executor-host.ts';
 import type { IdleRun } from './idle-run.ts';
+import { AttemptStatistics } from './maintenance/attempt-statistics.ts';
+import { BackgroundTasks } from './maintenance/background-tasks.ts';
+import { LeaseKeeper } from './maintenance/lease.ts';
+import type { Maintenance } from './maintenance/maintenance.ts';
+import { ProblemPublisher } from './maintenance/problem-publisher.ts';
+import { recoverOrphans, release } from './maintenance/recovery.ts';
+import type { Scheduler } from './maintenance/scheduler.ts';
+import { UnknownAttempts } from './maintenance/unknown-attempts.ts';
+import type { UnservedWarning } from './maintenance/unserved-warning.ts';
 import { Shutdown } from './shutdown.ts';
 
 /** One run of an executor, from start to stop: its row in the executor table, its claim loop and its attempts. */
@@ -286,5 +285,52 @@ export class StartedExecutor<Em> {
 
   #knows(token: string): boolean {
     return [this.#running, this.#settler, this.#interrupted].some(held => held.has(token));
+  }
+}
+
+interface NotificationTargets {
+  readonly poller: Poller;
+  readonly scheduler: Scheduler;
+  readonly maintenance: Maintenance;
+  readonly watcher: AttemptWatcher;
+  readonly unserved: UnservedWarning;
+  readonly serves: (lane: DueLane) => boolean;
+  /** Whether all of a queue's own slots are in use. The executor polls for its jobs when one is freed. */
+  readonly isFull: (queue: string) => boolean;
+}
+
+/** Dispatches a store notification (hint) to the executor component that handles it. */
+function handleNotification(parts: NotificationTargets, hint: StoreHint): void {
+  const { poller, scheduler, maintenance, watcher } = parts;
+
+  switch (hint.kind) {
+    case 'due':
+      return handleDue(parts, hint.lanes ?? (hint as DueLaterHint).laterLanes ?? 'anywhere');
+    case 'recurring':
+      return scheduler.wake();
+    case 'room':
+      return poller.capacityFreed();
+    case 'cancel':
+      return watcher.checkCancelRequest(hint.key);
+    case 'missed':
+      poller.wake('anywhere');
+      scheduler.wake();
+      maintenance.wake();
+      watcher.readStatusSoon();
+  }
+}
+
+function handleDue({ poller, unserved, serves, isFull }: NotificationTargets, lanes: DueLanes): void {
+  if (lanes === 'anywhere') {
+    return poller.wake(lanes);
+  }
+
+  const mine = lanes.filter(serves);
+  const claimable = mine.filter(({ queue }) => !isFull(queue));
+  if (claimable.length > 0) {
+    poller.wake(claimable);
+  }
+  if (mine.length < lanes.length) {
+    unserved.suspect(lanes.filter(lane => !serves(lane)));
   }
 }

@@ -6,7 +6,7 @@ import type { JobStore } from '../core/contracts/job-store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';
 import type { HandlerList } from '../executor/attempts/handler-list.ts';
-import { RunningAttempts } from '../executor/attempts/running-attempts.ts';
+import { RunningAttempts } from '../executor/attempts/running-attempt.ts';
 import type { DrainError, Ending } from './drain-result.ts';
 
 export interface AttemptEnd {

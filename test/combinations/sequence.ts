@@ -4,7 +4,7 @@ import { dateOf } from '../../src/core/basics/clock.ts';
 import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { finishedStates, type JobState } from '../../src/core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
-import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
+import { fireDue } from '../../src/executor/maintenance/scheduler.ts';
 import type { flow } from '../steps/flow.ts';
 import type { Em, StepWorld } from '../steps/support.ts';
 import { Random } from '../support/property.ts';

@@ -5,7 +5,7 @@ import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../src/core/job/dedupe.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Identity, Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
-import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
+import { sweepMerges } from '../../src/executor/maintenance/sweeps.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { testJobs, type TestKit } from '../../src/testing/index.ts';

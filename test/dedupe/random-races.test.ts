@@ -4,7 +4,7 @@ import { isLockTimeout, isTransient } from '../../src/adapter/sql/database-error
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
-import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
+import { sweepMerges } from '../../src/executor/maintenance/sweeps.ts';
 import { turns } from '../executor/support/latch.ts';
 import { World } from '../executor/support/world.ts';
 import { forEachConcurrentDriver } from '../support/concurrent-drivers.ts';

@@ -5,7 +5,7 @@ import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { jobEntities } from '../../src/entities/index.ts';
-import { MergeSweep } from '../../src/executor/maintenance/merge-sweep.ts';
+import { MergeSweep } from '../../src/executor/maintenance/sweeps.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { setColumns } from '../adapter/store/given.ts';
 import { sendMail, useJobs } from '../support/builders.ts';

@@ -2,11 +2,9 @@ import { describe, expect, test } from '@jest/globals';
 import type { AbortWhy } from '../../src/core/attempts/handler.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import { consoleLogger } from '../../src/core/basics/logger.ts';
-import { AttemptProgress } from '../../src/executor/attempts/attempt-progress.ts';
+import { AttemptProgress, verdictFor, type Ending } from '../../src/executor/attempts/running-attempt.ts';
 import { Backoff, settlesWithin, sleep, WakeUp } from '../../src/core/loops/waiting.ts';
-import { Poller } from '../../src/executor/claims/poller.ts';
-import { Reconciler } from '../../src/executor/claims/reconciler.ts';
-import { verdictFor, type Ending } from '../../src/executor/attempts/verdict.ts';
+import { Poller, Reconciler } from '../../src/executor/claims/poller.ts';
 import { timers } from '../support/timers.ts';
 import { until } from '../support/until.ts';
 

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { EventStream } from '../../src/core/events/event-stream.ts';
 import { systemClock, type Clock } from '../../src/core/basics/clock.ts';
 import { resolveExecutorOptions } from '../../src/core/attempts/executor-options.ts';
-import { LeaseKeeper } from '../../src/executor/maintenance/lease-keeper.ts';
+import { LeaseKeeper } from '../../src/executor/maintenance/lease.ts';
 import { someSubmissions } from '../support/builders.ts';
 import { latch, type Latch } from './support/latch.ts';
 import { ManualClock } from './support/manual-clock.ts';

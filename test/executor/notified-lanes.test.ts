@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { systemClock, type Micros } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
-import { NotifiedLanes } from '../../src/executor/claims/notified-lanes.ts';
+import { NotifiedLanes } from '../../src/executor/claims/poll-waiter.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { turns } from './support/latch.ts';

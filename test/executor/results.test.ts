@@ -5,7 +5,7 @@ import { z } from 'zod';
 import type { JobMiddleware } from '../../src/core/attempts/middleware.ts';
 import type { Settlement } from '../../src/core/contracts/attempt.ts';
 import { resultIn, type ResultSettlement } from '../../src/core/contracts/store.ts';
-import { groupSize } from '../../src/executor/attempts/group-size.ts';
+import { groupSize } from '../../src/executor/attempts/settler.ts';
 import {
   defineJob,
   Executor,

@@ -12,7 +12,7 @@ import { createDashboard } from '../../src/dashboard/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
 import type { MergingStore } from '../../src/core/contracts/store.ts';
-import { sweepMerges } from '../../src/executor/maintenance/merge-sweep.ts';
+import { sweepMerges } from '../../src/executor/maintenance/sweeps.ts';
 import { commitUnmerged } from '../dedupe/unmerged.ts';
 import { latch } from '../executor/support/latch.ts';
 import type { Log } from '../executor/support/log.ts';

@@ -3,8 +3,7 @@ import { EventStream } from '../../src/core/events/event-stream.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Firing, RecurringStore } from '../../src/core/contracts/recurring-store.ts';
 import { dateOf } from '../../src/core/basics/clock.ts';
-import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
-import { FiringPass } from '../../src/executor/maintenance/firing-pass.ts';
+import { fireDue, FiringPass } from '../../src/executor/maintenance/scheduler.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral, type Host } from './support/several.ts';
 

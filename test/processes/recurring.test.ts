@@ -7,8 +7,7 @@ import { recurringControlOf } from '../../src/control/recurring/recurring-contro
 import type { RecurringStore, Resumption } from '../../src/core/contracts/recurring-store.ts';
 import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf } from '../../src/core/basics/clock.ts';
-import { fireDue } from '../../src/executor/maintenance/fire-due.ts';
-import { Scheduler } from '../../src/executor/maintenance/scheduler.ts';
+import { fireDue, Scheduler } from '../../src/executor/maintenance/scheduler.ts';
 import { spawnNode } from '../support/child.ts';
 import { dbNameOf, forEachDriver, isMysql } from '../support/orm.ts';
 import { useSeveral, type Host } from './support/several.ts';

@@ -1,33 +1,36 @@
-import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
-import { hasResult, type AnyDefinition } from '../../core/job/definition.ts';
-import type { EventStream } from '../../core/events/event-stream.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { throughMiddleware, type JobMiddleware } from '../../core/attempts/middleware.ts';
 import { settlementFor, type Outcome } from '../../core/attempts/settlement.ts';
-import { refuseUnreadable } from '../../core/job/stored-fields.ts';
-import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import { runsSteps, type Stage } from '../../core/contracts/step-environment.ts';
+import { storesSteps } from '../../core/contracts/step-store.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { hasResult, type AnyDefinition } from '../../core/job/definition.ts';
 import { hasSteps } from '../../core/job/steps.ts';
+import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { StepParts } from '../steps/step-parts.ts';
-import { Completion } from './completion.ts';
-import { Once, type OnceParts } from './once.ts';
+import type { Ended } from './settler.ts';
 import {
   checkResultsAreStored,
+  Completion,
+  middlewareJob,
   resultReader,
   resultThroughMiddleware,
+  runningJob,
   warnOfDropped,
   type ResultParts,
-} from './results.ts';
-import { RunningAttempt } from './running-attempt.ts';
-import type { RunningAttempts } from './running-attempts.ts';
-import { runningJob, middlewareJob } from './running-job.ts';
-import { stepPartsOf, type HostStepParts } from './step-support.ts';
-import type { Ended } from './attempt-events.ts';
-import { verdictFor, type Ending } from './verdict.ts';
-import { warnOfUnwritten } from './warn-of-unwritten.ts';
+} from './running-job.ts';
+import type { HandlerList } from './handler-list.ts';
+import { Once, type OnceParts } from './once.ts';
+import { RunningAttempt, verdictFor, type Ending, type RunningAttempts } from './running-attempt.ts';
 
-export interface AttemptRunnerParts<Em>
+interface AttemptRunnerParts<Em>
   extends OnceParts<Em>, Omit<ResultParts<Em>, 'environment'>, Omit<HostStepParts<Em>, 'events'> {
   readonly middleware: ReadonlyArray<JobMiddleware<Em>>;
   readonly running: RunningAttempts;
@@ -271,4 +274,51 @@ function returned(value: unknown): Ending {
 
 function threw(error: unknown): Ending {
   return { kind: 'threw', error };
+}
+
+/** `StepParts` as any host provides them, also one with a custom store. */
+interface HostStepParts<Em> extends Omit<StepParts, 'store' | 'environment' | 'stage'> {
+  readonly store: JobStore;
+  readonly environment: ExecutorEnvironment<Em>;
+  readonly stage?: Stage;
+  readonly handlers: HandlerList<Em>;
+}
+
+/** Null if no handler has steps. @throws InvalidOptionError if one has, and the store can't hold them */
+function stepPartsOf<Em>(parts: HostStepParts<Em>): StepParts | null {
+  const { store, environment, stage, clock, events, logger, telemetry, stopping } = parts;
+  const { handlers } = parts;
+  const name = handlers.definitions.find(each => hasSteps(handlers.of(each).definition))?.name;
+  if (name === undefined) {
+    return null;
+  }
+  if (!storesSteps(store) || !runsSteps(environment) || stage === undefined) {
+    throw new InvalidOptionError('steps', 'be omitted with a custom store', name, {
+      message: `The definition "${name}" has \`steps\` or \`signals\`, which a custom store doesn't support. Use \`Jobs\` or \`MemoryJobs\`.`,
+    });
+  }
+
+  return { store, environment, stage, clock, events, logger, telemetry, stopping };
+}
+
+/** Warns if a handler has returned or is suspended with changes in its EntityManager that are never written. */
+function warnOfUnwritten<Em>(
+  { environment, logger }: { readonly environment: ExecutorEnvironment<Em>; readonly logger: Logger },
+  attempt: Attempt,
+  em: Em,
+): void {
+  if (environment.hasUnflushed?.(em)) {
+    logger.warn(
+      { event: 'unflushed_work', ...attemptFields(attempt) },
+      'a handler created, changed or removed entities without flushing, so those changes were not written; ' +
+        'call `job.em.flush()` or use `job.transactional()`',
+    );
+  }
+  if (environment.hasOpenTransaction?.(em)) {
+    logger.warn(
+      { event: 'open_transaction', ...attemptFields(attempt) },
+      'a handler ended without committing a transaction that it began, so the transaction is rolled back; ' +
+        'commit it, or use `job.transactional()`',
+    );
+  }
 }

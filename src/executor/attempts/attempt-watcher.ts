@@ -5,8 +5,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptStatus, JobStore } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import { LoopHealth, type Problems } from '../../core/events/problems.ts';
-import type { RunningAttempt } from './running-attempt.ts';
-import type { RunningAttempts } from './running-attempts.ts';
+import type { RunningAttempt, RunningAttempts } from './running-attempt.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
 /** `pollsStatus`: whether every tick reads the statuses, because other processes can't notify it of a cancel. */

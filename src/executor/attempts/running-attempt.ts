@@ -1,9 +1,11 @@
 import { AttemptAbortedError, type AbortWhy } from '../../core/attempts/handler.ts';
-import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
-import { StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
-import { longestTimerMs } from '../../core/basics/duration.ts';
+import type { Outcome } from '../../core/attempts/settlement.ts';
 import type { Micros } from '../../core/basics/clock.ts';
-import { AttemptProgress } from './attempt-progress.ts';
+import { longestTimerMs } from '../../core/basics/duration.ts';
+import { InvalidOptionError, StaleAttemptError, type JobsError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { cutToBytes, storable } from '../../core/basics/text.ts';
+import type { Attempt, AttemptRef, Progress } from '../../core/contracts/attempt.ts';
 
 /** The state of an attempt from its start until its outcome is decided: abort signal, timeout and progress. */
 export class RunningAttempt {
@@ -180,5 +182,148 @@ export class RunningAttempt {
   end(): void {
     this.#phase = 'over';
     clearTimeout(this.#timeout);
+  }
+}
+
+/** The progress of an attempt that has reported none. */
+const begun: Progress = Object.freeze({ value: 0, message: null });
+
+const maxMessageBytes = 1024;
+
+/** The progress that a handler has reported for one attempt. It never decreases. `AttemptWatcher` stores changes. */
+export class AttemptProgress {
+  #current: Progress | null = null;
+  #sent: Progress | null = null;
+
+  /** Null if none was reported. */
+  get current(): Progress | null {
+    return this.#current;
+  }
+
+  /** The progress that hasn't been sent to the store yet, if any. */
+  get unsent(): Progress | null {
+    return this.#current === this.#sent ? null : this.#current;
+  }
+
+  /** Ignores a report whose value is below the last one. If `message` is omitted, the last message is kept. */
+  report(percent: number, message?: string): void {
+    const value = checkedPercent(percent);
+    const last = this.#current ?? begun;
+    const next = { value, message: message === undefined ? last.message : checkedMessage(message) };
+
+    const hasChanged = next.value > last.value || (next.value === last.value && next.message !== last.message);
+    if (hasChanged) {
+      this.#current = Object.freeze(next);
+    }
+  }
+
+  markSent(progress: Progress): void {
+    this.#sent = progress;
+  }
+}
+
+function checkedPercent(percent: number): number {
+  if (typeof percent !== 'number' || Number.isNaN(percent)) {
+    throw new InvalidOptionError('percent', 'be a number from 0 to 100', percent);
+  }
+
+  return Math.round(Math.min(Math.max(percent, 0), 100));
+}
+
+function checkedMessage(message: string): string {
+  if (typeof message !== 'string') {
+    throw new InvalidOptionError('message', 'be a string', message);
+  }
+
+  return cutToBytes(storable(message), maxMessageBytes);
+}
+
+/** How a handler ended, before aborts of its signal (cancel, timeout, shutdown, lost job) are taken into account. */
+export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'payload_invalid' | 'result_invalid' }>;
+
+/** How to conclude an attempt. `recover`: the shutdown interrupted it, so the job's `onInterrupt` applies. */
+type Verdict =
+  { readonly kind: 'settle'; readonly outcome: Outcome } | { readonly kind: 'recover' } | { readonly kind: 'nothing' };
+
+/**
+ * Decides how to conclude an attempt; the checks are in order of precedence. Only the executor's own aborts count,
+ * never an error's name, because a handler may throw an unrelated AbortError.
+ *
+ * @param isSuspended whether the handler ended between two steps, so that a shutdown has interrupted nothing
+ */
+export function verdictFor(
+  aborted: { wasAborted(why: AbortWhy): boolean; signal: AbortSignal; isAbandoned?: boolean },
+  ending: Ending,
+  isSuspended = false,
+): Verdict {
+  const threw = ending.kind === 'threw';
+
+  if (aborted.wasAborted('lost')) {
+    return { kind: 'nothing' };
+  }
+  if (ending.kind === 'payload_invalid') {
+    return { kind: 'settle', outcome: ending };
+  }
+  if (aborted.wasAborted('cancelled') && threw) {
+    return { kind: 'settle', outcome: { kind: 'cancelled', error: ending.error } };
+  }
+  if (aborted.wasAborted('timed_out')) {
+    const error: unknown = threw ? ending.error : aborted.signal.reason;
+    return { kind: 'settle', outcome: { kind: 'timed_out', error, ...(aborted.isAbandoned && { isAbandoned: true }) } };
+  }
+  if (aborted.wasAborted('stopped') && threw && !isSuspended) {
+    return { kind: 'recover' };
+  }
+
+  return { kind: 'settle', outcome: ending };
+}
+
+/** The attempts with a running handler. Keyed by fencing token, as a recovered job may run again as another attempt. */
+export class RunningAttempts implements Iterable<RunningAttempt> {
+  readonly #byToken = new Map<string, RunningAttempt>();
+  readonly #onRemoved: (run: RunningAttempt) => void;
+  #emptyListeners: Array<() => void> = [];
+
+  constructor(onRemoved: (run: RunningAttempt) => void) {
+    this.#onRemoved = onRemoved;
+  }
+
+  get size(): number {
+    return this.#byToken.size;
+  }
+
+  has(token: string): boolean {
+    return this.#byToken.has(token);
+  }
+
+  get(token: string): RunningAttempt | undefined {
+    return this.#byToken.get(token);
+  }
+
+  of({ scope, id }: JobKey): RunningAttempt[] {
+    return [...this].filter(({ attempt }) => attempt.scope === scope && attempt.id === id);
+  }
+
+  add(run: RunningAttempt): void {
+    this.#byToken.set(run.token, run);
+  }
+
+  remove(run: RunningAttempt): void {
+    if (this.#byToken.delete(run.token)) {
+      this.#onRemoved(run);
+    }
+    if (this.size === 0) {
+      this.#emptyListeners.splice(0).forEach(resolve => resolve());
+    }
+  }
+
+  async whenEmpty(): Promise<void> {
+    if (this.size > 0) {
+      await new Promise<void>(resolve => this.#emptyListeners.push(resolve));
+    }
+  }
+
+  [Symbol.iterator](): Iterator<RunningAttempt> {
+    return this.#byToken.values();
   }
 }

@@ -1,12 +1,25 @@
-import type { RunningJob } from '../../core/attempts/handler.ts';
+import type { HandlerResult, RunningJob } from '../../core/attempts/handler.ts';
+import { throughMiddleware, type JobMiddleware, type MiddlewareJob } from '../../core/attempts/middleware.ts';
+import { noResult, type Outcome } from '../../core/attempts/settlement.ts';
+import { dateOf, type Clock } from '../../core/basics/clock.ts';
+import { AttemptMissingError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
+import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import { dateOf } from '../../core/basics/clock.ts';
-import { attemptFields } from '../../core/events/events.ts';
+import { firstLineOf } from '../../core/basics/text.ts';
+import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
+import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { JobStore } from '../../core/contracts/job-store.ts';
+import { storesResults, type ResultEnvironment, type ResultStore } from '../../core/contracts/store.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { checkedResultDefinition, hasResult, type AnyDefinition } from '../../core/job/definition.ts';
+import { asOption, checkedId } from '../../core/job/option-checks.ts';
+import { parsedResult } from '../../core/job/result.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
-import type { Completion } from './completion.ts';
+import { settledEvent } from './settler.ts';
+import type { HandlerList } from './handler-list.ts';
 import type { Once } from './once.ts';
-import type { RunningAttempt } from './running-attempt.ts';
+import type { Ending, RunningAttempt } from './running-attempt.ts';
 
 type HandlerMethod = 'progress' | 'transactional' | 'once' | 'resultOf';
 
@@ -52,7 +65,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const { run, lazy, completion, once, resultOf, steps, logger } = parts;
   const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
     progress: progressOf(run, logger),
-    transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
+    transactional: <T,>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
     once: (key, options, work) => once().once(key, options, work),
     resultOf,
   };
@@ -116,4 +129,239 @@ function progressOf(run: RunningAttempt, logger: Logger): RunningJob<unknown, un
       );
     }
   };
+}
+
+/** Writes with the transaction's store, after the flush. */
+type BeforeSettle = (store: object) => Promise<void>;
+
+/**
+ * Implements `job.transactional()`: commits the handler's writes and the attempt's settlement (its stored outcome) in
+ * one transaction, at most once per attempt.
+ */
+export class Completion<Em> {
+  readonly #run: RunningAttempt;
+  readonly #environment: ExecutorEnvironment<Em>;
+  readonly #decide: (outcome: Outcome) => Settlement;
+  readonly #events: EventStream;
+  readonly #clock: Clock;
+  #committing: Promise<unknown> | null = null;
+  #isCommitted = false;
+  #hasHandlerEnded = false;
+  #failure: Ending | null = null;
+  #settlement: Settlement | null = null;
+
+  constructor(
+    run: RunningAttempt,
+    environment: ExecutorEnvironment<Em>,
+    decide: (outcome: Outcome) => Settlement,
+    { events, clock }: { readonly events: EventStream; readonly clock: Clock },
+  ) {
+    this.#run = run;
+    this.#environment = environment;
+    this.#decide = decide;
+    this.#events = events;
+    this.#clock = clock;
+  }
+
+  get isCommitted(): boolean {
+    return this.#isCommitted;
+  }
+
+  /**
+   * To be called when the handler has ended.
+   *
+   * @returns a promise that resolves when the transaction has ended, even if the handler didn't await it; null if there
+   *   was no transaction
+   */
+  handlerEnded(): Promise<unknown> | null {
+    this.#hasHandlerEnded = true;
+    return this.#committing?.catch(() => {}) ?? null;
+  }
+
+  /** @throws as a rejection, the errors documented on `RunningJob.transactional` */
+  transactional<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+    const result = this.#begin(em, work, beforeSettle);
+    // A handler that doesn't await it must not end the process with an unhandled rejection; its attempt fails visibly.
+    result.catch(() => {});
+
+    return result;
+  }
+
+  /** Returns how the handler ended, or the transaction's failure, which counts even if the handler swallowed it. */
+  endingWith(ending: Ending): Ending {
+    const isSwallowed = ending.kind === 'returned' || this.#failure?.kind === 'result_invalid';
+
+    return this.#failure !== null && isSwallowed ? this.#failure : ending;
+  }
+
+  async #begin<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+    const { scope, id, attempt } = this.#run.attempt;
+    if (this.#run.wasAborted('lost')) {
+      throw this.#run.lose();
+    }
+    const hasBegun = this.#run.isCompleting || this.#failure !== null;
+    if (hasBegun || this.#hasHandlerEnded || this.#run.isOver) {
+      throw new AttemptSettledError({ scope, id }, attempt, '`transactional()`', this.#whyTooLate(), {
+        cause: this.#failure?.kind === 'threw' ? this.#failure.error : undefined,
+      });
+    }
+
+    this.#committing = this.#commit(em, work, beforeSettle);
+    return (await this.#committing) as T;
+  }
+
+  async #commit<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+    const transactionAbort = this.#run.beginCompleting();
+
+    try {
+      const settle = async (store: Pick<JobStore, 'settle'>, value: T) => {
+        if (beforeSettle) await beforeSettle(store);
+        await this.#settle(store, value, transactionAbort);
+      };
+      const result = await this.#environment.transactional(em, work, settle, transactionAbort);
+      this.#isCommitted = true;
+      this.#run.complete();
+      this.#emitSettled();
+
+      return result;
+    } catch (thrown) {
+      // After an abort, the error of the cancelled statement is only a symptom: report the abort reason.
+      const error: unknown = transactionAbort.aborted ? transactionAbort.reason : thrown;
+      this.#failure ??= { kind: 'threw', error };
+      this.#run.failCompleting();
+      throw error;
+    }
+  }
+
+  /** Stores the job's success in the transaction. Throws for any other outcome, so that the transaction rolls back. */
+  async #settle(store: Pick<JobStore, 'settle'>, value: unknown, transactionAbort: AbortSignal): Promise<void> {
+    transactionAbort.throwIfAborted();
+    this.#run.beginSettling();
+    const settlement = this.#decide({ kind: 'returned', value });
+    if (settlement.outcome !== 'succeeded') {
+      const why = 'error' in settlement ? firstLineOf(settlement.error)?.replace(/^\w+: /, '') : '';
+      const error = new ResultInvalidError(
+        `The callback of \`job.transactional()\` returned an invalid result, so its transaction was rolled back. ${why}`,
+      );
+      // Not the value: if it were valid on a second check, the job would succeed without its writes.
+      this.#failure = { kind: 'result_invalid', error };
+      throw error;
+    }
+
+    this.#settlement = settlement;
+    const [settled] = await store.settle([settlement]);
+    if (settled?.answer === 'settled') {
+      if (settled.state !== 'succeeded') {
+        throw this.#run.abort('cancelled');
+      }
+      return;
+    }
+
+    if (settled?.answer === 'attempt_missing') {
+      const { scope, id, attempt } = this.#run.attempt;
+      this.#events.emit({ event: 'attempt_missing', ...eventAttempt(this.#run.attempt) });
+      throw this.#run.lose(new AttemptMissingError({ scope, id }, attempt));
+    }
+
+    this.#events.emit({ event: 'attempt_lost', ...eventAttempt(this.#run.attempt) });
+    throw this.#run.lose();
+  }
+
+  #whyTooLate(): string {
+    if (this.#isCommitted) {
+      return 'was settled';
+    }
+    if (this.#run.isAbandoned) {
+      return 'was abandoned after its timeout';
+    }
+    if (this.#failure !== null) {
+      return 'had failed in an earlier `transactional()` call';
+    }
+
+    return this.#run.isCompleting ? 'had already called `transactional()`' : 'had ended with its handler';
+  }
+
+  #emitSettled(): void {
+    if (this.#events.isHeard) {
+      const ended = { attempt: this.#run.attempt, settlement: this.#settlement!, endedAt: this.#clock.now() };
+      this.#events.emit(settledEvent(ended, 'succeeded'));
+    }
+  }
+}
+
+export interface ResultParts<Em> {
+  readonly store: JobStore;
+  readonly handlers: HandlerList<Em>;
+  readonly environment: ExecutorEnvironment<Em> & Partial<ResultEnvironment<Em>>;
+  readonly logger: Logger;
+}
+
+/** @throws InvalidOptionError if a definition has `result` and the store would drop it */
+export function checkResultsAreStored<Em>({ store, handlers }: ResultParts<Em>): void {
+  const withResult = handlers.definitions.find(definition => hasResult(handlers.of(definition).definition));
+  if (withResult !== undefined) {
+    resultStoreOf(store, withResult.name);
+  }
+}
+
+/** Implements `job.resultOf()` for one attempt. */
+export function resultReader<Em>(
+  { store, environment }: ResultParts<Em>,
+  { scope }: Attempt,
+  lazy: LazyEm<Em>,
+): RunningJob<unknown, Em>['resultOf'] {
+  return (async (given: AnyDefinition, idOrIds: unknown) => {
+    const definition = checkedResultDefinition(given);
+    const isList = Array.isArray(idOrIds);
+    const ids = Array.from(isList ? idOrIds : [idOrIds], id => asOption('id', id as string, checkedId));
+    const outside = resultStoreOf(store, definition.name);
+
+    // An open transaction may hold the only connection.
+    const jobs = await ((await environment.resultStoreIn?.(lazy.em)) ?? outside).results(scope, ids);
+    const byId = new Map(jobs.map(job => [job.id, job]));
+    const results = ids.map(id => parsedResult(definition, { scope, id }, byId.get(id)));
+
+    return isList ? results : results[0];
+  }) as RunningJob<unknown, Em>['resultOf'];
+}
+
+/** Runs a handler inside the middleware, which neither sees nor replaces its result. */
+export async function resultThroughMiddleware<Em>(
+  middleware: ReadonlyArray<JobMiddleware<Em>>,
+  job: MiddlewareJob<Em>,
+  handler: () => HandlerResult | Promise<HandlerResult>,
+): Promise<unknown> {
+  let result: unknown = noResult;
+  await throughMiddleware(middleware, job, async () => {
+    result = await handler();
+  });
+
+  return result;
+}
+
+/** Warns, once per definition, if its handler returned a value that isn't stored. */
+export function warnOfDropped<Em>({ handlers, logger }: ResultParts<Em>, attempt: Attempt, outcome: Outcome): void {
+  if (outcome.kind !== 'returned' || (outcome.value ?? null) === null || typeof outcome.value === 'string') {
+    return;
+  }
+
+  const { definition } = handlers.of(attempt);
+  if (!hasResult(definition) && !handlers.withDroppedResults.has(definition)) {
+    handlers.withDroppedResults.add(definition);
+    logger.warn(
+      { event: 'result_dropped', ...eventAttempt(attempt), type: typeof outcome.value },
+      'a handler returned a value that is not stored, because its definition has no `result` option; add the option, ' +
+        'or return nothing. This is logged once per definition',
+    );
+  }
+}
+
+function resultStoreOf(store: JobStore, name: string): ResultStore {
+  if (!storesResults(store)) {
+    throw new InvalidOptionError('result', 'be omitted with a custom store', name, {
+      message: `The definition "${name}" has \`result\`, which a custom store doesn't support. Return a string instead.`,
+    });
+  }
+
+  return store;
 }

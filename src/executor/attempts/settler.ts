@@ -1,12 +1,14 @@
 import { failureForRefusedResult } from '../../core/attempts/settlement.ts';
-import type { EventStream } from '../../core/events/event-stream.ts';
+import { dateOf, msBetween, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { Backoff, nextTurn, WakeUp } from '../../core/loops/waiting.ts';
+import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
-import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { resultIn } from '../../core/contracts/store.ts';
+import type { EventStream } from '../../core/events/event-stream.ts';
+import { attemptFields, eventAttempt, type JobsEvent } from '../../core/events/events.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
-import { settledEvent, type Ended } from './attempt-events.ts';
-import { groupSize, maxGroup } from './group-size.ts';
+import type { JobState } from '../../core/job/states.ts';
+import { Backoff, nextTurn, WakeUp } from '../../core/loops/waiting.ts';
 
 /** The minimum interval between batches under load, unless a batch is full. */
 const groupEveryMs = 5;
@@ -278,4 +280,63 @@ function nextDelayMs(entry: Entry): number {
  */
 export function maxPendingOutcomes(concurrency: number): number {
   return Math.min(Math.max(200, 2 * concurrency), 2000);
+}
+
+/** The maximum number of job outcomes per write. With batches of 100, each job costs 20% more. */
+const maxGroup = 500;
+/** Bounds the size of a statement: 500 results of 1 MB would exceed the limits of V8's strings and of `jsonb`. */
+const maxResultCharacters = 4_000_000;
+
+/** How many of the due outcomes to store with the next write. At least one, because no result exceeds the limit. */
+export function groupSize(due: readonly Ended[]): number {
+  const most = Math.min(due.length, maxGroup);
+
+  for (let size = 0, characters = 0; size < most; size++) {
+    characters += resultIn(due[size]!.settlement)?.length ?? 0;
+    if (characters > maxResultCharacters) {
+      return size;
+    }
+  }
+
+  return most;
+}
+
+/** An attempt that has ended and whose settlement (the outcome to record) is yet to be stored. */
+export interface Ended {
+  readonly attempt: Attempt;
+  readonly settlement: Settlement;
+  readonly endedAt: Micros;
+}
+
+export function emitStarted(events: EventStream, attempt: Attempt, executorId: string): void {
+  if (events.isHeard) {
+    events.emit({ event: 'attempt_started', ...eventAttempt(attempt), executorId, waitMs: waitMsOf(attempt) });
+  }
+}
+
+export function settledEvent({ attempt, settlement, endedAt }: Ended, state: JobState): JobsEvent<'attempt_settled'> {
+  return {
+    event: 'attempt_settled',
+    ...eventAttempt(attempt),
+    outcome: settlement.outcome,
+    state,
+    failureReason: 'failureReason' in settlement ? settlement.failureReason : null,
+    error: 'error' in settlement ? settlement.error : null,
+    // If a cancel was committed first, the job has no next run.
+    nextRunAt: 'nextRunAt' in settlement && state === 'queued' ? dateOf(settlement.nextRunAt) : null,
+    trace: attempt.trace,
+    waitMs: waitMsOf(attempt),
+    runMs: msBetween(attempt.startedAt, endedAt),
+  };
+}
+
+export function logUndecided(logger: Logger, attempt: Attempt, error: unknown): void {
+  logger.error(
+    { event: 'attempt_undecided', ...attemptFields(attempt), error },
+    'could not determine the outcome of an attempt; the job stays running',
+  );
+}
+
+function waitMsOf({ scheduledFor, startedAt }: Attempt): number {
+  return msBetween(scheduledFor, startedAt);
 }

@@ -1,9 +1,9 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { DueLane, DueLanes } from '../../core/contracts/claims.ts';
+import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import type { NotifiedClaimAnswer, PollAnswer } from '../../core/contracts/store.ts';
 import { Backoff, sleep, WakeUp } from '../../core/loops/waiting.ts';
-import { CapacityWatch } from './capacity-watch.ts';
-import { NotifiedLanes } from './notified-lanes.ts';
+import { mergedLanes } from '../../core/stores/claim-rules.ts';
 
 export interface PollWaiterParts {
   /**
@@ -233,4 +233,114 @@ export class PollWaiter {
 
 function jobCountOf(lanes: readonly DueLane[]): number {
   return lanes.reduce((sum, { count }) => sum + count, 0);
+}
+
+/** Bounds the buffer: while the executor is too busy to claim jobs, any number of notifications may arrive. */
+const maxBuffered = 1000;
+
+/**
+ * Buffers the notifications since the last claim: the lanes (queue + name + version + priority) with due jobs, or
+ * `'anywhere'` if they are unknown.
+ */
+export class NotifiedLanes {
+  #lanes: DueLane[] = [];
+  #mayBeAnywhere = true;
+
+  add(lanes: DueLanes): void {
+    if (lanes === 'anywhere' || this.#lanes.length + lanes.length > maxBuffered) {
+      this.#mayBeAnywhere = true;
+      this.#lanes = [];
+    } else if (!this.#mayBeAnywhere) {
+      this.#lanes.push(...lanes);
+    }
+  }
+
+  /** Returns the lanes for the next claim and clears the buffer. Without a notification, returns `'anywhere'`. */
+  take(): DueLanes {
+    const lanes = this.#mayBeAnywhere || this.#lanes.length === 0 ? 'anywhere' : mergedLanes(this.#lanes);
+    this.#lanes = [];
+    this.#mayBeAnywhere = false;
+
+    return lanes;
+  }
+}
+
+/**
+ * Tracks whether the concurrency limit of a queue or key is blocking jobs. If so, wakes the poller (the executor's claim loop)
+ * whenever a job ends, as that may free capacity. Many executors are notified when a job ends elsewhere, but few get
+ * the capacity, so the others back off.
+ */
+class CapacityWatch {
+  readonly #wake: () => void;
+  readonly #emptyPolls = new Backoff(10, 250);
+  #isHeldBack = false;
+  /**
+   * A wake-up requested while no job was known to be blocked. It runs if the claim in flight then reports blocked jobs,
+   * because that claim may have counted the job that has just ended.
+   */
+  #postponed: (() => void) | null = null;
+  #pauseMs = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(wake: () => void) {
+    this.#wake = wake;
+  }
+
+  /** A job of this executor has ended. */
+  endedHere(): void {
+    this.#wakeIfHeldBack(this.#wake);
+  }
+
+  /** A notification says that a job has ended, in any process. */
+  endedElsewhere(): void {
+    this.#wakeIfHeldBack(() => this.#wakeAfterPause());
+  }
+
+  /** Call when a claim starts. It sees all jobs that ended earlier, so no deferred wake-up is needed. */
+  claiming(): void {
+    this.#postponed = null;
+  }
+
+  /**
+   * Call with the result of each claim that searched all of the executor's queues, but not of a claim limited to the
+   * lanes (queue + name + version + priority) that a notification has named.
+   */
+  claimed({ attempts, isHeldBack }: ClaimAnswer): void {
+    this.#isHeldBack = isHeldBack;
+    if (isHeldBack && attempts.length === 0) {
+      this.#pauseMs = this.#emptyPolls.next();
+    } else {
+      this.#emptyPolls.reset();
+      this.#pauseMs = 0;
+    }
+
+    if (isHeldBack) {
+      this.#postponed?.();
+    }
+  }
+
+  /** Stops waking the poller. */
+  close(): void {
+    this.#isHeldBack = false;
+    clearTimeout(this.#timer);
+  }
+
+  #wakeIfHeldBack(wake: () => void): void {
+    if (this.#isHeldBack) {
+      wake();
+    } else {
+      this.#postponed = wake;
+    }
+  }
+
+  #wakeAfterPause(): void {
+    if (this.#pauseMs === 0) {
+      return this.#wake();
+    }
+
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      this.#wake();
+    }, this.#pauseMs);
+  }
 }

@@ -1,5 +1,8 @@
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
+import type { Attempt } from '../../core/contracts/attempt.ts';
+import type { DueLanes } from '../../core/contracts/claims.ts';
+import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
+import type { QueueClaimRequest } from '../../core/contracts/store.ts';
 import type { ConnectionBudget, ExecutorShare } from '../../core/loops/connection-budget.ts';
 
 interface SlotsParts {
@@ -78,4 +81,95 @@ export class Slots {
   freed(): void {
     this.#share?.released();
   }
+}
+
+/**
+ * The free slots of each queue, in an executor with a concurrency per queue. Claims leave out full queues, so that their
+ * due jobs cause no polling, and the claim loop is woken when such a queue has a slot again.
+ */
+export class QueueSlots {
+  readonly #concurrency: Readonly<Record<string, number>>;
+  /** The queue that was served last comes last, so that queues take turns when the claim's limit can't fill them all. */
+  readonly #free: Map<string, number>;
+  readonly #wake: (lanes: DueLanes) => void;
+
+  constructor(concurrency: Readonly<Record<string, number>>, wake: (lanes: DueLanes) => void) {
+    this.#concurrency = concurrency;
+    this.#free = new Map(Object.entries(concurrency));
+    this.#wake = wake;
+  }
+
+  isFull(queue: string): boolean {
+    return this.#free.get(queue) === 0;
+  }
+
+  /** The queues of which `attempts` hold every slot. */
+  filledBy(attempts: ReadonlyArray<Pick<Attempt, 'queue'>>): string[] {
+    const heldOf = (name: string) => attempts.filter(({ queue }) => queue === name).length;
+    return [...this.#free.keys()].filter(queue => this.isFull(queue) && heldOf(queue) === this.#concurrency[queue]);
+  }
+
+  /**
+   * Narrows the request to the free slots, and takes one for each claimed attempt until `freed()`.
+   *
+   * @returns null if the request has no queue with a free slot
+   */
+  async claim(
+    request: ClaimRequest,
+    send: (request: QueueClaimRequest) => Promise<ClaimAnswer>,
+  ): Promise<ClaimAnswer | null> {
+    const open = this.#openFor(request);
+    if (open.size === 0) {
+      return null;
+    }
+
+    const answer = await send(narrowed(request, open));
+    const queue = answer.attempts[0]?.queue;
+    if (queue !== undefined) {
+      this.#take(queue, answer.attempts.length, open.get(queue)!);
+    }
+    const postponed = request.lanes?.filter(lane => !open.has(lane.queue) && !this.isFull(lane.queue)) ?? [];
+    if (postponed.length > 0) {
+      this.#wake(postponed);
+    }
+
+    return answer;
+  }
+
+  freed({ queue }: Pick<Attempt, 'queue'>): void {
+    const free = this.#free.get(queue)!;
+    this.#free.set(queue, free + 1);
+    if (free === 0) {
+      this.#wake('anywhere');
+    }
+  }
+
+  /** The queues that the claim may use, with their free slots. A claim from notified lanes goes to one queue. */
+  #openFor({ lanes }: ClaimRequest): Map<string, number> {
+    const open = [...this.#free].filter(([, free]) => free > 0);
+    const isNotified = ([name]: [string, number]) => lanes!.some(({ queue }) => queue === name);
+
+    return new Map(lanes === undefined ? open : open.filter(isNotified).slice(0, 1));
+  }
+
+  #take(queue: string, count: number, offered: number): void {
+    const free = this.#free.get(queue)! - count;
+    this.#free.delete(queue);
+    this.#free.set(queue, free);
+    // The store takes the queue for full, but handlers have ended during the claim.
+    if (count === offered && free > 0) {
+      this.#wake('anywhere');
+    }
+  }
+}
+
+/** For a single queue, the result is an ordinary request, which the store can serve without its poll query. */
+function narrowed(request: ClaimRequest, open: ReadonlyMap<string, number>): QueueClaimRequest {
+  const queues = [...open.keys()];
+  if (queues.length > 1) {
+    return { ...request, queues, slotsByQueue: open };
+  }
+
+  const lanes = request.lanes?.filter(({ queue }) => open.has(queue));
+  return { ...request, queues, limit: Math.min(request.limit, open.get(queues[0]!)!), ...(lanes && { lanes }) };
 }

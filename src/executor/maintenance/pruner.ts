@@ -1,11 +1,17 @@
+import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
-import { finishedStates, type FinishedState } from '../../core/job/states.ts';
+import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
+import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { nextTurn } from '../../core/loops/waiting.ts';
+import type { PrunesLimitKeys } from '../../core/contracts/limits.ts';
+import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
+import type { PrunesOrphanedSteps } from '../../core/contracts/step-store.ts';
+import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
-import type { ClockCheck } from './clock-check.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import type { ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
+import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
 
 /** After this many rows, pruning yields to the other maintenance tasks. */
@@ -17,7 +23,7 @@ const pauseMs = 600_000;
  */
 const executorsKeptMs = 7 * 86_400_000;
 
-export interface PrunerParts {
+interface PrunerParts {
   readonly store: Pick<JobStore, 'prune'>;
   readonly retention: ResolvedRetention;
   readonly clock: Clock;
@@ -91,4 +97,102 @@ function instantsBefore(retention: ResolvedRetention, now: Micros): Record<Finis
   });
 
   return Object.fromEntries(instants) as Record<FinishedState, Micros | null>;
+}
+
+const statisticsKeptMs = 7 * 86_400_000;
+
+export interface AuxiliaryPrunerParts {
+  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'> &
+    Partial<PrunesLimitKeys & PrunesOrphanedSteps>;
+  readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'>; readonly hasSteps: boolean };
+  readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
+  readonly retention: ResolvedRetention;
+  readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
+}
+
+/** Prunes idempotency keys, unused limit keys, orphaned steps, statistics and the audit trail. */
+export class AuxiliaryPruner {
+  readonly #parts: AuxiliaryPrunerParts;
+  readonly #keys = new PruneBatches();
+  readonly #limitKeys = new PruneBatches();
+  readonly #statistics = new PruneBatches();
+  readonly #audit = new PruneBatches();
+  readonly #steps = new PruneBatches();
+  #lastLimitKey = '';
+  #lastStep = '';
+
+  constructor(parts: AuxiliaryPrunerParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Prunes expired `job.once()` keys and unused limit keys. The store reads the clock itself, so the former stay until `ClockCheck` has
+   * confirmed that the clock isn't ahead (`isNow`).
+   */
+  async pruneKeys(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { idempotency } = this.#parts;
+    const ofOnce = await this.#prune(this.#keys, mayContinue, async ({ isNow }, limit) =>
+      isNow ? idempotency.pruneKeys(limit) : 0,
+    );
+    const ofLimits = await this.#pruneLimitKeys(mayContinue);
+
+    return ofOnce === 'done' ? ofLimits : ofOnce;
+  }
+
+  /** Prunes statistics after a week, the audit trail after its retention period, and the steps of deleted jobs. */
+  async pruneHistory(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { store, retention } = this.#parts;
+    const { audit } = retention;
+
+    const ofStatistics = await this.#prune(this.#statistics, mayContinue, async ({ at }, limit) => {
+      return (await store.pruneStatistics?.(at - microsOfMs(statisticsKeptMs), limit)) || 0;
+    });
+    const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
+      return audit === null ? 0 : ((await store.pruneAudit?.(at - microsOfMs(audit), limit)) ?? 0);
+    });
+    const ofSteps = await this.#pruneOrphanedSteps(mayContinue);
+
+    return [ofStatistics, ofAudit].find(progress => progress !== 'done') ?? ofSteps;
+  }
+
+  /** Only executors that have a definition with steps look for any. */
+  async #pruneOrphanedSteps(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { store, handlers } = this.#parts;
+    if (!handlers.hasSteps) {
+      return 'done';
+    }
+
+    return this.#prune(this.#steps, mayContinue, async (_, limit) => {
+      this.#lastStep = (await store.pruneOrphanedSteps?.(this.#lastStep, limit)) ?? '';
+      return this.#lastStep === '' ? 0 : limit;
+    });
+  }
+
+  /** Only executors with a `limit` create rows for keys, so the others needn't look for any. */
+  async #pruneLimitKeys(mayContinue: () => boolean): Promise<TaskProgress> {
+    const { store, handlers } = this.#parts;
+    if (handlers.metadata.limits === undefined) {
+      return 'done';
+    }
+
+    return this.#prune(this.#limitKeys, mayContinue, async (_, limit) => {
+      this.#lastLimitKey = (await store.pruneLimitKeys?.(this.#lastLimitKey, limit)) ?? '';
+      return this.#lastLimitKey === '' ? 0 : limit;
+    });
+  }
+
+  async #prune(
+    batches: PruneBatches,
+    mayContinue: () => boolean,
+    prune: (time: TrustedTime, limit: number) => Promise<number>,
+  ): Promise<TaskProgress> {
+    for (; mayContinue(); await nextTurn()) {
+      const time = await this.#parts.clockCheck.trustedTime();
+      if (time === null || !(await batches.next(limit => prune(time, limit)))) {
+        return time?.isNow ? 'done' : 'postponed';
+      }
+    }
+
+    return 'backlog';
+  }
 }

@@ -6,9 +6,8 @@ import type { JobStore } from '../../core/contracts/job-store.ts';
 import { isRecovered } from '../../core/stores/attempt-status.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { LeaseKeeper } from './lease-keeper.ts';
-import { recover } from './recover.ts';
-import { release } from './release.ts';
+import type { LeaseKeeper } from './lease.ts';
+import { recover, release } from './recovery.ts';
 
 /** How many fencing tokens of attempts whose handlers have begun are remembered. They take under 1 MB. */
 const maxRemembered = 10_000;

@@ -6,9 +6,8 @@ import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.t
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { parsePayload } from '../../core/job/payload.ts';
 import { checkedStepName, listedName, StepError, type Checkpoint, type WithSteps } from '../../core/job/steps.ts';
-import { Checkpoints, Refused } from './checkpoints.ts';
+import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
 import { PlainSteps } from './plain-steps.ts';
-import { RetryBudget } from './retry-budget.ts';
 import { StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import { StepSequence, Suspension, type StepCall } from './step-sequence.ts';

@@ -1,12 +1,13 @@
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { attemptFields } from '../../core/events/events.ts';
-import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
+import { createHash } from 'node:crypto';
 import { storedValue } from '../../core/attempts/once-options.ts';
+import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
+import { PermanentError, ResultInvalidError } from '../../core/basics/handler-errors.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import { jsonTextWithoutEntities } from '../../core/job/payload.ts';
+import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
-import { cursorText, stepValueText } from './step-values.ts';
-import { VisitedCursors } from './visited-cursors.ts';
 
 type Page = (em: unknown, cursor: never) => unknown;
 
@@ -133,5 +134,65 @@ function afterPage(last: Checkpoint, next: unknown, visited: VisitedCursors): Ch
 function checkCallback(option: string, callback: unknown): void {
   if (typeof callback !== 'function') {
     throw new InvalidOptionError(option, 'be a function', callback);
+  }
+}
+
+/** Serializes the value of a step; null for `undefined`. @throws ResultInvalidError */
+function stepValueText(name: string, value: unknown): string | null {
+  try {
+    return value === undefined ? null : jsonTextWithoutEntities(value);
+  } catch (error) {
+    const rule = error instanceof InvalidSubmissionError ? error.rule : 'be JSON-serializable';
+    throw new ResultInvalidError(
+      `The value of the step "${name}" must ${rule.replace('; the payload is', '; it is')}.`,
+      {
+        cause: (error as Error).cause,
+      },
+    );
+  }
+}
+
+/** @throws ResultInvalidError also for a Date, with which a page would repeat or skip the rows of one millisecond */
+function cursorText(name: string, cursor: unknown): string | null {
+  const text = stepValueText(name, cursor);
+  if (hasDate(cursor)) {
+    throw new ResultInvalidError(
+      `The cursor of "${name}" must not contain a Date, which loses the microseconds of a timestamp column. Use an id, ` +
+        'or select the timestamp as a string.',
+    );
+  }
+
+  return text;
+}
+
+function hasDate(value: unknown): boolean {
+  let isFound = false;
+  JSON.stringify(value, function (this: Record<string, unknown>, key, member: unknown) {
+    isFound ||= Object.prototype.toString.call(this[key]) === '[object Date]';
+    return member;
+  });
+
+  return isFound;
+}
+
+/** Bounds the memory of an iteration, and so the length of the cycles that are found. */
+const maxCursors = 100_000;
+
+/** Detects a cycle in the cursors of an iteration. */
+class VisitedCursors {
+  readonly #digests = new Set<string>();
+
+  /** @throws PermanentError, because each retry would commit pages again, and so renew the job's attempts forever */
+  visit({ name, value }: Checkpoint): void {
+    const digest = createHash('sha256').update(String(value)).digest('binary');
+    if (this.#digests.has(digest)) {
+      throw new PermanentError(
+        `A page of "${name}" returned the cursor of an earlier page, so the iteration would never end. Return a new ` +
+          'cursor each time, and undefined after the last page.',
+      );
+    }
+
+    if (this.#digests.size === maxCursors) this.#digests.clear();
+    this.#digests.add(digest);
   }
 }
