@@ -53,15 +53,16 @@ export type {
   StageResult,
 } from './core/job/snapshot.ts';
 export type { Control, JobsById, ScopedJobs, TransactionControl } from './control/control.ts';
-export type { JobControl, SingleJobs } from './control/jobs/job-control.ts';
 export type {
   ChildrenOption,
+  JobControl,
   RepairOptions,
   ResurrectOptions,
   RetryOptions,
-} from './control/jobs/job-control-options.ts';
-export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letters/dead-letter-groups.ts';
-export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters/dead-letters.ts';
+  SingleJobs,
+} from './control/jobs/job-control.ts';
+export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letter-groups.ts';
+export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters.ts';
 export type { Retention } from './core/attempts/executor-options.ts';
 export {
   QueryTooSlowError,
@@ -81,7 +82,7 @@ export { Executor } from './executor/executor.ts';
 export type { RunUntilIdleOptions, RunUntilIdleResult } from './executor/idle-run.ts';
 export type { Relay } from './relay/relay.ts';
 export type { RelayOptions } from './relay/relay-options.ts';
-export type { InboxControl, InboxPage } from './control/messages/inbox-control.ts';
+export type { InboxControl, InboxPage, OutboxControl, OutboxPage } from './control/messages.ts';
 export type {
   DeadLetteredMessage,
   InboxFilter,
@@ -90,7 +91,6 @@ export type {
   OutboxMessageSnapshot,
   ReplayAnswer,
 } from './core/contracts/messages.ts';
-export type { OutboxControl, OutboxPage } from './control/messages/outbox-control.ts';
 export {
   InvalidMessageError,
   MessageContractError,
@@ -249,7 +249,7 @@ export type {
   StateCounts,
 } from './core/contracts/job-queries.ts';
 export type { StatisticsOptions } from './control/monitoring/statistics.ts';
-export type { AuditPage } from './control/audit-page.ts';
+export type { Admin, AuditPage } from './control/admin.ts';
 export {
   auditActions,
   type AuditAction,
@@ -273,13 +273,11 @@ export type {
   StatisticsQueries,
 } from './core/contracts/statistics-queries.ts';
 export type { NotServed, WaitingReason } from './control/monitoring/waiting-reason.ts';
-export type { AwaitedStep } from './control/steps/awaited-step.ts';
+export type { AwaitedStep } from './control/steps.ts';
 export type { WhyWaiting } from './control/monitoring/why-waiting.ts';
-export type { Admin } from './control/admin.ts';
 export type { UnknownJobs } from './core/monitoring/unserved-jobs.ts';
-export type { BulkAnswer, BulkOptions } from './control/jobs/bulk-options.ts';
-export type { JobCounts } from './control/jobs/job-counts.ts';
-export type { JobPage, PageOptions } from './control/jobs/job-page.ts';
+export type { BulkAnswer, BulkOptions } from './control/jobs/bulk.ts';
+export type { JobCounts, JobPage, PageOptions } from './control/jobs/job-lists.ts';
 export type { Overview, OverviewOptions } from './control/monitoring/overview.ts';
 export type { Problem } from './control/monitoring/problems.ts';
 export type { QueueLag } from './control/monitoring/queue-lag.ts';
@@ -302,10 +300,14 @@ export type {
   Resumption,
   Missed,
 } from './core/contracts/recurring-store.ts';
-export type { RecurringControl } from './control/recurring/recurring-control.ts';
+export type {
+  OccurrencesOption,
+  RecurringControl,
+  RecurringPage,
+  RecurringPageOptions,
+  RecurringSnapshot,
+} from './control/recurring.ts';
 export type { RecurringIntervalOptions, RecurringOptions } from './core/recurring/recurring-options.ts';
-export type { RecurringPage, RecurringPageOptions } from './control/recurring/recurring-page.ts';
-export type { OccurrencesOption, RecurringSnapshot } from './control/recurring/recurring-snapshot.ts';
 // Logic that all stores share, for use in a custom store.
 export { entryOf, noteOf, type AuditNote } from './core/stores/audit-note.ts';
 export { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from './core/stores/attempt-status.ts';

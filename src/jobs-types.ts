@@ -1,5 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { OutboxControl } from './control/messages/outbox-control.ts';
+import type { OutboxControl } from './control/messages.ts';
 import type { JobHandler as Handler, JobOf as Job } from './core/attempts/handler.ts';
 import type { AnyDefinition } from './core/job/definition.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';

@@ -1,14 +1,7 @@
-import { auditPage, type AuditPage } from './audit-page.ts';
-import type { BulkAnswer, BulkOptions } from './jobs/bulk-options.ts';
-import { cancelAll } from './jobs/cancel-all.ts';
-import { summed, type JobCounts } from './jobs/job-counts.ts';
-import { findJobs } from './jobs/find-jobs.ts';
-import { checkedFilter } from './jobs/job-filter.ts';
-import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
-import type { Clock } from '../core/basics/clock.ts';
+import { dateOf, type Clock } from '../core/basics/clock.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import { checkedInteger } from '../core/job/option-checks.ts';
-import type { AuditFilter } from '../core/contracts/audit-queries.ts';
+import { auditActions, type AuditEntry, type AuditFilter } from '../core/contracts/audit-queries.ts';
 import {
   maxCount,
   type BoundedCount,
@@ -17,17 +10,21 @@ import {
   type Lane,
   type StateCounts,
 } from '../core/contracts/job-queries.ts';
-import type { MessagePageOptions } from './messages/message-pages.ts';
-import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
-import { recurringPage, type RecurringPage, type RecurringPageOptions } from './recurring/recurring-page.ts';
-import { lagOf, type QueueLag } from './monitoring/queue-lag.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
-import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
+import type { Store } from '../core/contracts/store.ts';
+import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
+import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
+import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
+import { checkedFilter, warnOfUndefined } from './jobs/job-filter.ts';
+import { backlogBeyondKeys } from './limits/key-facts.ts';
+import { checkedList, type MessagePageOptions } from './messages.ts';
+import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
+import { lagOf, type QueueLag } from './monitoring/queue-lag.ts';
 import { statisticsOf, type StatisticsOptions } from './monitoring/statistics.ts';
-import { warnOfUndefined } from './jobs/undefined-filter.ts';
+import { recurringPage, type RecurringPage, type RecurringPageOptions } from './recurring.ts';
 import type { WithStores } from './with-stores.ts';
-import { backlogBeyondKeys } from './limits/key-lag.ts';
 
 /** Queries and actions for operators, across all scopes. For a single tenant use `jobs.scope(s)`. */
 export interface Admin {
@@ -142,4 +139,62 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
       });
     },
   });
+}
+
+/** One page of the audit trail. */
+export interface AuditPage {
+  /** Newest first. */
+  readonly entries: readonly AuditEntry[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+  /**
+   * The time of the last entry scanned, if the scan stopped after thousands of entries without filling the page;
+   * otherwise null. Continue with `next`.
+   */
+  readonly searchedTo: Date | null;
+}
+
+const defaultLimit = 50;
+const maxLimit = 200;
+const knownFields: ReadonlyArray<keyof AuditFilter> = [
+  'actors', 'actions', 'scope', 'targets', 'callId', 'from', 'before',
+]; // prettier-ignore
+
+/** Reads one page of the audit trail, with the cursor of the next. */
+async function auditPage(store: Store, filter: AuditFilter, options: MessagePageOptions): Promise<AuditPage> {
+  const { cursor, limit = defaultLimit } = checkKnown(options, ['cursor', 'limit']);
+  checkedInteger('limit', limit, 1, maxLimit);
+  const after = cursor === undefined ? null : checkedEntryId('cursor', cursor);
+  const { entries, next, searchedTo } = await store.audit(checkedAuditFilter(filter), { after, limit });
+
+  return Object.freeze({
+    entries: Object.freeze([...entries]),
+    next,
+    searchedTo: searchedTo === null ? null : dateOf(searchedTo),
+  });
+}
+
+function checkedAuditFilter(filter: AuditFilter): AuditFilter {
+  const { actors, actions, scope, targets, callId, from, before } = checkKnown(filter, knownFields);
+  checkedList('actors', actors);
+  checkedList('actions', actions, auditActions);
+  checkedList('targets', targets);
+  if (scope !== undefined) {
+    asOption('scope', scope, checkedScope);
+  }
+  if (callId !== undefined) {
+    checkedEntryId('callId', callId);
+  }
+  Object.entries({ from, before }).forEach(([field, at]) => at !== undefined && checkedInstant(field, at));
+
+  return filter;
+}
+
+/** @throws InvalidOptionError */
+function checkedEntryId(option: string, id: string): string {
+  if (typeof id !== 'string' || !/^[0-9a-f-]{36}$/.test(id)) {
+    throw new InvalidOptionError(option, 'be the id of an audit entry, or the `next` of a previous page', id);
+  }
+
+  return id;
 }

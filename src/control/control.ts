@@ -1,15 +1,11 @@
-import type { BulkAnswer, BulkOptions } from './jobs/bulk-options.ts';
-import { cancelAll } from './jobs/cancel-all.ts';
-import { purgeFinished } from './jobs/purge-finished.ts';
-import { summed, type JobCounts } from './jobs/job-counts.ts';
-import { familyOf } from './jobs/find-jobs.ts';
-import { checkedFilter, filterFieldsInScope } from './jobs/job-filter.ts';
-import { listPage, type JobPage, type PageOptions } from './jobs/job-page.ts';
+import { cancelAll, purgeFinished, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { familyOf, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
+import { checkedFilter, filterFieldsInScope, warnOfUndefined } from './jobs/job-filter.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { asOption, checkedId } from '../core/job/option-checks.ts';
-import { recurringControlOf, type RecurringControl, type RecurringWrites } from './recurring/recurring-control.ts';
-import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters/dead-letters.ts';
+import { recurringControlOf, type RecurringControl, type RecurringWrites } from './recurring.ts';
+import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters.ts';
 import type { Duration } from '../core/basics/duration.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import { jobControlOf, type JobControl, type SingleJobs } from './jobs/job-control.ts';
@@ -20,7 +16,6 @@ import {
   type JobResult,
 } from '../core/job/definition.ts';
 import type { JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
-import { warnOfUndefined } from './jobs/undefined-filter.ts';
 import { waitForEnd, waitForResult } from './jobs/wait.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { WithStores } from './with-stores.ts';

@@ -3,7 +3,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobCount } from '../core/contracts/job-queries.ts';
 import { activeStates } from '../core/job/states.ts';
-import { summed } from './jobs/job-counts.ts';
+import { summed } from './jobs/job-lists.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
 import type { Store } from '../core/contracts/store.ts';

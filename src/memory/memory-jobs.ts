@@ -2,7 +2,7 @@ import { acceptedBy, oneOrSeveral, Tracing, type Submission, type TraceHook } fr
 import { adminOf, type Admin } from '../control/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../control/control.ts';
-import { deadLettersOf, type DeadLetters } from '../control/dead-letters/dead-letters.ts';
+import { deadLettersOf, type DeadLetters } from '../control/dead-letters.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { emitStaged, EventStream, resolvedEmitter } from '../core/events/event-stream.ts';
 import type { JobsEvents } from '../core/events/events.ts';
@@ -17,7 +17,7 @@ import type { JobQueries } from '../core/contracts/job-queries.ts';
 import { limitControlOf, type LimitControl } from '../control/limits/limit-control.ts';
 import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
 import type { WithStores } from '../control/with-stores.ts';
-import type { RecurringControl } from '../control/recurring/recurring-control.ts';
+import type { RecurringControl } from '../control/recurring.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';

@@ -1,5 +1,4 @@
-import { KeyReader } from '../control/limits/key-reader.ts';
-import { keyReason, type KeyReason } from '../control/limits/key-reason.ts';
+import { KeyReader, keyReason, type KeyReason } from '../control/limits/key-reader.ts';
 import { microsOf, type Clock } from '../core/basics/clock.ts';
 import type { DefinedLimit, LimitedDefinition } from '../core/contracts/limits.ts';
 import type { JobQueries, ListPosition } from '../core/contracts/job-queries.ts';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { adminOf } from '../../src/control/admin.ts';
 import { controlOf } from '../../src/control/control.ts';
-import { deadLettersOf } from '../../src/control/dead-letters/dead-letters.ts';
+import { deadLettersOf } from '../../src/control/dead-letters.ts';
 import type { ControlStores, WithStores } from '../../src/control/with-stores.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { JobFilter } from '../../src/core/contracts/job-queries.ts';

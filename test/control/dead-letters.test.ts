@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
-import type { DeadLetterFilter } from '../../src/control/dead-letters/dead-letters.ts';
+import type { DeadLetterFilter } from '../../src/control/dead-letters.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import { forEachDriver } from '../support/orm.ts';

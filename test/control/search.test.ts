@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import type { JobFilter, JobOrder } from '../../src/core/contracts/job-queries.ts';
-import type { PageOptions } from '../../src/control/jobs/job-page.ts';
+import type { PageOptions } from '../../src/control/jobs/job-lists.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import type { Jobs } from '../../src/jobs.ts';

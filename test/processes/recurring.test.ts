@@ -3,7 +3,7 @@ import { EventStream } from '../../src/core/events/event-stream.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { ControlStores, WithStores } from '../../src/control/with-stores.ts';
-import { recurringControlOf } from '../../src/control/recurring/recurring-control.ts';
+import { recurringControlOf } from '../../src/control/recurring.ts';
 import type { RecurringStore, Resumption } from '../../src/core/contracts/recurring-store.ts';
 import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf } from '../../src/core/basics/clock.ts';

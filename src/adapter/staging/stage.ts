@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { TransactionControl } from '../../control/control.ts';
 import { jobControlOf } from '../../control/jobs/job-control.ts';
-import { recurringControlOf } from '../../control/recurring/recurring-control.ts';
+import { recurringControlOf } from '../../control/recurring.ts';
 import type { ControlStores, WithStores } from '../../control/with-stores.ts';
 import { emitStaged, type EventStream } from '../../core/events/event-stream.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';

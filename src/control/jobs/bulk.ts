@@ -1,13 +1,26 @@
-import { checkKnown } from '../../core/basics/known-options.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import type { AuditAction, DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';
-import { nextTurn } from '../../core/loops/waiting.ts';
-import { checkedActor } from '../actor.ts';
+import type { Conditional } from '../../core/contracts/operator-actions.ts';
+import type { JobLister, Store } from '../../core/contracts/store.ts';
+import {
+  emitCancelled,
+  emitResurrected,
+  emitRetried,
+  isCancelled,
+  isRequeued,
+  type EventEmitter,
+} from '../../core/events/event-stream.ts';
+import type { JobsEvent } from '../../core/events/events.ts';
+import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import type { ChangeMany } from './change-many.ts';
-import type { BulkOptions, BulkAnswer } from './bulk-options.ts';
-import type { JobLister } from '../../core/contracts/store.ts';
+import { activeStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { checkedActor, type ActorOption } from '../actor.ts';
+import type { ControlStores } from '../with-stores.ts';
+import { requeueWithDescendants } from './requeue.ts';
 
 const maxBulk = 1000;
 /** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
@@ -76,4 +89,214 @@ export function checkedBulk(options: BulkOptions) {
   }
 
   return { limit: limit === 'all' ? Infinity : limit, preview, actor, onProgress };
+}
+
+/** The options of a call that changes many jobs or messages. */
+export interface BulkOptions extends ActorOption {
+  /** Who performs the action; stored with the jobs as `changedBy`. Up to 255 characters. */
+  readonly actor?: string;
+  /**
+   * The maximum number of jobs to change, 1 to 1,000, newest first. Jobs that can't be changed are skipped and don't
+   * count. `'all'` continues until nothing is left, in batches of a few hundred jobs that are committed separately.
+   */
+  readonly limit: number | 'all';
+  /** A dry run: counts without changing anything. @default false */
+  readonly preview?: boolean;
+  /** Called after each batch with the running totals. If it throws, the call rejects with that error. */
+  readonly onProgress?: (soFar: BulkAnswer) => void;
+}
+
+/** How many jobs a bulk call examined, and how many of them it changed. */
+export interface BulkAnswer {
+  readonly matched: number;
+  /** With `preview`: how many would be changed, ignoring that dependencies may block some. */
+  readonly affected: number;
+}
+
+/**
+ * Returns who makes a bulk call (`actor`) and the id of the call's audit entry. It is called before each batch, and
+ * writes that entry the first time.
+ */
+type BulkActor = () => Promise<DoneBy>;
+
+/**
+ * Creates the `BulkActor` of one bulk call, such as `cancelAll()`.
+ *
+ * @param given the filter of the bulk call
+ * @param options read only before the first batch, because the bulk call validates them after creating this
+ */
+export function bulkActor(
+  store: Pick<Store, 'noteCall'>,
+  action: AuditAction,
+  given: object,
+  options: BulkOptions,
+): BulkActor {
+  const { scope = null, ...filter } = given as { readonly scope?: string };
+  let noted: Promise<string | null> | undefined;
+
+  return async () => {
+    const { actor, preview: _, onProgress: __, ...others } = options;
+    if (actor === undefined) {
+      return {};
+    }
+    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others } });
+
+    return { actor, callId: (await noted) ?? undefined };
+  };
+}
+
+/** Applies a bulk action to one batch: changes the jobs in `keys` that allow it and still match `onlyIf`. */
+type ChangeMany = (
+  keys: readonly JobKey[],
+  onlyIf: JobFilter,
+) => Promise<{
+  readonly affected: number;
+  /** The unchanged jobs that a change to other jobs, such as their parents, may still unblock. */
+  readonly unchanged: readonly JobKey[];
+}>;
+
+function cancelMany(
+  store: Store,
+  events: EventEmitter,
+  how: { readonly reason?: string },
+  getActor: BulkActor,
+): ChangeMany {
+  return changeMany(getActor, {
+    apply: (keys, by) => store.cancelAll(keys, { ...how, ...by }),
+    isChanged: isCancelled,
+    emit: (key, answer, { actor }) => emitCancelled(events, key, answer, { ...how, actor }),
+  });
+}
+
+/** Deletes finished jobs, except parents of awaiting jobs and jobs that another transaction has locked. */
+function purgeMany(store: Store, states: readonly FinishedState[], getActor: BulkActor): ChangeMany {
+  return async (keys, onlyIf) => ({
+    affected: await store.purge(keys, states, { ...(await getActor()), onlyIf }),
+    unchanged: [],
+  });
+}
+
+export function retryMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
+  return changeMany(getActor, {
+    apply: (keys, by) => store.retryAll(keys, by),
+    isChanged: isRequeued,
+    emit: (key, answer, by) => emitRetried(events, key, answer, by),
+  });
+}
+
+export function resurrectMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
+  return changeMany(getActor, {
+    apply: (keys, by) => store.resurrectAll(keys, by),
+    isChanged: isRequeued,
+    emit: (key, answer, by) => emitResurrected(events, key, answer, by),
+  });
+}
+
+/**
+ * Requeues jobs with the descendants that were cancelled because of them, one job at a time. Jobs without such children
+ * are requeued in one batch.
+ *
+ * @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does
+ */
+export function requeueManyWithDescendants(
+  store: Store,
+  events: EventEmitter,
+  budget: 'rest' | 'fresh',
+  getActor: BulkActor,
+): ChangeMany {
+  const requeueBatch = (budget === 'rest' ? retryMany : resurrectMany)(store, events, getActor);
+  const requeued = new Set<string>();
+  const nameOf = ({ scope, id }: JobKey) => JSON.stringify([scope, id]);
+  const isRemaining = (key: JobKey) => !requeued.has(nameOf(key));
+
+  return async (keys, onlyIf) => {
+    const how = { budget, ...(await getActor()), onlyIf };
+    const childless: JobKey[] = [];
+    const remaining = keys.filter(isRemaining);
+    const areParents = await store.areParents(remaining);
+    for (const [index, key] of remaining.entries()) {
+      if (!areParents[index] || (await store.cancelledChildren(key)) === 0) {
+        childless.push(key);
+      } else {
+        const { answer, children } = await requeueWithDescendants(store, events, key, how);
+        [...(isRequeued(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
+      }
+    }
+
+    // A job listed before its parent may have been requeued with that parent.
+    const batch = childless.filter(isRemaining);
+    if (batch.length > 0) {
+      const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
+      batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
+    }
+    const unchanged = keys.filter(isRemaining);
+
+    return { affected: keys.length - unchanged.length, unchanged };
+  };
+}
+
+interface Change<Answer> {
+  readonly apply: (keys: readonly JobKey[], by: DoneBy & Conditional) => Promise<readonly Answer[]>;
+  readonly isChanged: (answer: Answer) => boolean;
+  readonly emit: (key: JobKey, answer: Answer, by: DoneBy) => void;
+}
+
+function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Change<Answer>): ChangeMany {
+  return async (keys, onlyIf) => {
+    const by = { ...(await getActor()), onlyIf };
+    const answers = await apply(keys, by);
+    const unchanged: JobKey[] = [];
+
+    for (const [index, key] of keys.entries()) {
+      const answer = answers[index]!;
+      emit(key, answer, by);
+      if (!isChanged(answer)) {
+        unchanged.push(key);
+      }
+    }
+
+    return { affected: keys.length - unchanged.length, unchanged };
+  };
+}
+
+/** Cancels matching jobs that haven't finished and have no cancel request yet. */
+export async function cancelAll(
+  { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
+  filter: JobFilter,
+  options: BulkOptions & { readonly reason?: string },
+): Promise<BulkAnswer> {
+  const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
+  const getActor = bulkActor(jobs, 'cancel', filter, options);
+  const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
+  const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
+
+  return bulk(jobs, active, bulkOptions, cancel, isNotCancelled);
+}
+
+function isNotCancelled({ cancelRequestedAt }: JobSnapshot): boolean {
+  return cancelRequestedAt === null;
+}
+
+interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
+  /** Lists the jobs to delete; `deadLetters.purge()` passes one that is restricted to an error group. @default jobs */
+  readonly lister?: JobLister;
+  /** The filter to record in the audit trail. @default the filter */
+  readonly auditFilter?: object;
+}
+
+/** Deletes matching finished jobs. @param eventFor builds the event that is emitted if any were deleted */
+export async function purgeFinished(
+  { jobs, events, lister = jobs, auditFilter }: PurgeParts,
+  filter: JobFilter,
+  options: BulkOptions,
+  eventFor: (done: { readonly actor: string | null; readonly purged: number }) => JobsEvent,
+): Promise<BulkAnswer> {
+  const states = finishedStates.filter(state => filter.states?.includes(state) ?? true);
+  const getActor = bulkActor(jobs, 'purge', { ...(auditFilter ?? filter), states }, options);
+  const answer = await bulk(lister, { ...filter, states }, options, purgeMany(jobs, states, getActor));
+  if (answer.affected > 0 && !options.preview) {
+    events.emit(eventFor({ actor: options.actor ?? null, purged: answer.affected }));
+  }
+
+  return answer;
 }

@@ -1,19 +1,6 @@
-import { requeueWithoutChildren, requeueWithDescendants, isWithChildren } from './requeue.ts';
-import {
-  asOption,
-  checkedId,
-  checkedInstant,
-  checkedPriority,
-  checkedReason,
-  checkedResultRef,
-  checkedScope,
-  checkedText,
-} from '../../core/job/option-checks.ts';
-import { limitKeysOf } from '../../core/job/limit.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
-import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
-import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type {
   CancelAnswer,
   Conditional,
@@ -25,18 +12,28 @@ import type {
   RetryAnswer,
   RunNowAnswer,
 } from '../../core/contracts/operator-actions.ts';
-import type { JobFilter } from '../../core/contracts/job-queries.ts';
-import type { OnlyIfOption, RepairOptions, ResurrectOptions, RetryOptions } from './job-control-options.ts';
-import { checkedFilter } from './job-filter.ts';
-import { getJob, type GetOptions } from './find-jobs.ts';
-import { checkedActor, type ActorOption } from '../actor.ts';
-import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
 import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
-import { getTypedJob, type TypedJob } from './typed-job.ts';
-import { undefinedKeysOf } from './undefined-filter.ts';
-import { checkedRedo } from '../steps/redo.ts';
-import { stepControlOf, type StepControl } from '../steps/step-control.ts';
+import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
+import { limitKeysOf } from '../../core/job/limit.ts';
+import {
+  asOption,
+  checkedId,
+  checkedInstant,
+  checkedPriority,
+  checkedReason,
+  checkedResultRef,
+  checkedScope,
+  checkedText,
+} from '../../core/job/option-checks.ts';
+import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
+import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
+import { checkedActor, type ActorOption } from '../actor.ts';
+import { checkedRedo, stepControlOf, type StepControl } from '../steps.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
+import { getJob, type GetOptions } from './job-lists.ts';
+import { checkedFilter, undefinedKeysOf } from './job-filter.ts';
+import { isWithChildren, requeueWithDescendants, requeueWithoutChildren } from './requeue.ts';
+import { getTypedJob, type TypedJob } from './typed-job.ts';
 
 /** Reads and controls single jobs by id. */
 export interface SingleJobs extends StepControl {
@@ -244,4 +241,53 @@ function conditionOf(onlyIf: JobFilter | undefined): Conditional {
 
 function actorOf(actor: string | undefined): ActorOption {
   return actor === undefined ? {} : { actor: checkedActor(actor)! };
+}
+
+/**
+ * A condition for `markSucceeded()` and `runNow()`, which have no bulk form. Code that loops over a job list passes the
+ * list's filter, so that it can't change a job that has stopped matching since the list was read.
+ */
+interface OnlyIfOption {
+  /** Checked atomically with the write. If the job doesn't match, nothing is changed and the result is `not_found`. */
+  readonly onlyIf?: JobFilter;
+}
+
+/** Extends a retry or resurrection to dependent jobs. */
+export interface ChildrenOption {
+  /**
+   * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
+   * was cancelled directly, or if another of its parents failed or was cancelled. This also works later, when the job
+   * itself is running or has succeeded.
+   * @default false
+   */
+  readonly children?: boolean;
+}
+
+/** The options of `retry()`. */
+export interface RetryOptions extends ActorOption, ChildrenOption {
+  /** The earliest start time. @default now */
+  readonly at?: Date;
+}
+
+/** The options of `resurrect()`. */
+export interface ResurrectOptions extends RepairOptions, ChildrenOption {
+  /**
+   * Stored steps to forget, so that they run again. A name without a suffix also selects the steps with one. A batch
+   * keeps its members, and is awaited again. A name that matches no stored step is refused.
+   * @default none: all steps are kept
+   */
+  readonly redo?: readonly string[];
+}
+
+/** The options of `repair()`. */
+export interface RepairOptions extends ActorOption {
+  /**
+   * A submission with the new payload, created by the job's own definition: `chargeCard.create({ … })`. Only its
+   * payload is used, for all further attempts.
+   */
+  readonly repaired?: Submission;
+  /** The new priority. @default unchanged */
+  readonly priority?: number;
+  /** Moves the job to another queue. @default unchanged */
+  readonly queue?: string;
 }

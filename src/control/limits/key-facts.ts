@@ -1,9 +1,10 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import type { Lane } from '../../core/contracts/job-queries.ts';
+import { dateOf, type Clock, type Micros } from '../../core/basics/clock.ts';
+import type { Backlog, Lane } from '../../core/contracts/job-queries.ts';
+import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
 import { maxCounted, type Problem } from '../monitoring/problems.ts';
+import { backlogOf } from '../monitoring/queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
-import { lanesSince, readDueKeys, type DueLanes } from './key-lag.ts';
-import { KeyReader, maxListed } from './key-reader.ts';
+import { KeyReader, maxListed, type KeyReading } from './key-reader.ts';
 
 /** How many limit keys let no job start. A key that is both full and paused is in both counts. */
 export interface LimitKeyCounts {
@@ -69,4 +70,71 @@ async function interruptedParents(jobs: ControlStores['jobs'], { keys }: DueLane
     if (parent !== undefined) found.push({ key, scope, id: parent.id });
   }
   return found;
+}
+
+/** Like `jobs.backlog()`, but the lag leaves out the time for which a key's limits hold jobs back. */
+export async function backlogBeyondKeys({ jobs, limits }: ControlStores, clock: Clock): Promise<Backlog[]> {
+  const reader = await KeyReader.open(limits, clock);
+  const list = reader.definitions.length === 0 ? null : await jobs.lanes();
+  if (list === null || list.isMore) {
+    return jobs.backlog();
+  }
+
+  const now = clock.now();
+  return backlogOf(lanesSince(await readDueKeys(reader, list.lanes), now), Math.floor(now / 1000));
+}
+
+/** Lanes, and the due keys of those that have a `limit`. */
+interface DueLanes {
+  readonly lanes: readonly Lane[];
+  readonly isLimited: (lane: Lane) => boolean;
+  /** `reading` is null for jobs without a key. */
+  readonly keys: ReadonlyArray<{ readonly due: DueKey; readonly reading: KeyReading | null }>;
+}
+
+async function readDueKeys(reader: KeyReader, lanes: readonly Lane[]): Promise<DueLanes> {
+  const isLimited = (lane: Lane) => lane.due > 0 && reader.limitOf(lane) !== undefined;
+  const all = lanes.some(isLimited) ? await reader.dueKeys() : [];
+  const keyed = all.filter(({ key }) => key !== null);
+  const readings = await reader.read(keyed.map(each => ({ key: each.key!, definition: each })));
+  const unkeyed = all.filter(({ key }) => key === null).map(due => ({ due, reading: null }));
+
+  return { lanes, isLimited, keys: [...unkeyed, ...keyed.map((due, index) => ({ due, reading: readings[index]! }))] };
+}
+
+/** Moves the `firstDueAt` of lanes with a `limit` to the time from which their lag counts. */
+function lanesSince({ lanes, isLimited, keys }: DueLanes, now: Micros): Lane[] {
+  const earliest = new Map<string, Micros>();
+  for (const { due, reading } of keys) {
+    const since = reading === null ? due.firstDueAt : waitingSince(due, reading);
+    earliest.set(idOf(due), Math.min(earliest.get(idOf(due)) ?? now, since));
+  }
+
+  return lanes.map(lane => (isLimited(lane) ? { ...lane, firstDueAt: dateOf(earliest.get(idOf(lane)) ?? now) } : lane));
+}
+
+/**
+ * A key that works through a backlog at its limit has room for an instant before each start. Its wait therefore counts
+ * from its last activity, or the lag would jump between zero and the age of the backlog. That includes a key at its
+ * concurrency limit, so that handlers that hang show as lag.
+ *
+ * @returns a time in the future if the wait is intended
+ */
+function waitingSince(due: DueKey, { settings, limit, first, last, rateOpensAt }: KeyReading): Micros {
+  if (settings.isPaused) {
+    return Infinity;
+  }
+  if (limit.concurrency === null && limit.rate === null) {
+    return due.firstDueAt;
+  }
+
+  const since = Math.max(due.firstDueAt, last?.at ?? 0, rateOpensAt ?? 0, settings.updatedAt ?? 0);
+  if (!limit.ordered || first?.state === 'running') {
+    return since;
+  }
+  return first?.state === 'queued' && idOf(first) === idOf(due) ? Math.max(since, first.nextRunAt) : Infinity;
+}
+
+function idOf({ queue, name, version }: LaneName): string {
+  return JSON.stringify([queue, name, version]);
 }

@@ -4,7 +4,7 @@ import type { MessagingProblems } from '../../core/events/problems.ts';
 import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
 import { healthOf } from './health.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
-import { backlogBeyondKeys } from '../limits/key-lag.ts';
+import { backlogBeyondKeys } from '../limits/key-facts.ts';
 
 export function measuredJobsOf(
   withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries }>,

@@ -1,22 +1,23 @@
-import { dateOf, type Clock, type Micros } from '../../core/basics/clock.ts';
+import { dateOf, microsOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { durationMs, type Duration } from '../../core/basics/duration.ts';
-import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { errorText } from '../../core/basics/error-text.ts';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import type { OutboxBacklog, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
-import { mostOverdue } from '../recurring/most-overdue.ts';
-import type { RecurringJob } from '../../core/contracts/recurring-store.ts';
-import { serves } from '../../core/monitoring/unserved-jobs.ts';
+import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { isMessagingProblem } from '../../core/events/problems.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
-import { groupsOf, type DeadLetterGroups } from '../dead-letters/dead-letter-groups.ts';
-import { messageProblems, stuckCriteria, type MessageFacts, type MessageLimits } from './message-problems.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { serves } from '../../core/monitoring/unserved-jobs.ts';
+import { isDeclared } from '../../core/recurring/recurring-options.ts';
+import { groupsOf, type DeadLetterGroups } from '../dead-letter-groups.ts';
+import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
+import type { ControlStores } from '../with-stores.ts';
 import { countOf, maxCounted, type Problem } from './problems.ts';
 import { backlogOf, lagOf, type QueueLag } from './queue-lag.ts';
-import type { ControlStores } from '../with-stores.ts';
-import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
-import { isStalled, justFinishedIn, stalledQueues, type StallFacts } from './stalled-queues.ts';
 
 /** The thresholds of `admin.overview()`. */
 export interface OverviewOptions {
@@ -130,11 +131,11 @@ async function readFacts(
   late?: AbortSignal,
 ): Promise<Facts> {
   const { failedSince, failedJobs } = limits;
-  const read = <T>(query: () => T): T => {
+  const read = <T,>(query: () => T): T => {
     late?.throwIfAborted();
     return query();
   };
-  const readIfGranted = <T>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
+  const readIfGranted = <T,>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
 
   // Read the clock first, so that a lease that is renewed during the queries doesn't look expired.
   const nowMs = msOf(clock.now());
@@ -257,4 +258,142 @@ function maxLagMsOf(maxLag: OverviewOptions['maxLag']): Limits['maxLagMsOf'] {
 
   const byQueue = new Map(Object.entries(maxLag).map(([queue, lag]) => [queue, durationMs(lag, `maxLag.${queue}`)]));
   return queue => byQueue.get(queue) ?? null;
+}
+
+interface StallFacts {
+  readonly nowMs: number;
+  readonly executors: readonly ExecutorSnapshot[];
+  /** The lanes, without the time for which a key's limits hold jobs back. */
+  readonly startable: readonly Lane[];
+  readonly lag: readonly QueueLag[];
+  /**
+   * The jobs that finished last. They show that an executor isn't idle, and are read only if a lane (the queued jobs of
+   * one queue and definition) would otherwise count as stalled.
+   */
+  readonly justFinished: readonly JobSnapshot[];
+}
+
+const stalledAfterMs = 300_000;
+/**
+ * A working executor often runs nothing between two claims, so it is idle only if no job has finished for this long.
+ */
+const idleAfterMs = 60_000;
+
+/**
+ * Reports queues whose jobs are long overdue although their executors are idle. This reveals executors that can't
+ * report their own failure: a killed one without a lease, or one that runs an earlier release of this library.
+ */
+function stalledQueues(
+  facts: StallFacts,
+  { maxLagMsOf }: { readonly maxLagMsOf: (queue: string) => number | null },
+): Problem[] {
+  const { lag, startable, executors, justFinished } = facts;
+  const queues = new Set(startable.filter(lane => isStalled(lane, facts)).map(({ queue }) => queue));
+  // A queue at its concurrency limit isn't stalled, and the jobs that fill the limit may run on any executor.
+  const mayBeAtLimit = ({ maxRunning }: QueueLag) => maxRunning !== null && !areIdle(executors, justFinished);
+
+  return lag
+    .filter(each => queues.has(each.queue) && !each.isPaused && !mayBeAtLimit(each) && maxLagMsOf(each.queue) === null)
+    .map(({ queue, lagMs }) => ({ code: 'queue_stalled', queue, lagMs, affectsHealth: true }));
+}
+
+function isStalled(lane: Lane, facts: Pick<StallFacts, 'executors' | 'justFinished' | 'nowMs'>): boolean {
+  if (facts.nowMs - lane.firstDueAt.getTime() <= stalledAfterMs) {
+    return false;
+  }
+
+  const candidates = facts.executors.filter(executor => serves(executor, lane));
+  return candidates.length > 0 && areIdle(candidates, facts.justFinished);
+}
+
+function areIdle(executors: readonly ExecutorSnapshot[], justFinished: readonly JobSnapshot[]): boolean {
+  return executors.every(executor => executor.running === 0 && !justFinished.some(job => serves(executor, job)));
+}
+
+async function justFinishedIn(jobs: Store, nowMs: number): Promise<readonly JobSnapshot[]> {
+  const filter = { states: ['succeeded', 'failed'], finishedFrom: new Date(nowMs - idleAfterMs) } as const;
+  const found = await jobs.search(filter, { order: 'ended', after: null, limit: maxCounted, examine: null });
+
+  return found.jobs;
+}
+
+interface MessageFacts {
+  readonly executors: readonly ExecutorSnapshot[];
+  /** The problems that the message consumers and outbox relays of this process report. */
+  readonly reported: readonly ExecutorProblem[];
+  readonly outbox: OutboxBacklog;
+  /** The consumer of each stuck message. */
+  readonly stuck: readonly string[];
+  readonly deadLettered: number;
+}
+
+interface MessageLimits {
+  readonly maxMessageLagMs: number;
+  readonly failedSince: Date;
+}
+
+/**
+ * Returns when a received message counts as stuck. If the broker never redelivers a message, its inbox row stays
+ * unfinished forever, so `failedSince` limits how long it is reported, as it does for dead-lettered messages.
+ */
+function stuckCriteria({ maxMessageLagMs, failedSince }: MessageLimits, nowMs: number): StuckCriteria {
+  return {
+    failures: 3,
+    overdueBefore: microsOfMs(Math.max(0, nowMs - maxMessageLagMs)),
+    dueFrom: microsOf(failedSince),
+  };
+}
+
+/** Returns the overview's message problems, most serious first. */
+function messageProblems(facts: MessageFacts, { maxMessageLagMs }: MessageLimits): Problem[] {
+  const { outbox, stuck, deadLettered } = facts;
+  const ageMs = Math.max(outbox.lagMs, outbox.oldestMs);
+  const consumers = [...new Set(stuck)].sort();
+  const found = [
+    ...unhealthy(facts),
+    ageMs > maxMessageLagMs && ({ code: 'messages_late', ageMs } as const),
+    outbox.stopped > 0 && ({ code: 'messages_stopped', ...countOf(outbox.stopped) } as const),
+    stuck.length > 0 && ({ code: 'messages_stuck', consumers, ...countOf(stuck.length) } as const),
+    deadLettered > 0 && ({ code: 'messages_dead_lettered', ...countOf(deadLettered) } as const),
+  ];
+
+  return found.filter(problem => problem !== false).map(problem => ({ ...problem, affectsHealth: true }));
+}
+
+/**
+ * Returns the problems that message consumers and outbox relays report, merged by code and text, because a broker's
+ * outage affects every process alike.
+ */
+function unhealthy({ executors, reported }: MessageFacts) {
+  const published = executors.flatMap(({ problems = [] }) => problems.filter(isMessagingProblem));
+  const distinct = new Map([...reported, ...published].map(problem => [keyOf(problem), problem]));
+
+  return [...distinct].map(([key, problem]) => ({
+    code: 'messaging_unhealthy' as const,
+    problem,
+    executors: executors.filter(({ problems = [] }) => problems.some(each => keyOf(each) === key)),
+  }));
+}
+
+function keyOf({ code, message }: ExecutorProblem): string {
+  return `${code} ${message}`;
+}
+
+/**
+ * Returns the due recurring job that has waited longest. Ignores declared schedules that none of the active executors
+ * declares: the schedule of a removed decorator stays due until it is pruned, and isn't a problem.
+ */
+async function mostOverdue(
+  store: Pick<RecurringStore, 'dueRecurring'>,
+  executors: readonly ExecutorSnapshot[],
+): Promise<RecurringJob | undefined> {
+  const declaredIds = new Set(executors.flatMap(({ schedules = [] }) => schedules));
+
+  for (let limit = 1; ; limit *= 100) {
+    const { due } = await store.dueRecurring(limit);
+    const first = due.find(job => !isDeclared(job) || declaredIds.has(job.id));
+    if (first !== undefined || due.length < limit) {
+      return first;
+    }
+  }
 }

@@ -1,5 +1,5 @@
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
-import type { DeadLetterGroup } from '../dead-letters/dead-letter-groups.ts';
+import type { DeadLetterGroup } from '../dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */
 export type Problem = ProblemDetails & {

@@ -10,8 +10,8 @@ import { serves } from '../../core/monitoring/unserved-jobs.ts';
 import type { FailureReason, JobState } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { microsOf, type Micros } from '../../core/basics/clock.ts';
-import type { KeyReason } from '../limits/key-reason.ts';
-import type { AwaitedStep } from '../steps/awaited-step.ts';
+import type { KeyReason } from '../limits/key-reader.ts';
+import type { AwaitedStep } from '../steps.ts';
 
 /**
  * Why a job isn't running, with details. If several reasons apply, the first in this order is reported. Later versions

@@ -1,11 +1,11 @@
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
-import { firstLineOf } from '../../core/basics/text.ts';
-import type { BriefJob, JobFilter, SearchAnswer } from '../../core/contracts/job-queries.ts';
-import { failureReasons, type FailureReason } from '../../core/job/states.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { dateOf } from '../../core/basics/clock.ts';
-import type { JobLister } from '../../core/contracts/store.ts';
+import { dateOf } from '../core/basics/clock.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
+import { firstLineOf } from '../core/basics/text.ts';
+import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
+import type { JobLister } from '../core/contracts/store.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
+import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
 /**
  * Dead letters (permanently failed jobs) with the same definition and failure reason, whose errors differ only in
@@ -106,7 +106,7 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
  * Selects the dead letters of one group. `filter` can't express the version or the error pattern, so `in` wraps a store
  * to drop the jobs that differ in those.
  */
-export interface GroupedJobs {
+interface GroupedJobs {
   readonly filter: JobFilter;
   readonly pattern: string | null;
   readonly in: (store: JobLister) => JobLister;

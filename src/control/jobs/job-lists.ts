@@ -1,12 +1,19 @@
-import { cursorOf, positionOf, searchCursorOf, searchPositionOf } from '../cursor.ts';
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
 import { dateOf } from '../../core/basics/clock.ts';
-import { checkedInteger } from '../../core/job/option-checks.ts';
-import { jobOrders, searchConditions, type JobFilter, type JobOrder } from '../../core/contracts/job-queries.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { finishedStates, type JobState } from '../../core/job/states.ts';
-import type { JobLister } from '../../core/contracts/store.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import {
+  jobOrders,
+  searchConditions,
+  type JobCount,
+  type JobFilter,
+  type JobOrder,
+} from '../../core/contracts/job-queries.ts';
+import type { JobLister, Store } from '../../core/contracts/store.ts';
+import { asOption, checkedId, checkedInteger } from '../../core/job/option-checks.ts';
+import type { JobDetails, JobFamily, JobSnapshot } from '../../core/job/snapshot.ts';
+import { finishedStates, jobStates, type JobState } from '../../core/job/states.ts';
+import { cursorOf, positionOf, searchCursorOf, searchPositionOf } from '../cursor.ts';
 
 /** Pagination and order of a job list. */
 export interface PageOptions {
@@ -108,4 +115,56 @@ function inOrder(filter: JobFilter, order: JobOrder): JobFilter {
   }
 
   return { states, ...filter };
+}
+
+export interface GetOptions {
+  readonly payload?: boolean;
+}
+
+const defaultFamily = 200;
+const maxFamily = 1000;
+
+export async function getJob(store: Store, key: JobKey, options: GetOptions): Promise<JobSnapshot | JobDetails | null> {
+  return wantsPayload(options) ? store.details(key) : store.get(key);
+}
+
+/** @throws InvalidOptionError */
+export function wantsPayload(options: GetOptions): boolean {
+  const { payload = false } = checkKnown(options, ['payload']);
+  if (typeof payload !== 'boolean') {
+    throw new InvalidOptionError('payload', 'be true or false', payload);
+  }
+
+  return payload;
+}
+
+export async function findJobs(store: Store, id: string): Promise<JobSnapshot[]> {
+  return store.find(asOption('id', id, checkedId));
+}
+
+export async function familyOf(store: Store, key: JobKey, options: { readonly limit?: number }): Promise<JobFamily> {
+  const { limit = defaultFamily } = checkKnown(options, ['limit']);
+  checkedInteger('limit', limit, 1, maxFamily);
+
+  return store.family(key, limit);
+}
+
+/** Job counts. `byState` includes every state, even with a count of 0. */
+export interface JobCounts {
+  readonly total: number;
+  readonly byState: Readonly<Record<JobState, number>>;
+  /** One entry for each queue, definition and state that has jobs. */
+  readonly details: readonly JobCount[];
+}
+
+export function summed(details: readonly JobCount[]): JobCounts {
+  const byState = Object.fromEntries(
+    jobStates.map(state => [state, sum(details.filter(detail => detail.state === state))]),
+  ) as Record<JobState, number>;
+
+  return Object.freeze({ total: sum(details), byState: Object.freeze(byState), details: Object.freeze([...details]) });
+}
+
+function sum(counts: readonly JobCount[]): number {
+  return counts.reduce((total, { count }) => total + count, 0);
 }

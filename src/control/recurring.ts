@@ -1,26 +1,24 @@
-import type { Clock } from '../../core/basics/clock.ts';
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
-import { asOption, checkedId } from '../../core/job/option-checks.ts';
-import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
+import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import type { DoneBy } from '../core/contracts/audit-queries.ts';
+import type { Missed, Overlap, RecurringJob, RecurringStore } from '../core/contracts/recurring-store.ts';
+import type { RecurringAdminStore } from '../core/contracts/store.ts';
+import { asOption, checkedId, checkedInteger } from '../core/job/option-checks.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
+import type { JobState } from '../core/job/states.ts';
 import {
   isDeclared,
   mayBeDeclared,
   upsertOf,
   type RecurringIntervalOptions,
   type RecurringOptions,
-} from '../../core/recurring/recurring-options.ts';
-import { Schedule } from '../../core/recurring/schedule.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import {
-  occurrencesOf,
-  recurringSnapshotOf,
-  type OccurrencesOption,
-  type RecurringSnapshot,
-} from './recurring-snapshot.ts';
-import { doneBy, type ActorOption } from '../actor.ts';
-import type { ControlStores, WithStores } from '../with-stores.ts';
+} from '../core/recurring/recurring-options.ts';
+import { formatInterval, intervalSeconds, Schedule } from '../core/recurring/schedule.ts';
+import { doneBy, type ActorOption } from './actor.ts';
+import { keyCursorOf, keyOfCursor } from './cursor.ts';
+import type { ControlStores, WithStores } from './with-stores.ts';
 
 /** The recurring jobs of one scope. The jobs that they create are in the same scope. */
 export interface RecurringControl {
@@ -66,7 +64,7 @@ export type RecurringWrites = Pick<RecurringControl, 'upsert' | 'remove'>;
 type WithRecurring = WithStores<Pick<ControlStores, 'recurring'>>;
 
 export function recurringControlOf(scope: string, withStores: WithRecurring, clock: Clock): RecurringControl {
-  const on = <T>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
+  const on = <T,>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
     return withStores(`recurring.${operation}()`, ({ recurring }) => work(recurring));
   };
   const keyOf = (id: string) => ({ scope, id: asOption('id', id, checkedId) });
@@ -149,5 +147,138 @@ async function refuseDeclared(store: RecurringStore, keys: readonly JobKey[]): P
         key.id,
       );
     }
+  }
+}
+
+/** Pagination of `admin.recurring()`. */
+export interface RecurringPageOptions extends OccurrencesOption {
+  /** The `next` of the previous page. */
+  readonly cursor?: string;
+  /** The page size, 1 to 200. @default 50 */
+  readonly limit?: number;
+}
+
+/** One page of recurring jobs. */
+export interface RecurringPage {
+  /** Grouped by scope, in a stable but arbitrary order. */
+  readonly recurring: readonly RecurringSnapshot[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+}
+
+const defaultLimit = 50;
+const maxLimit = 200;
+
+/** Reads one page of the recurring jobs of all scopes, with the cursor of the next. */
+export async function recurringPage(
+  store: RecurringAdminStore,
+  options: RecurringPageOptions,
+  now: Micros,
+): Promise<RecurringPage> {
+  const { cursor, limit = defaultLimit, ...others } = checkKnown(options, ['cursor', 'limit', 'occurrences']);
+  checkedInteger('limit', limit, 1, maxLimit);
+  const count = occurrencesOf(others);
+  const after = cursor === undefined ? null : keyOfCursor(cursor);
+  const listed = await store.pageOfRecurring(after, limit + 1);
+  const page = listed.slice(0, limit);
+
+  return Object.freeze({
+    recurring: Object.freeze(page.map(job => recurringSnapshotOf(job, now, count))),
+    next: listed.length > limit ? keyCursorOf(page.at(-1)!) : null,
+  });
+}
+
+/** A recurring (cron) job as it was when read: its schedule, the job that it creates, and its last and next runs. */
+export interface RecurringSnapshot {
+  readonly scope: string;
+  readonly id: string;
+  /** The cron expression, with aliases expanded. For an interval, its seconds: `'@every 5400s'`. */
+  readonly cron: string;
+  /** The interval, such as `'1h30m'`. Absent for a cron expression. */
+  readonly every?: string;
+  /** Present if `@HandleJob` declares it. It then fires only while an executor lists its id in `schedules`. */
+  readonly isDeclared?: true;
+  readonly timeZone: string;
+  readonly name: string;
+  readonly version: string;
+  readonly queue: string;
+  readonly missed: Missed;
+  readonly overlap: Overlap;
+  readonly isPaused: boolean;
+  readonly nextFireAt: Date | null;
+  readonly lastFireAt: Date | null;
+  /** The state of the last job that it created; null if there is none, or that job was deleted. */
+  readonly lastState: JobState | null;
+  /** The id of that job. */
+  readonly lastJobId: string | null;
+  /** The upcoming occurrences, unless it is paused or changed before then. */
+  readonly occurrences: readonly Date[];
+}
+
+/** An option of the calls that read recurring jobs. */
+export interface OccurrencesOption {
+  /** How many upcoming occurrences to list for each recurring job, 0 to 100. @default 1 */
+  readonly occurrences?: number;
+}
+
+const maxOccurrences = 100;
+
+/** @throws InvalidOptionError */
+function occurrencesOf(options: OccurrencesOption = {}): number {
+  const { occurrences = 1 } = checkKnown(options, ['occurrences']);
+  return checkedInteger('occurrences', occurrences, 0, maxOccurrences);
+}
+
+function recurringSnapshotOf(job: RecurringJob, now: Micros, count: number): RecurringSnapshot {
+  const {
+    scope,
+    id,
+    cron,
+    timeZone,
+    template,
+    missed,
+    overlap,
+    isPaused,
+    nextFireAt,
+    lastFireAt,
+    lastState,
+    lastJobId,
+  } = job;
+  const seconds = intervalSeconds(cron);
+
+  return Object.freeze({
+    scope,
+    id,
+    cron,
+    ...(seconds !== null && { every: formatInterval(seconds) }),
+    ...(isDeclared(job) && { isDeclared: true as const }),
+    timeZone,
+    name: template.name,
+    version: template.version,
+    queue: template.queue,
+    missed,
+    overlap,
+    isPaused,
+    nextFireAt: nextFireAt === null ? null : dateOf(nextFireAt),
+    lastFireAt: lastFireAt === null ? null : dateOf(lastFireAt),
+    lastState,
+    lastJobId: lastJobId ?? null,
+    occurrences: Object.freeze(upcoming(job, now, count).map(dateOf)),
+  });
+}
+
+/** Returns no occurrences for an expression that can no longer be parsed, so that it doesn't fail a whole list. */
+function upcoming({ cron, timeZone, nextFireAt }: RecurringJob, now: Micros, count: number): Micros[] {
+  if (nextFireAt === null || count === 0) {
+    return [];
+  }
+
+  try {
+    const schedule = new Schedule(cron, timeZone);
+    return nextFireAt > now
+      ? [nextFireAt, ...schedule.occurrences(nextFireAt, count - 1)]
+      : schedule.occurrences(now, count);
+  } catch {
+    return [];
   }
 }

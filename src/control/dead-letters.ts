@@ -1,22 +1,27 @@
-import { bulkActor } from '../jobs/bulk-actor.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import type { JobFilter } from '../core/contracts/job-queries.ts';
+import type { JobLister } from '../core/contracts/store.ts';
+import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
+import { failureReasons, type FailureReason } from '../core/job/states.ts';
 import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadState } from './dead-letter-groups.ts';
-import { isWithChildren } from '../jobs/requeue.ts';
-import type { BulkAnswer, BulkOptions } from '../jobs/bulk-options.ts';
-import { bulk, knownBulkOptions } from '../jobs/bulk.ts';
-import type { ChildrenOption } from '../jobs/job-control-options.ts';
-import { purgeFinished } from '../jobs/purge-finished.ts';
-import { resurrectMany, retryMany, requeueManyWithDescendants } from '../jobs/change-many.ts';
-import { checkedFilter, filterFieldsInScope, isListOf } from '../jobs/job-filter.ts';
-import { listPage, type JobPage, type PageOptions } from '../jobs/job-page.ts';
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { failureReasons, type FailureReason } from '../../core/job/states.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
-import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
-import type { JobFilter } from '../../core/contracts/job-queries.ts';
-import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { warnOfUndefined } from '../jobs/undefined-filter.ts';
-import type { ControlStores, WithStores } from '../with-stores.ts';
-import type { JobLister } from '../../core/contracts/store.ts';
+import {
+  bulk,
+  bulkActor,
+  knownBulkOptions,
+  purgeFinished,
+  requeueManyWithDescendants,
+  resurrectMany,
+  retryMany,
+  type BulkAnswer,
+  type BulkOptions,
+} from './jobs/bulk.ts';
+import type { ChildrenOption } from './jobs/job-control.ts';
+import { checkedFilter, filterFieldsInScope, isListOf, warnOfUndefined } from './jobs/job-filter.ts';
+import { listPage, type JobPage, type PageOptions } from './jobs/job-lists.ts';
+import { isWithChildren } from './jobs/requeue.ts';
+import type { ControlStores, WithStores } from './with-stores.ts';
 
 /**
  * Selects dead letters of a scope, as `JobFilter` selects jobs. `states` accepts `failed`, `interrupted` and
@@ -86,7 +91,7 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
 
 /** @param scope restricts the calls to one scope; omit it for all scopes */
 export function deadLettersOf(withStores: WithStores, scope?: string): DeadLetters {
-  const on = <T>(
+  const on = <T,>(
     operation: keyof DeadLetters,
     filter: DeadLetterFilter,
     work: (found: JobFilter, stores: CallContext) => Promise<T>,

@@ -1,0 +1,235 @@
+import { dateOf, type Micros } from '../core/basics/clock.ts';
+import { describeKey, InvalidOptionError, SchemaMissingError, shown } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
+import type { Signal, StepStore } from '../core/contracts/step-store.ts';
+import type { Store } from '../core/contracts/store.ts';
+import type { EventEmitter } from '../core/events/event-stream.ts';
+import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
+import { brokenRule, validatedText, type ResultOption } from '../core/job/result.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
+import type { SchemaInput } from '../core/job/standard-schema.ts';
+import { isFinished } from '../core/job/states.ts';
+import {
+  checkedStepName,
+  hasSteps,
+  isRedone,
+  listedName,
+  maxSteps,
+  maxStepValueBytes,
+  maxUnreadSignals,
+  type BatchCounts,
+  type SignalAnswer,
+  type SignalOptions,
+  type SignalSchema,
+  type StepKind,
+  type StepName,
+  type StepSnapshot,
+  type StoredStep,
+  type WithSteps,
+} from '../core/job/steps.ts';
+import { wantsPayload, type GetOptions } from './jobs/job-lists.ts';
+import type { ControlStores, WithStores } from './with-stores.ts';
+
+/** Reads the steps of single jobs, and sends them signals. */
+export interface StepControl {
+  /**
+   * Sends a job a signal, which its handler receives from `job.waitForSignal()`. A job accepts each name once, at any
+   * time after it was enqueued, and a failed job keeps the signal for its retry. Only the result `sent` changes
+   * anything, so it is safe to repeat the call. The job must have the definition's name; its version may differ.
+   *
+   * @param name a key of the definition's `signals`, with an optional suffix: `` `approved:${round}` ``
+   * @param value validated and serialized like a result. If omitted, it is null
+   * @throws InvalidOptionError before any SQL, for an undeclared signal or an invalid id, name or value; also if the job
+   *   has 1,000 unread signals, or its values would exceed 8 MB
+   */
+  signal<Signals extends SignalOptions, Name extends StepName<keyof Signals & string>>(
+    definition: AnyDefinition & WithSteps<string, Signals>,
+    id: string,
+    name: Name,
+    ...value: SignalArgument<SchemaInput<SignalSchema<Signals, Name>>>
+  ): Promise<SignalAnswer>;
+
+  /**
+   * Returns the job's steps and signals, oldest first; none if there is no such job. The members of its batches are
+   * counted on each call.
+   *
+   * @param options.payload also returns each step's stored value, as `valueText`
+   */
+  steps(id: string, options?: GetOptions): Promise<StepSnapshot[]>;
+}
+
+type SignalArgument<Value> = null extends Value ? [value?: Value] : [value: Value];
+
+export function stepControlOf(
+  keyOf: (id: string) => JobKey,
+  withStores: WithStores<Pick<ControlStores, 'jobs' | 'events'>>,
+): StepControl {
+  return {
+    signal: (definition: AnyDefinition, id: string, name: string, value?: unknown) => {
+      return withStores('signal()', async ({ jobs, events }) => {
+        return sendSignal(jobs.steps, events, keyOf(id), checkedSignal(definition, name, value));
+      });
+    },
+    steps: (id: string, options: GetOptions = {}) => {
+      return withStores('steps()', async ({ jobs }) => listSteps(jobs.steps, keyOf(id), wantsPayload(options)));
+    },
+  };
+}
+
+/** Counts one batch at a time, so that a job with many batches doesn't take every connection of the pool. */
+async function listSteps(store: StepStore, key: JobKey, withValues: boolean): Promise<StepSnapshot[]> {
+  const snapshots: StepSnapshot[] = [];
+  for (const step of await store.history(key)) {
+    const counts = step.kind === 'batch' ? Object.freeze(await store.batches.count(key.scope, step)) : null;
+    snapshots.push(snapshotOf(step, counts, withValues));
+  }
+
+  return snapshots;
+}
+
+function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boolean): StepSnapshot {
+  const { name, kind, state, deadline, total } = step;
+  // The value of an open batch is the store's own bookkeeping, and isn't JSON.
+  const valueText = kind === 'batch' && state === 'open' ? null : step.value;
+
+  return Object.freeze({
+    name,
+    kind,
+    state,
+    counts,
+    deadline: deadline === null ? null : dateOf(deadline),
+    total,
+    createdAt: dateOf(step.createdAt),
+    updatedAt: dateOf(step.updatedAt),
+    ...(withValue && { valueText }),
+  });
+}
+
+/** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if it would exceed a limit of the job */
+async function sendSignal(store: StepStore, events: EventEmitter, key: JobKey, signal: Signal): Promise<SignalAnswer> {
+  const answer = await store.signal(key, signal);
+  if (answer === 'too_many') {
+    throw tooManySignals(key, signal);
+  }
+  if (answer === 'too_large') {
+    throw tooLarge(key, signal);
+  }
+
+  if (answer === 'sent' && events.isHeard) {
+    events.emit({ event: 'signal_sent', ...key, name: signal.definition, signal: signal.name });
+  }
+  return answer;
+}
+
+/** @throws InvalidOptionError unless the definition declares the signal, and the value matches its schema */
+function checkedSignal(definition: AnyDefinition, name: string, value: unknown = null): Signal {
+  checkDefinition(definition);
+  const listed = listedName(checkedStepName('name', name));
+  const signals = hasSteps(definition) ? definition.signals : {};
+  if (!Object.hasOwn(signals, listed)) {
+    const declared = Object.keys(signals).map(shown).join(', ') || 'none';
+    throw new InvalidOptionError('name', `be one of the \`signals\` of ${definition.name} (${declared})`, name);
+  }
+
+  return { definition: definition.name, name, value: valueText(name, value, signals[listed]!) };
+}
+
+/** The error omits the value, which may be personal data. */
+function valueText(name: string, value: unknown, schema: ResultOption): string {
+  try {
+    return validatedText(value, schema);
+  } catch (error) {
+    const problem = brokenRule(error, 'value');
+    throw new InvalidOptionError('value', "be JSON that matches the signal's schema", undefined, {
+      message: `Invalid value of the signal ${shown(name)}: ${problem}.`,
+    });
+  }
+}
+
+function tooManySignals(key: JobKey, { name }: Signal): InvalidOptionError {
+  const max = maxUnreadSignals.toLocaleString('en');
+  const message =
+    `The signal ${shown(name)} was not sent: job ${describeKey(key)} has ${max} unread signals. ` +
+    'For a stream of data, store rows and send one signal, or enqueue a job for each item.';
+
+  return new InvalidOptionError('id', `name a job with fewer than ${max} unread signals`, key.id, { message });
+}
+
+function tooLarge(key: JobKey, { name }: Signal): InvalidOptionError {
+  const max = maxStepValueBytes.toLocaleString('en');
+  const message =
+    `The signal ${shown(name)} was not sent: the steps and signals of job ${describeKey(key)} would exceed ` +
+    `${max} bytes. Store large data elsewhere, and send its id.`;
+
+  return new InvalidOptionError('value', `fit in the job's ${max} bytes of values`, undefined, { message });
+}
+
+/**
+ * Validates the `redo` option of `resurrect()`. A name that matches no step is refused: with a typo, the job would skip
+ * the step that the operator meant to repeat.
+ *
+ * @throws InvalidOptionError
+ */
+export async function checkedRedo(
+  store: Store,
+  key: JobKey,
+  given: readonly string[] = [],
+): Promise<{ readonly redo?: readonly string[] }> {
+  const redo = checkedNames(given);
+  if (redo.length === 0) {
+    return {};
+  }
+
+  const steps = await store.steps.history(key);
+  const unknown = redo.find(name => !steps.some(step => isRedone(step.name, [name])));
+  if (unknown !== undefined && (await canBeResurrected(store, key))) {
+    const message = `Job ${describeKey(key)} has no stored step ${shown(unknown)} to redo. \`steps()\` lists those that it has.`;
+    throw new InvalidOptionError('redo', 'name stored steps of the job', unknown, { message });
+  }
+
+  return { redo };
+}
+
+function checkedNames(names: unknown): string[] {
+  if (!Array.isArray(names) || names.length > maxSteps) {
+    throw new InvalidOptionError('redo', `be an array of at most ${maxSteps.toLocaleString('en')} step names`, names);
+  }
+
+  return [...new Set(Array.from(names, name => checkedStepName('redo', name)))];
+}
+
+/** For any other job, the result of `resurrect()` says why nothing has changed. */
+async function canBeResurrected(store: Store, key: JobKey): Promise<boolean> {
+  const job = await store.get(key);
+  return job !== null && isFinished(job.state) && job.state !== 'succeeded';
+}
+
+type Stores = Pick<ControlStores, 'jobs' | 'checkSchema'>;
+
+/** The wait in which a job is suspended. */
+export interface AwaitedStep {
+  readonly name: string;
+  readonly kind: Extract<StepKind, 'sleep' | 'signal' | 'batch'>;
+  /** When the wait ends at the latest. */
+  readonly deadline: Date;
+}
+
+/** Returns the wait of a job that is due later; undefined if it is only delayed or snoozed. */
+export async function awaitedStepOf(stores: Stores, job: JobSnapshot, now: Micros): Promise<AwaitedStep | undefined> {
+  const waits = (job.attemptCount === 0 ? [] : await historyOf(stores, job))
+    .filter(({ state, deadline }) => state === 'open' && deadline !== null && deadline > now)
+    .map(({ name, kind, deadline }) => ({ name, kind, deadline: dateOf(deadline!) }) as AwaitedStep);
+
+  // Several waits are open if `redo` or a deployment has led the handler to another one.
+  return waits.find(({ deadline }) => deadline.getTime() === job.nextRunAt.getTime()) ?? waits.at(-1);
+}
+
+/** An application without steps may lack their table, or the privilege to read it. */
+async function historyOf({ jobs, checkSchema }: Stores, job: JobSnapshot): Promise<StoredStep[]> {
+  try {
+    return await jobs.steps.history(job);
+  } catch (error) {
+    if (error instanceof SchemaMissingError || (await checkSchema?.())?.includes('step')) return [];
+    throw error;
+  }
+}
