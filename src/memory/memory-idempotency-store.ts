@@ -4,7 +4,7 @@ import type { ClaimKeyAnswer, IdempotencyStore } from '../core/contracts/idempot
 import type { JobKey } from '../core/basics/job-key.ts';
 import { uniqueHash } from '../core/job/option-checks.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
-import type { StoredKey } from './tables/stored-key.ts';
+import type { StoredKey } from './tables/rows.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 
 /** An in-memory store for the idempotency keys of `job.once()`. NOT DURABLE: lost when the process ends. */

@@ -1,36 +1,118 @@
-import type { Clock, Micros } from '../core/basics/clock.ts';
-import type { FailureReason } from '../core/job/states.ts';
+import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { noteOfCall } from '../core/stores/audit-note.ts';
-import type { AuditAnswer, BulkCall } from '../core/contracts/audit-queries.ts';
-import type { PeriodCounts } from '../core/contracts/statistics-queries.ts';
-import type { AuditLog } from './tables/audit-log.ts';
-import type {
-  Backlog,
-  ExecutorSnapshot,
-  JobCount,
-  JobFilter,
-  JobQueries,
-  ListedJob,
-  ListPosition,
-  ReasonCount,
-  SearchAnswer,
-  SearchRequest,
-} from '../core/contracts/job-queries.ts';
-import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import { groupBy } from './tables/group-by.ts';
-import { MemoryLaneQueries } from './memory-lane-queries.ts';
+import type { AuditAnswer, BulkCall } from '../core/contracts/audit-queries.ts';
+import {
+  boundedCountOf,
+  type AwaitedParent,
+  type Backlog,
+  type BoundedCount,
+  type ExecutorSnapshot,
+  type JobCount,
+  type JobFilter,
+  type JobQueries,
+  type Lane,
+  type LaneList,
+  type LaneQueries,
+  type ListedJob,
+  type ListPosition,
+  type ReasonCount,
+  type SearchAnswer,
+  type SearchRequest,
+  type StateCountFilter,
+  type StateCounts,
+} from '../core/contracts/job-queries.ts';
+import type { PeriodCounts } from '../core/contracts/statistics-queries.ts';
+import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
+import { jobStates, type FailureReason, type JobState } from '../core/job/states.ts';
+import { noteOfCall } from '../core/stores/audit-note.ts';
 import { isCancelledByParent } from '../core/transitions/operator-actions.ts';
-import { matcherOf } from './operations/matcher-of.ts';
-import { attemptKeyOf } from './tables/keys.ts';
+import { byClaimOrder } from './operations/claim.ts';
+import { dependencyGraphOf, matcherOf, searchJobs } from './operations/search.ts';
+import { isActive, runningJobs } from './operations/attempts.ts';
+import type { AuditLog } from './tables/audit-log.ts';
+import { attemptKeyOf, groupBy } from './tables/table.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
-import { dependencyGraphOf } from './operations/dependency-graph-of.ts';
-import { runningJobs } from './operations/running-jobs.ts';
-import { searchJobs } from './operations/search-jobs.ts';
-import { attemptSnapshotOf, detailsOf, snapshotOf } from './tables/snapshots.ts';
-import { executorSnapshotOf } from './tables/stored-executor.ts';
-import type { StoredJob } from './tables/stored-job.ts';
+import { attemptSnapshotOf, detailsOf, executorSnapshotOf, snapshotOf, type StoredJob } from './tables/rows.ts';
+
+/**
+ * The in-memory queries about queued jobs. The counts per lane (here: queue, name and version) are exact, because all
+ * jobs are scanned.
+ */
+class MemoryLaneQueries implements LaneQueries {
+  readonly #database: MemoryDatabase;
+  readonly #clock: Clock;
+
+  constructor({ database, clock }: { readonly database: MemoryDatabase; readonly clock: Clock }) {
+    this.#database = database;
+    this.#clock = clock;
+  }
+
+  async lanes(): Promise<LaneList> {
+    const now = this.#clock.now();
+    const queued = this.#database.jobs.inState('queued');
+    const groups = groupBy(queued, ({ queue, name, version }) => JSON.stringify([queue, name, version]));
+
+    const lanes = [...groups.values()].map((jobs): Lane => {
+      const { queue, name, version } = jobs[0]!;
+      const due = jobs.filter(({ nextRunAt }) => nextRunAt <= now).length;
+      const firstDueAt = dateOf(jobs.reduce((first, { nextRunAt }) => Math.min(first, nextRunAt), Infinity));
+      const counts = { due, hasMoreDue: false, scheduled: jobs.length - due, hasMoreScheduled: false };
+
+      return Object.freeze({ queue, name, version, ...counts, firstDueAt });
+    });
+
+    return Object.freeze({ lanes: Object.freeze(lanes.sort(byName)), isMore: false });
+  }
+
+  async countOrphans(upTo: number): Promise<number> {
+    const running = this.#database.jobs.inState('running');
+    return Math.min(running.filter(({ executorId }) => !isActive(this.#database, executorId!)).length, upTo);
+  }
+
+  async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
+    const count = this.#database.jobs.all().filter(matcherOf(this.#database, filter)).length;
+    return Object.freeze({ count: Math.min(count, upTo), isMore: count > upTo });
+  }
+
+  /** @internal */
+  async countByState(filter: StateCountFilter): Promise<StateCounts> {
+    const now = this.#clock.now();
+    const jobs = this.#database.jobs.all().filter(matcherOf(this.#database, filter));
+    const later = jobs.filter(job => job.state === 'queued' && job.nextRunAt > now);
+    const states = jobStates.map(state => [state, boundedCountOf(jobs.filter(job => job.state === state).length)]);
+
+    return Object.freeze({
+      ...(Object.fromEntries(states) as Record<JobState, BoundedCount>),
+      scheduled: boundedCountOf(later.filter(job => job.failureCount === 0).length),
+      retrying: boundedCountOf(later.filter(job => job.failureCount > 0).length),
+    });
+  }
+
+  async countBefore(
+    ...[key, isCounted, upTo]: Parameters<Required<LaneQueries>['countBefore']>
+  ): Promise<BoundedCount> {
+    const job = this.#database.jobs.get(key);
+    if (job?.state !== 'queued') {
+      return { count: 0, isMore: false };
+    }
+    const now = this.#clock.now();
+    const before = this.#database.jobs
+      .inState('queued')
+      .filter(other => other.nextRunAt <= now && isCounted(other) && byClaimOrder(other, job) < 0).length;
+
+    return { count: Math.min(before, upTo), isMore: before > upTo };
+  }
+
+  async awaitedParents({ scope, id }: JobKey): Promise<AwaitedParent[]> {
+    const parents = this.#database.jobs.get({ scope, id })?.after ?? [];
+
+    return [...parents]
+      .sort(compareTexts)
+      .map(parent => ({ id: parent, state: this.#database.jobs.get({ scope, id: parent })?.state ?? null }))
+      .filter(({ state }) => state !== 'succeeded');
+  }
+}
 
 /** The in-memory queries behind `jobs.admin`: jobs, attempts, counts, executors, audit trail and statistics. */
 export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
@@ -169,4 +251,8 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
 
 function byNewest(a: ListPosition, b: ListPosition): number {
   return b.createdAt - a.createdAt || compareTexts(b.scope, a.scope) || compareTexts(b.id, a.id);
+}
+
+function byName(a: Lane, b: Lane): number {
+  return compareTexts(a.queue, b.queue) || compareTexts(a.name, b.name) || compareTexts(a.version, b.version);
 }

@@ -15,11 +15,10 @@ import { isRealKey } from '../core/job/limit.ts';
 import { definedLimits } from '../core/stores/executor-metadata.ts';
 import { defaultKeySettings, isConfigured, maxSkewMs, noteOfKeyChange } from '../core/stores/limit-keys.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
-import { byClaimOrder } from './operations/claim-due-jobs.ts';
-import { KeyCapacities } from './operations/key-capacities.ts';
-import { groupBy } from './tables/group-by.ts';
+import { byClaimOrder, KeyCapacities } from './operations/claim.ts';
+import { groupBy } from './tables/table.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
-import type { StoredAttempt } from './tables/stored-attempt.ts';
+import type { StoredAttempt } from './tables/rows.ts';
 
 /** An in-memory store for the settings of limit keys. It never samples: all jobs are scanned. NOT DURABLE. */
 export class MemoryLimitKeyStore implements LimitKeyStore {

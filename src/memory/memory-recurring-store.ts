@@ -13,15 +13,13 @@ import type {
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { activeStates } from '../core/job/states.ts';
 import { compareTexts } from '../core/basics/text.ts';
-import { insertOrGet } from './operations/insert-or-get.ts';
-import { keyOf } from './tables/keys.ts';
+import { insertOrGet } from './operations/insert.ts';
+import { keyOf } from './tables/table.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { isDeclared } from '../core/recurring/recurring-options.ts';
 import { occurrencesOf } from '../core/recurring/occurrences-of.ts';
-import { snapshotOf } from './tables/snapshots.ts';
-import type { StoredJob } from './tables/stored-job.ts';
-import { recurringJobOf, upserted, type StoredRecurringJob } from './tables/stored-recurring-job.ts';
+import { recurringJobOf, snapshotOf, upserted, type StoredJob, type StoredRecurringJob } from './tables/rows.ts';
 
 /** An in-memory store for recurring jobs. NOT DURABLE: lost when the process ends. */
 export class MemoryRecurringStore implements RecurringStore {

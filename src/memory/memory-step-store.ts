@@ -16,9 +16,9 @@ import {
 } from '../core/job/steps.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
-import { wakeJob } from './operations/wake-jobs.ts';
+import { wakeJob } from './operations/continuations.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
-import type { StoredJob } from './tables/stored-job.ts';
+import type { StoredJob } from './tables/rows.ts';
 
 /** The steps of in-memory jobs. Every call is atomic, because it runs synchronously. */
 export class MemoryStepStore implements StepStore {

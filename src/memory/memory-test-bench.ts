@@ -7,7 +7,7 @@ import type { StoreHint } from '../core/contracts/claims.ts';
 import type { StagedText, TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStores } from './memory-stores.ts';
-import { snapshotOf } from './tables/snapshots.ts';
+import { snapshotOf } from './tables/rows.ts';
 
 /** Adapts the memory stores, which have no transactions, to the helpers of `mikro-orm-jobs/testing`. */
 export class MemoryTestBench implements TestBench<undefined> {

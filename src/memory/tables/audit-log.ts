@@ -2,8 +2,7 @@ import { entryOf, type AuditNote } from '../../core/stores/audit-note.ts';
 import type { AuditAnswer, AuditEntry, AuditFilter, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import { dateOf, type Micros } from '../../core/basics/clock.ts';
-import type { Journal } from './journal.ts';
-import { Table } from './table.ts';
+import { Table, type Journal } from './table.ts';
 
 /** The audit trail of operator actions. */
 export class AuditLog {

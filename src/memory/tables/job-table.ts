@@ -1,12 +1,9 @@
+import { describeKey } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
-import { jobStates, type JobState } from '../../core/job/states.ts';
-import { checkJob } from './check-job.ts';
-import type { Journal } from './journal.ts';
-import { keyOf } from './keys.ts';
-import { SetIndex } from './set-index.ts';
-import type { StoredJob } from './stored-job.ts';
-import { Table } from './table.ts';
+import { isFinished, jobStates, type JobState } from '../../core/job/states.ts';
+import { keyOf, SetIndex, Table, type Journal } from './table.ts';
+import type { StoredJob } from './rows.ts';
 
 /** The jobs table, with indexes by state, by held unique key, by awaited `dedupe` key and by parent. */
 export class JobTable {
@@ -113,4 +110,24 @@ export class JobTable {
 
 function awaitsKey(job: StoredJob): boolean {
   return job.state === 'awaiting' && isMergeable(job);
+}
+
+const rules: Readonly<Record<string, (job: StoredJob) => boolean>> = {
+  'a queued job has attempts left, no token and no cancel request': job =>
+    job.state !== 'queued' ||
+    (job.token === null && job.cancelRequestedAt === null && job.attemptCount < job.attemptLimit),
+  'a running job has a token and an executor': job =>
+    job.state !== 'running' || (job.token !== null && job.executorId !== null),
+  'a job has `finishedAt` if and only if it has finished': job => isFinished(job.state) === (job.finishedAt !== null),
+  'a finished job holds no unique key': job => job.finishedAt === null || job.heldKey === null,
+  'a cancelled job has no result': job => job.state !== 'cancelled' || job.resultRef === null,
+  'progress is from 0 to 100': job => job.progress >= 0 && job.progress <= 100,
+};
+
+/** The equivalent of the database's check constraints. @throws Error naming the violated rule */
+function checkJob(job: StoredJob): void {
+  const broken = Object.entries(rules).find(([, holds]) => !holds(job));
+  if (broken !== undefined) {
+    throw new Error(`Check failed for job ${describeKey(job)}: ${broken[0]}.`);
+  }
 }

@@ -1,25 +1,23 @@
-import { NotificationChannel } from '../../core/stores/notification-channel.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
-import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
-import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
 import type { Micros } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
+import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import type { ResolvedJob } from '../../core/events/event-stream.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { holdingStates, type JobState } from '../../core/job/states.ts';
+import { NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { AuditLog } from './audit-log.ts';
 import { JobTable } from './job-table.ts';
-import { Journal } from './journal.ts';
-import { KeyStarts } from './key-starts.ts';
-import { attemptKeyOf } from './keys.ts';
-import { MemberTable } from './member-table.ts';
-import { StepTable } from './step-table.ts';
-import type { StoredAttempt } from './stored-attempt.ts';
-import type { StoredJob } from './stored-job.ts';
-import type { StoredKey } from './stored-key.ts';
-import type { StoredLimitKey } from './stored-limit-key.ts';
-import type { StoredExecutor } from './stored-executor.ts';
-import type { StoredRecurringJob } from './stored-recurring-job.ts';
-import { Table } from './table.ts';
+import { attemptKeyOf, Journal, Table } from './table.ts';
+import { MemberTable, StepTable } from './step-tables.ts';
+import type {
+  StoredAttempt,
+  StoredExecutor,
+  StoredJob,
+  StoredKey,
+  StoredLimitKey,
+  StoredRecurringJob,
+} from './rows.ts';
 
 export interface StoredQueue {
   readonly name: string;
@@ -146,5 +144,29 @@ export class MemoryDatabase {
       this.steps.delete({ scope, id }, name);
     }
     this.jobs.delete({ scope, id });
+  }
+}
+
+/** An index of the attempts table: the start times of each limit key. */
+class KeyStarts {
+  readonly #byKey = new Map<string, Map<string, Micros>>();
+
+  of(limitKey: string): Micros[] {
+    return [...(this.#byKey.get(limitKey)?.values() ?? [])];
+  }
+
+  index(before: StoredAttempt | undefined, after: StoredAttempt | undefined): void {
+    if (before?.limitKey !== undefined) {
+      const starts = this.#byKey.get(before.limitKey)!;
+      starts.delete(before.token);
+      if (starts.size === 0) {
+        this.#byKey.delete(before.limitKey);
+      }
+    }
+
+    if (after?.limitKey !== undefined) {
+      const starts = this.#byKey.get(after.limitKey) ?? new Map<string, Micros>();
+      this.#byKey.set(after.limitKey, starts.set(after.token, after.startedAt));
+    }
   }
 }

@@ -1,4 +1,4 @@
-import type { Journal } from './journal.ts';
+import { keyText, type JobKey } from '../../core/basics/job-key.ts';
 
 /** Frozen rows by key. A write replaces the row, so a row that was read is an immutable snapshot. */
 export class Table<Row extends object> {
@@ -43,4 +43,78 @@ export class Table<Row extends object> {
     }
     this.#onChange(before, after);
   }
+}
+
+/** An undo log that makes several writes atomic. */
+export class Journal {
+  #undo: Array<() => void> = [];
+
+  record(undo: () => void): void {
+    this.#undo.push(undo);
+  }
+
+  /** Runs `work`, and undoes its writes if it throws. `work` must be synchronous, and calls must not be nested. */
+  atomically<T>(work: () => T): T {
+    this.#undo = [];
+
+    try {
+      return work();
+    } catch (error) {
+      this.#undo.reverse().forEach(undo => undo());
+      throw error;
+    } finally {
+      this.#undo = [];
+    }
+  }
+}
+
+/** A secondary index: a set of values for each key. */
+export class SetIndex {
+  readonly #sets = new Map<string, Set<string>>();
+
+  get(key: string): string[] {
+    return [...(this.#sets.get(key) ?? [])];
+  }
+
+  has(key: string): boolean {
+    return this.#sets.has(key);
+  }
+
+  add(key: string, value: string): void {
+    this.#sets.set(key, (this.#sets.get(key) ?? new Set<string>()).add(value));
+  }
+
+  delete(key: string, value: string): void {
+    const values = this.#sets.get(key);
+    if (values?.delete(value) && values.size === 0) {
+      this.#sets.delete(key);
+    }
+  }
+}
+
+export { keyText as keyOf } from '../../core/basics/job-key.ts';
+
+export function attemptKeyOf({ scope, id, attempt }: JobKey & { readonly attempt: number }): string {
+  return `${attempt}/${keyText({ scope, id })}`;
+}
+
+/** Joins a scope and a job's deduplication key into the string that an unfinished job holds in `StoredJob.heldKey`. */
+export function uniqueKeyOf(scope: string, uniqueKey: string): string {
+  return keyText({ scope, id: uniqueKey });
+}
+
+/** `Map.groupBy`, which Node 20 doesn't have. */
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+
+  for (const item of items) {
+    const group = groups.get(keyOf(item));
+    if (group === undefined) {
+      groups.set(keyOf(item), [item]);
+    } else {
+      group.push(item);
+    }
+  }
+
+  return groups;
 }

@@ -3,6 +3,9 @@ import { JobIdentityConflictError, ParentNotFoundError } from '../../core/basics
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/option-checks.ts';
+import type { Matched, StageResult } from '../../core/job/snapshot.ts';
+import { holdingStates } from '../../core/job/states.ts';
+import type { Submission } from '../../core/job/submission.ts';
 import {
   creationTimeOf,
   differencesBetween,
@@ -11,14 +14,31 @@ import {
   refuseCircle,
   type RequestFields,
 } from '../../core/stores/insert-rules.ts';
-import type { Matched, StageResult } from '../../core/job/snapshot.ts';
-import { holdingStates } from '../../core/job/states.ts';
-import type { Submission } from '../../core/job/submission.ts';
-import { keyOf } from '../tables/keys.ts';
+import { keyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import { resolveJobs } from './resolve-jobs.ts';
-import { snapshotOf } from '../tables/snapshots.ts';
-import { heldKeyOf, newJob, type StoredJob } from '../tables/stored-job.ts';
+import { heldKeyOf, newJob, snapshotOf, type StoredJob } from '../tables/rows.ts';
+import { mergeKeyOf, resolveJobs } from './continuations.ts';
+
+/**
+ * Inserts jobs and then merges them. As with a database, the results show the jobs before the merge.
+ *
+ * @param onInserted called between the two steps
+ */
+export function submitJobs(
+  database: MemoryDatabase,
+  submissions: readonly Submission[],
+  clock: CreationClock,
+  onInserted: (results: readonly StageResult[]) => void = () => {},
+): StageResult[] {
+  const results = database.atomically(() => insertOrGet(database, submissions, clock, null));
+  onInserted(results);
+
+  const mergeable = submissions.filter(isMergeable);
+  if (mergeable.length > 0) {
+    database.atomically(() => mergeable.forEach(submission => mergeKeyOf(database, submission, clock.now())));
+  }
+  return results;
+}
 
 /**
  * Inserts the submissions, or returns the existing jobs with the same identity (scope and id) or unique key. Results

@@ -1,12 +1,13 @@
+import type { Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
-import type { Micros } from '../../core/basics/clock.ts';
-import { isMergeable } from '../../core/job/dedupe.ts';
+import { resolvedBy } from '../../core/events/event-stream.ts';
+import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
+import { isFinished } from '../../core/job/states.ts';
+import { mergeOf } from '../../core/transitions/merge.ts';
 import { withoutWait, type ParentsState } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredJob } from '../tables/stored-job.ts';
-import { mergeKeyOf } from './merge-key.ts';
-import { wakeOwnersOf } from './wake-jobs.ts';
+import type { StoredJob } from '../tables/rows.ts';
 
 type Note = (job: StoredJob, state: 'queued' | 'cancelled') => void;
 
@@ -87,4 +88,47 @@ function cancelWithDescendants(database: MemoryDatabase, job: StoredJob, now: Mi
   }
 
   return reached.size;
+}
+
+/** Merges the jobs that have the `dedupe` key of this job, if it has one. Call it inside `atomically()`. */
+export function mergeKeyOf(
+  database: MemoryDatabase,
+  job: Pick<StoredJob, 'scope' | 'name' | 'dedupe'>,
+  now: Micros,
+): void {
+  const hash = dedupeHashOf(job);
+  const awaiting = hash === null ? [] : database.jobs.awaitingKey(hash);
+  if (hash === null || awaiting.length === 0) {
+    return;
+  }
+
+  const merge = mergeOf(awaiting, database.jobs.holderOf(hash), now);
+  const { survivor, patch, duplicates, replacedHolder } = merge;
+  duplicates.concat(replacedHolder ?? []).forEach(deleted => {
+    database.deleteJob(deleted);
+    wakeOwnersOf(database, deleted, now);
+  });
+  if (patch !== undefined) {
+    database.jobs.update(survivor, { ...patch, heldKey: patch.state === 'queued' ? hash : null });
+  }
+  database.noteMerged(resolvedBy(merge));
+}
+
+/** Makes a job due. A running job may be about to suspend, and its snooze then keeps this time. */
+export function wakeJob({ jobs }: MemoryDatabase, key: JobKey, now: Micros): void {
+  const job = jobs.get(key);
+  if (job !== undefined && !isFinished(job.state)) {
+    jobs.update(job, { nextRunAt: Math.min(job.nextRunAt, now) });
+  }
+}
+
+/** Wakes the jobs that wait for a batch whose last pending member was this job. Call it inside `atomically()`. */
+export function wakeOwnersOf(database: MemoryDatabase, member: JobKey, now: Micros): void {
+  for (const batchId of database.members.batchesOf(member)) {
+    const batch = database.steps.ofBatch(batchId);
+    const isAwaited = batch?.step.state === 'open' && batch.step.deadline !== null;
+    if (isAwaited && !database.members.hasPending(member.scope, batchId)) {
+      wakeJob(database, batch.job, now);
+    }
+  }
 }

@@ -1,13 +1,17 @@
-import type { PrunePolicy } from '../../core/contracts/operator-actions.ts';
-import { finishedStates, isFinished } from '../../core/job/states.ts';
 import { resultGraceMs } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
-import { deleteFinishedJobs } from './delete-finished-jobs.ts';
-import type { MemoryDatabase } from '../tables/memory-database.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type { Conditional, PrunePolicy } from '../../core/contracts/operator-actions.ts';
 import { isRealKey } from '../../core/job/limit.ts';
+import { finishedStates, isFinished, type FinishedState } from '../../core/job/states.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
 import { definedLimits } from '../../core/stores/executor-metadata.ts';
 import { sparedJobs, type SparedJobs } from '../../core/stores/limit-keys.ts';
-import type { StoredJob } from '../tables/stored-job.ts';
+import type { MemoryDatabase } from '../tables/memory-database.ts';
+import type { StoredJob } from '../tables/rows.ts';
+import { matcherOf } from './search.ts';
+import { wakeOwnersOf } from './continuations.ts';
 
 /**
  * Deletes finished jobs past their retention period, earliest finished first. Spares a result that a child or owner may
@@ -47,4 +51,51 @@ function isSpared({ limitKey, name, state, finishedAt }: StoredJob, spared: Spar
 
 function isOver(finishedAt: Micros | null, before: Micros | null): boolean {
   return before !== null && finishedAt !== null && finishedAt < before;
+}
+
+export type PurgeBy = DoneBy & Conditional;
+
+/** Deletes the given jobs that are in one of the states and match `onlyIf`, and returns how many it deleted. */
+export function purgeJobs(
+  database: MemoryDatabase,
+  keys: readonly JobKey[],
+  states: readonly FinishedState[],
+  by: PurgeBy,
+  now: Micros,
+): number {
+  const jobs = [...new Set(keys.map(key => database.jobs.get(key)))].filter(job => job !== undefined);
+  const matching = jobs.filter(matcherOf(database, { states })).filter(matcherOf(database, by.onlyIf ?? {}));
+
+  const deleted = deleteFinishedJobs(database, matching, Infinity, now);
+  deleted.forEach(job => database.audit.note(by, noteOf('purge', job, 'deleted'), now));
+  return deleted.length;
+}
+
+/**
+ * Deletes up to `limit` finished jobs with their attempts, except those that an awaiting job depends on. A succeeded
+ * job is removed from its children's dependencies and from its batches; any other job remains there as a missing
+ * parent or member, which counts as cancelled.
+ *
+ * @returns the deleted jobs
+ */
+function deleteFinishedJobs(
+  database: MemoryDatabase,
+  jobs: readonly StoredJob[],
+  limit: number,
+  now: Micros,
+): readonly StoredJob[] {
+  const deletable = jobs
+    .filter(job => database.jobs.childrenOf(job).every(child => child.state !== 'awaiting'))
+    .slice(0, limit);
+
+  for (const job of deletable) {
+    if (job.state === 'succeeded') {
+      database.jobs.release(job);
+      database.members.batchesOf(job).forEach(batchId => database.members.delete(batchId, job));
+    }
+    database.deleteJob(job);
+    wakeOwnersOf(database, job, now);
+  }
+
+  return deletable;
 }

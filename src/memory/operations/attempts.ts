@@ -1,7 +1,41 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import { runningJobs } from './running-jobs.ts';
+import type { AttemptRef } from '../../core/contracts/attempt.ts';
+import type { RunningFilter } from '../../core/contracts/job-store.ts';
+import type { AttemptFate } from '../../core/stores/attempt-status.ts';
+import { attemptKeyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredJob } from '../tables/stored-job.ts';
+import type { StoredAttempt, StoredJob } from '../tables/rows.ts';
+
+/**
+ * The running jobs, optionally of one executor. `unleased` keeps only those whose executor has no lease or never
+ * registered.
+ */
+export function runningJobs(
+  database: MemoryDatabase,
+  { executorId, unleased = false }: Omit<RunningFilter, 'limit'>,
+): StoredJob[] {
+  const hasLease = (id: string) => (database.executors.get(id)?.leaseUntil ?? null) !== null;
+
+  return database.jobs
+    .inState('running')
+    .filter(job => executorId === undefined || job.executorId === executorId)
+    .filter(job => !unleased || !hasLease(job.executorId!));
+}
+
+export function attemptStatusOf(database: MemoryDatabase, ref: AttemptRef): AttemptFate {
+  const job = database.jobs.get(ref);
+
+  return {
+    attempt: attemptOf(database, ref) ?? null,
+    job: job === undefined ? null : { ...job, isCancelRequested: job.cancelRequestedAt !== null },
+  };
+}
+
+/** The stored attempt with the number and fencing token of `ref`, running or not. */
+export function attemptOf(database: MemoryDatabase, ref: AttemptRef): StoredAttempt | undefined {
+  const attempt = database.attempts.get(attemptKeyOf(ref));
+  return attempt?.token === ref.token ? attempt : undefined;
+}
 
 export function isActive(database: MemoryDatabase, executorId: string): boolean {
   return database.executors.get(executorId)?.state === 'active';

@@ -1,8 +1,58 @@
-import { searchedTexts, type JobFilter, type SearchedText } from '../../core/contracts/job-queries.ts';
 import { microsOf, type Micros } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { compareTexts } from '../../core/basics/text.ts';
+import {
+  searchedTexts,
+  type JobFilter,
+  type JobOrder,
+  type SearchAnswer,
+  type SearchedText,
+  type SearchPosition,
+  type SearchRequest,
+} from '../../core/contracts/job-queries.ts';
 import { textMatcher } from '../../core/input/search.ts';
+import { scopeHash } from '../../core/job/option-checks.ts';
+import type { JobFamily } from '../../core/job/snapshot.ts';
+import type { JobTable } from '../tables/job-table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredJob } from '../tables/stored-job.ts';
+import { snapshotOf, type StoredJob } from '../tables/rows.ts';
+
+/** Returns one page of jobs in the requested order. Always scans all jobs. */
+export function searchJobs(jobs: readonly StoredJob[], { order, after, limit }: SearchRequest): SearchAnswer {
+  const found = jobs
+    .flatMap(job => {
+      const at = timeFor(job, order);
+      return at === null
+        ? []
+        : [{ job, position: { at, createdAt: job.createdAt, scopeHash: scopeHash(job.scope), id: job.id } }];
+    })
+    .filter(({ position }) => after === null || compare(position, after, order) > 0)
+    .sort((a, b) => compare(a.position, b.position, order));
+  const page = found.slice(0, limit);
+
+  return {
+    jobs: page.map(({ job }) => snapshotOf(job)),
+    next: found.length > limit ? page.at(-1)!.position : null,
+    searchedTo: null,
+  };
+}
+
+/** The job's sort key, or null if this order excludes the job. */
+function timeFor(job: StoredJob, order: JobOrder): Micros | null {
+  switch (order) {
+    case 'created':
+      return job.createdAt;
+    case 'ended':
+      return job.finishedAt;
+    case 'due':
+      return job.state === 'queued' ? job.nextRunAt : null;
+  }
+}
+
+function compare(a: SearchPosition, b: SearchPosition, order: JobOrder): number {
+  const byKey = compareTexts(a.scopeHash, b.scopeHash) || compareTexts(a.id, b.id);
+  return order === 'due' ? a.at - b.at || a.createdAt - b.createdAt || byKey : b.at - a.at || -byKey;
+}
 
 /** Returns a predicate for all conditions of a filter. An empty list matches nothing. */
 export function matcherOf(database: MemoryDatabase, filter: JobFilter): (job: StoredJob) => boolean {
@@ -58,4 +108,20 @@ function within(from: Date | undefined, before: Date | undefined): (instant: Mic
   const isUnbounded = from === undefined && before === undefined;
 
   return instant => isUnbounded || (instant !== null && instant >= first && instant < end);
+}
+
+/** Returns a job's dependency graph in breadth-first order, up to `limit` jobs. */
+export function dependencyGraphOf(jobs: JobTable, key: JobKey, limit: number): JobFamily {
+  const first = jobs.get(key);
+  const members = new Set<StoredJob>(first === undefined ? [] : [first]);
+  for (const member of members) {
+    const parents = member.after.flatMap(id => jobs.get({ scope: key.scope, id }) ?? []);
+    [...parents, ...jobs.childrenOf(member)].forEach(job => members.add(job));
+  }
+  const shown = [...members].slice(0, limit);
+  const edges = shown.flatMap(({ id, after }) => {
+    return after.filter(parent => shown.some(job => job.id === parent)).map(parentId => ({ parentId, childId: id }));
+  });
+
+  return { jobs: shown.map(snapshotOf), edges, isMore: members.size > limit };
 }

@@ -2,21 +2,37 @@ import type { CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { NotEnded, RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
+import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
+import type { Redo } from '../../core/contracts/step-store.ts';
+import { isRequeued } from '../../core/events/event-stream.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
+import { isRedone } from '../../core/job/steps.ts';
 import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { isOwner, noAttemptsLeftError, recover, settle } from '../../core/transitions/executor-transitions.ts';
-import type { OperatorAction } from '../../core/transitions/operator-actions.ts';
+import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { creationTimeOf } from '../../core/stores/insert-rules.ts';
+import {
+  failureOf,
+  failureSubmission,
+  isOwner,
+  noAttemptsLeftError,
+  recover,
+  settle,
+} from '../../core/transitions/executor-transitions.ts';
+import {
+  needsRootRequeued,
+  requeue,
+  requeueDescendant,
+  type OperatorAction,
+  type RequeueOptions,
+} from '../../core/transitions/operator-actions.ts';
 import type { JobPatch, Transition } from '../../core/transitions/transition.ts';
-import { attemptKeyOf } from '../tables/keys.ts';
+import { attemptKeyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredJob } from '../tables/stored-job.ts';
-import { attemptOf, attemptStatusOf } from './attempt-status-of.ts';
-import { matcherOf } from './matcher-of.ts';
-import { mergeKeyOf } from './merge-key.ts';
-import { redoSteps } from './redo-steps.ts';
-import { parentsStateOf, resolveChildren } from './resolve-jobs.ts';
-import { wakeOwnersOf } from './wake-jobs.ts';
-import { withFailureJob } from './with-failure-job.ts';
+import { newJob, type StoredJob } from '../tables/rows.ts';
+import { attemptOf, attemptStatusOf } from './attempts.ts';
+import { newestOfKeys } from './insert.ts';
+import { matcherOf } from './search.ts';
+import { mergeKeyOf, parentsStateOf, resolveChildren, wakeOwnersOf } from './continuations.ts';
 
 /** Applies an operator action (cancel, retry, …) to one job atomically, and notifies executors. */
 export function runAction<Result>(
@@ -36,7 +52,7 @@ export function runAction<Result>(
 }
 
 /** Applies an operator action to one job, if it exists and matches `onlyIf`. Call it inside `atomically()`. */
-export function applyAction<Result>(
+function applyAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
   { options, decide, auditNote }: OperatorAction<Result>,
@@ -135,5 +151,78 @@ function writeJob(database: MemoryDatabase, stored: StoredJob, patch: JobPatch, 
     mergeKeyOf(database, stored, now);
     resolveChildren(database, stored, now);
     wakeOwnersOf(database, stored, now);
+  }
+}
+
+/**
+ * Inserts the failure job (`onFailure`) of a running job if the transition makes it `failed` or `interrupted`. Call it
+ * in the `atomically()` that applies the transition.
+ *
+ * @returns the transition
+ */
+function withFailureJob<Result>(
+  database: MemoryDatabase,
+  job: StoredJob,
+  transition: Transition<Result>,
+  clock: CreationClock,
+): Transition<Result> {
+  const failure = failureOf(job, transition);
+  const options = failure && failureJobLookup([database.executors.get(job.executorId!)?.metadata])(job);
+
+  if (failure && options) {
+    const proposed = clock.next();
+    const submission = failureSubmission(options, job, proposed);
+    const createdAt = creationTimeOf(submission, proposed, newestOfKeys(database, [submission]));
+    database.jobs.insert({
+      ...newJob(submission, { now: clock.now(), createdAt }, null),
+      payload: job.payloadOverride ?? job.payload,
+      metadata: job.metadata,
+      trace: job.trace,
+      failure,
+    });
+  }
+  return transition;
+}
+
+/**
+ * Requeues a job and the descendants that were cancelled because of it. Requeuing a child is tried each time one of its
+ * parents is requeued.
+ */
+export function requeueWithDescendants(
+  database: MemoryDatabase,
+  key: JobKey,
+  options: RequeueOptions,
+  now: Micros,
+): FamilyAnswer {
+  const answer = applyAction(database, key, requeue({ ...options, children: true }), now);
+  if (needsRootRequeued(options) && !isRequeued(answer)) {
+    return { answer, children: [] };
+  }
+
+  const action = requeueDescendant(options);
+  const children: Array<FamilyAnswer['children'][number]> = [];
+  const parents = [key];
+  // An array iterator also visits elements that are appended during the loop.
+  for (const parent of parents) {
+    for (const { scope, id } of database.jobs.childrenOf(parent)) {
+      const state = applyAction(database, { scope, id }, action, now);
+      if (isRequeued(state)) {
+        parents.push({ scope, id });
+        children.push({ scope, id, state });
+      }
+    }
+  }
+
+  return { answer, children };
+}
+
+/** Implements `Redo`. Call it inside `atomically()`. */
+function redoSteps({ steps }: MemoryDatabase, key: JobKey, { redo }: Redo, now: Micros): void {
+  for (const step of redo === undefined ? [] : steps.of(key).filter(({ name }) => isRedone(name, redo))) {
+    if (step.kind === 'batch') {
+      steps.put(key, { ...step, state: 'open', value: null, deadline: null, updatedAt: now });
+    } else {
+      steps.delete(key, step.name);
+    }
   }
 }
