@@ -1,13 +1,21 @@
-import type { Logger } from '../index.ts';
+import {
+  ConnectionTimeoutError,
+  InvalidOptionError,
+  InvalidSubmissionError,
+  JobsError,
+  SchemaMissingError,
+  UnsupportedDatabaseError,
+  type Logger,
+} from '../index.ts';
 import { CliError, exitCodes, type ExitCode } from './cli-error.ts';
 import type { Command } from './commands/command.ts';
 import { commands } from './commands/index.ts';
-import { helpFor, overview } from './help.ts';
+import { commonOptions } from './options/option.ts';
 import { parse, type Parsed } from './options/parse.ts';
 import type { Connect, Connected } from './orm/connect.ts';
+import { databaseErrorMessage } from './orm/database-error-message.ts';
 import { Printer } from './output/printer.ts';
 import { styled } from './output/span.ts';
-import { printError } from './print-error.ts';
 import type { Terminal } from './terminal.ts';
 import { packageVersion } from './version.ts';
 
@@ -80,4 +88,79 @@ function loggerOf(stderr: Printer): Logger {
   const print = ({ event }: { readonly event?: unknown }, message: string) =>
     stderr.line(styled('yellow', '! '), event === 'children_left_cancelled' ? childrenAdvice : message);
   return { info: () => {}, warn: print, error: print };
+}
+
+/** The output of `--help`: one line per command. */
+function overview(commands: readonly Command[]): string {
+  return [
+    'npx mikro-orm-jobs COMMAND',
+    '',
+    ...aligned(commands.map(command => [usageOf(command), command.summary])),
+    '',
+    'Run COMMAND --help for its options and examples.',
+  ].join('\n');
+}
+
+/** The output of `COMMAND --help`. */
+function helpFor(command: Command): string {
+  const options = Object.entries({ ...command.options, ...commonOptions });
+
+  return [
+    `npx mikro-orm-jobs ${usageOf(command)}`,
+    command.summary,
+    '',
+    ...aligned(options.map(([name, { value, summary }]) => [`--${name}${value ? ` ${value}` : ''}`, summary])),
+    '',
+    ...command.examples.map(example => `npx mikro-orm-jobs ${example}`),
+  ].join('\n');
+}
+
+function usageOf({ name, args }: Command): string {
+  return args === undefined ? name : `${name} ${args}`;
+}
+
+function aligned(rows: ReadonlyArray<readonly [string, string]>): string[] {
+  const width = Math.max(0, ...rows.map(([first]) => first.length));
+  return rows.map(([first, second]) => `  ${first.padEnd(width)}  ${second}`);
+}
+
+/** Prints an error and returns its exit code. */
+function printError(error: unknown, stderr: Printer, isJson: boolean): ExitCode {
+  const { code, message, exitCode } = describe(error);
+  if (isJson) {
+    stderr.json({ error: { code, message } });
+    return exitCode;
+  }
+
+  const [first = '', ...others] = message.split('\n');
+  stderr.line(styled('red', '✗ '), first);
+  others.forEach(line => stderr.line('  ', line));
+
+  return exitCode;
+}
+
+function describe(error: unknown): Pick<CliError, 'code' | 'message' | 'exitCode'> {
+  if (error instanceof CliError) {
+    return error;
+  }
+  if (error instanceof JobsError) {
+    return { code: error.code, message: error.message, exitCode: exitCodeOf(error) };
+  }
+
+  const isLost = error instanceof Error && /Connection/.test(error.name);
+  return {
+    code: isLost ? 'NO_DATABASE' : 'FAILED',
+    message: databaseErrorMessage(error),
+    exitCode: isLost ? exitCodes.unreachable : exitCodes.problemFound,
+  };
+}
+
+function exitCodeOf(error: JobsError): ExitCode {
+  if ([SchemaMissingError, ConnectionTimeoutError, UnsupportedDatabaseError].some(type => error instanceof type)) {
+    return exitCodes.unreachable;
+  }
+
+  return error instanceof InvalidOptionError || error instanceof InvalidSubmissionError
+    ? exitCodes.refused
+    : exitCodes.problemFound;
 }

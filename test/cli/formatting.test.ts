@@ -1,10 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { shellQuote } from '../../src/cli/output/shell-quote.ts';
-import { closest } from '../../src/cli/options/closest.ts';
+import { formatDuration, formatTime, shellQuote } from '../../src/cli/output/format.ts';
+import { closest } from '../../src/cli/options/parse.ts';
 import { parseTime } from '../../src/cli/options/parse-time.ts';
-import { formatDuration, formatTime } from '../../src/cli/output/format-time.ts';
-import { truncateTo, widthOf } from '../../src/cli/output/width.ts';
+import { truncateTo, widthOf } from '../../src/cli/output/span.ts';
 
 /** In the local time zone, which commands use too. */
 const at = (day: number, hour: number, minute = 0) => new Date(2026, 11, day, hour, minute);

@@ -1,5 +1,5 @@
-import type { ExitCode } from '../cli-error.ts';
-import type { OptionValues, Options } from '../options/option.ts';
+import { usageError, type ExitCode } from '../cli-error.ts';
+import type { Options, OptionValues } from '../options/option.ts';
 import type { Connected } from '../orm/connect.ts';
 import type { Printer } from '../output/printer.ts';
 import type { Terminal } from '../terminal.ts';
@@ -31,4 +31,22 @@ export interface Invocation extends Connected {
   readonly isJson: boolean;
   /** Opens a writable connection to the same database, for a command that may need one. It is closed automatically. */
   readonly connectWritable: () => Promise<Connected>;
+}
+
+/** Rejects extra positional arguments. Ignoring one would make the command do more than intended. @throws CliError */
+export function rejectExtraArgs({ args }: Pick<Invocation, 'args'>, advice = ''): void {
+  if (args.length > 0) {
+    throw usageError(`Unexpected argument "${args[0]}". ${advice}`.trim());
+  }
+}
+
+/** Returns the only positional argument. @throws CliError */
+export function singleArg({ args }: Pick<Invocation, 'args'>, what: string): string {
+  const [word, ...others] = args;
+  if (word === undefined) {
+    throw usageError(`Missing argument: ${what}.`);
+  }
+  rejectExtraArgs({ args: others }, `This command takes one ${what}.`);
+
+  return word;
 }

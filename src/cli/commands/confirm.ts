@@ -1,6 +1,6 @@
 import { CliError, exitCodes } from '../cli-error.ts';
 import type { Invocation } from './command.ts';
-import { shellQuote } from '../output/shell-quote.ts';
+import { shellQuote } from '../output/format.ts';
 
 /**
  * The impact of a command. `one`: one job or message. `settings`: a queue or a recurring job, and so all its jobs.

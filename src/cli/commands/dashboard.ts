@@ -1,12 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { exitCodes, usageError } from '../cli-error.ts';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { CliError, exitCodes, usageError } from '../cli-error.ts';
+import { databaseLabel } from '../output/format.ts';
+import { styled, textOf } from '../output/span.ts';
+import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { isSharedDatabase } from './confirm.ts';
-import { textOf } from '../output/span.ts';
-import { databaseLabel } from '../output/database-label.ts';
-import { styled } from '../output/span.ts';
-import { listen } from './dashboard-server.ts';
-import type { Invocation, Command } from './command.ts';
-import { rejectExtraArgs } from './positional-args.ts';
 
 const defaultPort = 4747;
 
@@ -67,4 +65,61 @@ function untilAborted(signal: AbortSignal): Promise<void> {
     }
     signal.addEventListener('abort', () => resolve(), { once: true });
   });
+}
+
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+
+interface Listening {
+  readonly port: number;
+  readonly close: () => Promise<void>;
+}
+
+/**
+ * Serves one path on the loopback interface, on the first free port in `ports`. The path is a secret that keeps out
+ * other local users, and the `Host` check prevents DNS rebinding. A wrong path or host gets a 404.
+ */
+async function listen(ports: readonly number[], path: string, handle: RequestHandler): Promise<Listening> {
+  let port = 0;
+  const server = createServer((request, response) => {
+    const [pathname] = (request.url ?? '').split('?');
+    const isAllowed =
+      pathname === path && [`127.0.0.1:${port}`, `localhost:${port}`].includes(request.headers.host ?? '');
+    if (isAllowed) {
+      void handle(request, response);
+    } else {
+      response.writeHead(404).end();
+    }
+  });
+  port = await listenOnFirstFreePort(server, ports);
+
+  return {
+    port,
+    close: () => {
+      const closed = new Promise<void>(resolve => server.close(() => resolve()));
+      server.closeAllConnections();
+      return closed;
+    },
+  };
+}
+
+async function listenOnFirstFreePort(server: Server, ports: readonly number[]): Promise<number> {
+  for (const port of ports) {
+    const address = await new Promise<ReturnType<Server['address']>>((resolve, reject) => {
+      const onError = (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(null) : reject(error));
+      server.once('error', onError);
+      server.listen(port, '127.0.0.1', () => {
+        server.off('error', onError);
+        resolve(server.address());
+      });
+    });
+    if (address !== null && typeof address === 'object') {
+      return address.port;
+    }
+  }
+
+  throw new CliError(
+    'PORT_IN_USE',
+    exitCodes.problemFound,
+    `Port ${ports.join(', ')} is in use. Choose another port, for example --port 4800.`,
+  );
 }

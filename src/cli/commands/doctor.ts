@@ -1,22 +1,17 @@
 import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
-import { staleReceipts } from '../doctor/inbox.ts';
+import { expiredLeases, staleReceipts, unhandledJobs } from '../doctor/workers.ts';
 import { duplicatePackages, ormPatches } from '../doctor/installation.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
-import { pooler } from '../doctor/pooler.ts';
-import { clock, connections, settings, standby } from '../doctor/server.ts';
+import { clock, connections, deadRows, pooler, settings, standby, vacuum } from '../doctor/postgresql.ts';
 import { journal, integrity } from '../doctor/sqlite.ts';
 import { indexes, privileges, rowSecurity, tables } from '../doctor/tables.ts';
-import { deadRows, vacuum } from '../doctor/vacuum.ts';
-import { expiredLeases, unhandledJobs } from '../doctor/executors.ts';
 import { databaseErrorMessage } from '../orm/database-error-message.ts';
-import { formatCount } from '../output/format-count.ts';
-import { databaseLabel } from '../output/database-label.ts';
+import { databaseLabel, formatCount } from '../output/format.ts';
 import { styled } from '../output/span.ts';
 import { packageVersion } from '../version.ts';
-import type { Invocation, Command } from './command.ts';
-import { rejectExtraArgs } from './positional-args.ts';
+import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 
 const checks: readonly Check[] = [
   duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,

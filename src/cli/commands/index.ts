@@ -1,14 +1,11 @@
-import { changes } from './changes/all-changes.ts';
-import { commandFor } from './changes/change-command.ts';
-import { reschedule } from './changes/reschedule.ts';
+import { changes } from './changes.ts';
+import { commandFor, reschedule } from './change-jobs.ts';
 import type { Command } from './command.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
-import { find } from './find.ts';
+import { find, list } from './list.ts';
 import { limitCommands } from './limits.ts';
-import { list } from './list.ts';
-import { messageCommands } from './message-changes.ts';
-import { messages } from './messages.ts';
+import { messageCommands, messages } from './messages.ts';
 import { queueCommands } from './queues.ts';
 import { recurringCommands } from './recurring.ts';
 import { show } from './show.ts';

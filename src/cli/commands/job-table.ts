@@ -2,7 +2,7 @@ import type { JobSnapshot, JobState } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
-import { formatTime } from '../output/format-time.ts';
+import { formatTime } from '../output/format.ts';
 
 export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,

@@ -2,14 +2,11 @@ import { formatRate, limitRules, parseConcurrency, parseRate } from '../../core/
 import type { LimitKeyStatus } from '../../index.ts';
 import { exitCodes, usageError } from '../cli-error.ts';
 import type { OptionValues } from '../options/option.ts';
-import { databaseLabel } from '../output/database-label.ts';
-import { formatCount, formatNumber } from '../output/format-count.ts';
-import { shellQuote } from '../output/shell-quote.ts';
+import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import type { Cell, Column, Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
-import type { Command, Invocation } from './command.ts';
+import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
 import { confirm } from './confirm.ts';
-import { printLimitKeys } from './limit-table.ts';
-import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const pageSize = 100;
 
@@ -190,4 +187,47 @@ async function changeKey(
   }
 
   return exitCodes.ok;
+}
+
+const columns: readonly Column[] = [
+  { title: 'LIMIT KEY' },
+  { title: 'RUNNING', align: 'right' },
+  { title: 'RATE', align: 'right' },
+  { title: '' },
+];
+
+/** Prints a table of limit keys. They are quoted for the shell, so that they can be pasted into a command. */
+function printLimitKeys(stdout: Printer, keys: readonly LimitKeyStatus[], now: number): void {
+  stdout.table(
+    columns,
+    keys.map(status => rowOf(status, now)),
+  );
+}
+
+function rowOf(status: LimitKeyStatus, now: number): readonly Cell[] {
+  const { key, running, limit, isPaused } = status;
+  const state = stateOf(status, now);
+
+  return [
+    shellQuote(key),
+    `${formatNumber(running)}${limit.concurrency === null ? '' : ` of ${formatNumber(limit.concurrency)}`}`,
+    limit.rate === null ? '' : formatRate(limit.rate),
+    isPaused ? styled('yellow', state) : state,
+  ];
+}
+
+function stateOf(status: LimitKeyStatus, now: number): string {
+  const { isPaused, override, full, nextStartAt, limit, changedBy, updatedAt } = status;
+  const settings = [isPaused && 'paused', override !== null && 'overridden'].filter(Boolean).join(', ');
+  const by = changedBy === null ? '' : ` by ${changedBy}`;
+
+  return [
+    settings,
+    full !== null && `at ${full} limit`,
+    nextStartAt !== null && !isPaused && `next start ${formatTime(nextStartAt, now)}`,
+    limit.ordered && 'ordered',
+    settings !== '' && updatedAt !== null && `changed${by} ${formatDuration(now - updatedAt.getTime())} ago`,
+  ]
+    .filter(Boolean)
+    .join(', ');
 }

@@ -1,15 +1,13 @@
+import { findByTypedId } from '../../core/input/search.ts';
+import type { JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
-import { filterOptions, areAllFinished, explainExactNames, jobFilterOf, limitOf } from '../options/job-filter.ts';
-import { formatCount } from '../output/format-count.ts';
-import { databaseLabel } from '../output/database-label.ts';
+import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
+import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
 import { styled } from '../output/span.ts';
-import { formatTime } from '../output/format-time.ts';
-import type { Invocation, Command } from './command.ts';
-import { groupOption, withGroup } from './failure-group.ts';
+import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
+import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
 import { jobColumns, jobRow, withMaskedError } from './job-table.ts';
 import { withBatch } from './locate-job.ts';
-import { jobsMatching, type Matching } from './matching-jobs.ts';
-import { rejectExtraArgs } from './positional-args.ts';
 
 const defaultLimit = 50;
 
@@ -34,7 +32,7 @@ export const list: Command = {
   },
 };
 
-export function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching): void {
+function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching): void {
   const { stdout, terminal, isJson } = invocation;
   if (isJson) {
     stdout.json({ jobs: jobs.map(job => withMaskedError(job)), next, searchedTo });
@@ -60,4 +58,52 @@ export function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Ma
   } else if (next !== null) {
     stdout.line(styled('dim', 'More jobs match. Raise the limit, for example --limit 1000.'));
   }
+}
+
+export const find: Command = {
+  name: 'find',
+  args: 'TEXT',
+  summary: 'Finds a job by ID, or searches the IDs, metadata, errors and payloads of recent jobs.',
+  options: {},
+  examples: ['find order-77:charge', 'find ECONNREFUSED'],
+  isReadOnly: true,
+  run: async invocation => {
+    const text = singleArg(invocation, 'search text');
+    const found = await foundBy(invocation.jobs, text);
+
+    printJobs(invocation, found);
+    return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
+  },
+};
+
+async function foundBy(jobs: Jobs, text: string): Promise<Matching> {
+  const withId = await findByTypedId(text, id => jobs.admin.find(id));
+  return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : jobs.admin.list({ text });
+}
+
+type Matching = JobPage;
+
+const pageSize = 200;
+/**
+ * Bounds the search time: gives up after this many `admin.list()` calls that hit their scan limit (10,000 jobs, or
+ * 2,000 on SQLite) before filling a page.
+ */
+const maxSearches = 10;
+
+/** Collects up to `limit` matching jobs into one page. */
+async function jobsMatching(jobs: Jobs, filter: Selection, order: JobOrder, limit: number): Promise<Matching> {
+  const found: JobSnapshot[] = [];
+  let page: JobPage | undefined;
+  for (let searches = 0; searches < maxSearches && found.length < limit && page?.next !== null;) {
+    const cursor = page?.next;
+    page = await listSelected(jobs, filter, {
+      limit: Math.min(pageSize, limit - found.length),
+      ...(order !== 'created' && { order }),
+      ...(cursor !== undefined && { cursor }),
+    });
+    found.push(...page.jobs);
+    searches += page.searchedTo === null ? 0 : 1;
+  }
+
+  return { jobs: found, next: page?.next ?? null, searchedTo: page?.searchedTo ?? null };
 }

@@ -1,7 +1,7 @@
 import { findByTypedId } from '../../core/input/search.ts';
 import type { JobFilter, JobSnapshot, Jobs } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
-import { shellQuote } from '../output/shell-quote.ts';
+import { shellQuote } from '../output/format.ts';
 import type { Invocation } from './command.ts';
 
 /**

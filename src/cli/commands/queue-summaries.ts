@@ -1,8 +1,7 @@
 import type { Jobs, Lane, QueueLag, QueueSettings } from '../../index.ts';
-import { formatNumber } from '../output/format-count.ts';
+import { formatDuration, formatNumber } from '../output/format.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
-import { formatDuration } from '../output/format-time.ts';
 
 /** A queue's job counts, lag and settings: one row of the queue table. */
 export interface QueueSummary {

@@ -1,13 +1,11 @@
 import type { QueueLoad } from '../../index.ts';
 import { exitCodes, usageError } from '../cli-error.ts';
 import { confirm } from './confirm.ts';
-import { closest } from '../options/closest.ts';
-import { formatCount, formatNumber } from '../output/format-count.ts';
-import { databaseLabel } from '../output/database-label.ts';
+import { closest } from '../options/parse.ts';
+import { databaseLabel, formatCount, formatNumber } from '../output/format.ts';
 import { styled } from '../output/span.ts';
-import type { Invocation, Command } from './command.ts';
+import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
 import { queueColumns, queueSummaries, queueRow, servedQueues } from './queue-summaries.ts';
-import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const list: Command = {
   name: 'queues',

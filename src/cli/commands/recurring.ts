@@ -2,14 +2,10 @@ import type { Jobs, RecurringControl, RecurringSnapshot } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { confirm, type Impact } from './confirm.ts';
 import { filterOptions } from '../options/job-filter.ts';
-import { formatCount } from '../output/format-count.ts';
-import { databaseLabel } from '../output/database-label.ts';
-import { shellQuote } from '../output/shell-quote.ts';
+import { databaseLabel, formatCount, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
-import { formatTime } from '../output/format-time.ts';
-import type { Command } from './command.ts';
+import { rejectExtraArgs, singleArg, type Command } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
-import { rejectExtraArgs, singleArg } from './positional-args.ts';
 
 const options = { scope: filterOptions.scope! };
 

@@ -14,14 +14,11 @@ import type {
 } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
-import { databaseLabel } from '../output/database-label.ts';
-import { shellQuote } from '../output/shell-quote.ts';
+import { databaseLabel, formatDuration, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
-import { formatDuration, formatTime } from '../output/format-time.ts';
-import type { Invocation, Command } from './command.ts';
+import { singleArg, type Command, type Invocation } from './command.ts';
 import { nameOf, stateOf, withMaskedError } from './job-table.ts';
 import { requireJob } from './locate-job.ts';
-import { singleArg } from './positional-args.ts';
 import { printSteps } from './step-table.ts';
 
 const redact = 'secrets';

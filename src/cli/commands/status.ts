@@ -2,17 +2,13 @@ import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
-import { formatCount, formatNumber } from '../output/format-count.ts';
-import { databaseLabel } from '../output/database-label.ts';
+import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import type { Cell } from '../output/printer.ts';
-import { shellQuote } from '../output/shell-quote.ts';
 import { styled } from '../output/span.ts';
-import { formatDuration, formatTime } from '../output/format-time.ts';
-import type { Invocation, Command } from './command.ts';
+import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { groupKey } from './failure-group.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
-import { rejectExtraArgs } from './positional-args.ts';
 
 const maxGroups = 5;
 

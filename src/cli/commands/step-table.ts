@@ -2,11 +2,8 @@ import { kindText, stepProgressText, stepStateText } from '../../dashboard/compo
 import { maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job-steps.ts';
 import type { StepRedactor } from '../../dashboard/redaction/step-redactor.ts';
 import type { JobKey, StepSnapshot } from '../../index.ts';
-import { formatNumber } from '../output/format-count.ts';
-import { formatTime } from '../output/format-time.ts';
-import { shellQuote } from '../output/shell-quote.ts';
-import { styled } from '../output/span.ts';
-import { truncateTo } from '../output/width.ts';
+import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import { styled, truncateTo } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
 /** Prints a job's newest steps, oldest first, with the start of each value. */

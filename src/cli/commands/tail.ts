@@ -1,12 +1,10 @@
 import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, jobFilterOf } from '../options/job-filter.ts';
-import { databaseLabel } from '../output/database-label.ts';
+import { databaseLabel, formatTime } from '../output/format.ts';
 import { styled, type Span } from '../output/span.ts';
-import { formatTime } from '../output/format-time.ts';
-import type { Invocation, Command } from './command.ts';
+import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { nameOf, stateOf, withMaskedError } from './job-table.ts';
-import { rejectExtraArgs } from './positional-args.ts';
 
 const { limit: _, before: __, 'batch-of': ___, since, ...filters } = filterOptions;
 const pollIntervalMs = 1000;

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { missingPatches } from '../../adapter/patches/missing-patches.ts';
-import { resolvePackage } from '../orm/find-configuration.ts';
+import { resolvePackage } from '../orm/configuration.ts';
 import type { Check, Finding } from './check.ts';
 
 /** Two copies of a package don't recognize each other's entities and error classes. */

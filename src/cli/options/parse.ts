@@ -1,9 +1,7 @@
 import { parseArgs } from 'node:util';
 import { usageError } from '../cli-error.ts';
 import type { Command } from '../commands/command.ts';
-import { closest } from './closest.ts';
 import { commonOptions, OptionValues, type Options } from './option.ts';
-import { commandSuggestions } from './command-suggestions.ts';
 
 export interface Parsed {
   /** Null if no command was given, as in a bare `--help`. */
@@ -86,4 +84,91 @@ function checkOption(
   if (option.value !== undefined && (value === undefined || (!isInline && value.startsWith('--')))) {
     throw usageError(`${rawName} requires a value: ${rawName} ${option.value}`);
   }
+}
+
+/** Maps the command names of other tools to ours, for "Did you mean" suggestions. */
+const commandSuggestions: Readonly<Record<string, string>> = {
+  'run-again': 'retry',
+  rerun: 'retry',
+  requeue: 'retry',
+  restart: 'retry',
+  replay: 'retry',
+  complete: 'mark-succeeded',
+  finish: 'mark-succeeded',
+  succeed: 'mark-succeeded',
+  delete: 'purge',
+  remove: 'purge',
+  rm: 'purge',
+  clean: 'purge',
+  clear: 'purge',
+  stop: 'cancel',
+  kill: 'cancel',
+  abort: 'cancel',
+  discard: 'cancel',
+  delay: 'reschedule',
+  postpone: 'reschedule',
+  promote: 'run-now',
+  ls: 'list',
+  jobs: 'list',
+  failed: 'list --state failed',
+  dead: 'list --state failed',
+  get: 'show',
+  info: 'show',
+  inspect: 'show',
+  why: 'show',
+  search: 'find',
+  grep: 'find',
+  unpause: 'resume',
+  continue: 'resume',
+  health: 'status',
+  stats: 'status',
+  log: 'tail',
+  logs: 'tail',
+  watch: 'tail',
+  follow: 'tail',
+  check: 'doctor',
+  ui: 'dashboard',
+  web: 'dashboard',
+  studio: 'dashboard',
+  cron: 'recurring',
+  schedule: 'recurring',
+  schedules: 'recurring',
+  outbox: 'messages',
+  inbox: 'messages',
+  concurrency: 'limit',
+  queue: 'queues',
+  keys: 'limits',
+  'rate-limit': 'limits set',
+  throttle: 'limits set',
+};
+
+/** The name that was probably meant, or undefined if none is similar. */
+export function closest(typed: string, names: readonly string[]): string | undefined {
+  const [best] = names
+    .map(name => ({ name, edits: editsBetween(typed.toLowerCase(), name.toLowerCase()) }))
+    .sort((a, b) => a.edits - b.edits);
+
+  // A transposition counts as two edits.
+  const maxEdits = typed.length < 5 ? 1 : Math.max(2, Math.floor(typed.length / 3));
+
+  return best !== undefined && best.edits <= maxEdits ? best.name : undefined;
+}
+
+function editsBetween(typed: string, name: string): number {
+  return name.startsWith(typed) && typed.length > 2 ? 0 : editDistance(typed, name);
+}
+
+/** The Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let previous = Array.from({ length: b.length + 1 }, (_, index) => index);
+  for (let row = 1; row <= a.length; row++) {
+    const current = [row];
+    for (let column = 1; column <= b.length; column++) {
+      const replaced = previous[column - 1]! + (a[row - 1] === b[column - 1] ? 0 : 1);
+      current.push(Math.min(replaced, previous[column]! + 1, current[column - 1]! + 1));
+    }
+    previous = current;
+  }
+
+  return previous[b.length]!;
 }

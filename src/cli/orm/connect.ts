@@ -3,14 +3,8 @@ import os from 'node:os';
 import { databaseOf } from '../../entities/database-of.ts';
 import { Jobs, UnsupportedDriverError, type Logger } from '../../index.ts';
 import { mysqlDatabaseOf, postgresqlDatabaseOf, sqliteDatabaseOf, type Database } from './database.ts';
-import { findConfiguration } from './find-configuration.ts';
-import type { OrmSelector } from './orm-selector.ts';
-import { openMysql } from './open-mysql.ts';
-import { openPostgresql } from './open-postgresql.ts';
-import { openSqlite } from './open-sqlite.ts';
-import { noDatabase } from './open-orm.ts';
-import { cliOverrides } from './cli-overrides.ts';
-import { withoutStdout } from './intercept-console.ts';
+import { cliOverrides, findConfiguration, withoutStdout, type OrmSelector } from './configuration.ts';
+import { noDatabase, openMysql, openPostgresql, openSqlite } from './open-orm.ts';
 
 const dialects = {
   postgresql: { open: openPostgresql, describe: postgresqlDatabaseOf },

@@ -1,6 +1,5 @@
 import type { Output } from '../terminal.ts';
-import { truncateSpans, lineOf, widthOfSpans, type Span } from './span.ts';
-import { terminalSafeJson } from './control-characters.ts';
+import { lineOf, terminalSafeJson, truncateSpans, widthOfSpans, type Span } from './span.ts';
 
 export type Cell = Span | readonly Span[];
 

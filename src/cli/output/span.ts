@@ -1,9 +1,7 @@
 import { styleText } from 'node:util';
 import type { Output } from '../terminal.ts';
-import { escapeControlCharacters } from './control-characters.ts';
-import { truncateTo, widthOf } from './width.ts';
 
-export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
+type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green' | 'cyan';
 
 /** A piece of a line. Control characters in its text are escaped, so only styles produce ANSI sequences. */
 export type Span = string | { readonly text: string; readonly style: Style };
@@ -44,3 +42,62 @@ export function lineOf(spans: readonly Span[], { hasColors }: Output): string {
 
 /** Skips Node's own color detection, because `hasColors` has already decided. */
 const forced = { validateStream: false } as const;
+
+const characters = new Intl.Segmenter('en', { granularity: 'grapheme' });
+/** East Asian characters and emoji are two columns wide. */
+const wide =
+  /^(?:\p{Emoji_Presentation}|[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}])/u;
+const ascii = /^[\x20-\x7e]*$/;
+
+/** The display width of a string, in terminal columns. */
+export function widthOf(text: string): number {
+  if (ascii.test(text)) {
+    return text.length;
+  }
+
+  return [...characters.segment(text)].reduce((sum, { segment }) => sum + (wide.test(segment) ? 2 : 1), 0);
+}
+
+/** Truncates a string to a display width of `columns`, ending it with `…`. */
+export function truncateTo(text: string, columns: number): string {
+  if (widthOf(text) <= columns) {
+    return text;
+  }
+
+  let kept = '';
+  let width = 0;
+  for (const { segment } of characters.segment(text)) {
+    width += widthOf(segment);
+    if (width > columns - 1) {
+      break;
+    }
+    kept += segment;
+  }
+
+  return columns < 1 ? '' : `${kept}…`;
+}
+
+/**
+ * Control characters, including bidirectional and invisible ones, and lone surrogates. A stored string may contain any
+ * of them, and a terminal would interpret them.
+ */
+export const controlCharacters = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
+const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
+
+/** Escapes control characters (`\u001b`), so that an untrusted string prints safely on one line. */
+export function escapeControlCharacters(text: string): string {
+  return text.replace(controlCharacters, character => shortEscapes[character] ?? escaped(character));
+}
+
+/** Serializes a value as JSON that is safe to print on a terminal and parses back to the same value. */
+export function terminalSafeJson(value: unknown, space?: number): string {
+  const text = JSON.stringify(value, null, space);
+  // Any raw line feed is formatting, because `stringify` has already escaped those inside strings.
+  return text.replace(controlCharacters, character => (character === '\n' ? character : escaped(character)));
+}
+
+function escaped(character: string): string {
+  return Array.from({ length: character.length }, (_, index) => {
+    return `\\u${character.charCodeAt(index).toString(16).padStart(4, '0')}`;
+  }).join('');
+}

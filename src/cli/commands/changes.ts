@@ -1,19 +1,19 @@
-import { pendingMembers, stepsOf } from '../../../dashboard/queries/job-steps.ts';
+import { pendingMembers, stepsOf } from '../../dashboard/queries/job-steps.ts';
 import {
   activeStates,
   finishedStates,
-  type BulkOptions,
   type BulkAnswer,
+  type BulkOptions,
   type JobKey,
   type Jobs,
   type ScopedJobs,
-} from '../../../index.ts';
-import { usageError } from '../../cli-error.ts';
-import type { OptionValues, Options } from '../../options/option.ts';
-import { formatCount } from '../../output/format-count.ts';
-import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from '../failure-group.ts';
-import { batchArgs } from '../step-table.ts';
-import type { Change } from './change.ts';
+} from '../../index.ts';
+import { usageError } from '../cli-error.ts';
+import type { Options, OptionValues } from '../options/option.ts';
+import { formatCount } from '../output/format.ts';
+import type { Change } from './change-jobs.ts';
+import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from './failure-group.ts';
+import { batchArgs } from './step-table.ts';
 
 const notFound = { not_found: 'was not found' };
 const requeueResults = {

@@ -1,0 +1,427 @@
+import {
+  activeStates,
+  type BulkAnswer,
+  type BulkOptions,
+  type JobFilter,
+  type JobKey,
+  type Jobs,
+  type JobSnapshot,
+  type JobState,
+  type ScopedJobs,
+} from '../../index.ts';
+import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
+import { explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
+import type { Options, OptionValues } from '../options/option.ts';
+import { parseTime } from '../options/parse-time.ts';
+import { databaseLabel, formatCount, formatNumber, formatTime } from '../output/format.ts';
+import { styled } from '../output/span.ts';
+import type { Command, Invocation } from './command.ts';
+import { confirm, notConfirmed, type Impact } from './confirm.ts';
+import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
+import { jobColumns, jobRow } from './job-table.ts';
+import { locateJob, withBatch } from './locate-job.ts';
+
+/** An operator action on jobs, which are selected by id or by a filter. */
+export interface Change {
+  readonly name: string;
+  readonly summary: string;
+  readonly options: Options;
+  readonly examples: readonly string[];
+  /** Whether the action deletes the jobs. @default false */
+  readonly deletes?: boolean;
+  /** The states of the jobs that it can change. */
+  readonly states: readonly JobState[];
+  /** The subset of `states` that is used without `--state`. @default all */
+  readonly defaultStates?: readonly JobState[];
+  /** Follows the job count in the line that is printed before confirmation, such as `would be retried`. */
+  readonly previewText: string;
+  /** Changes one job, and returns a key of `resultTexts`. */
+  readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
+  /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
+  readonly resultTexts: Readonly<Record<string, string>>;
+  /** A line to print after a job was changed by id, such as a command to run next; null for none. */
+  readonly adviceFor?: (jobs: Jobs, key: JobKey) => Promise<string | null>;
+  /** Changes all matching jobs. */
+  readonly changeMany: (
+    jobs: Jobs,
+    filter: Selection,
+    options: BulkOptions,
+    values: OptionValues,
+  ) => Promise<BulkAnswer>;
+  /** Follows the number of changed jobs in the last line of output, such as `queued`. */
+  readonly doneText: string;
+  /** Follows the number of matching jobs that can't be changed, in the preview. @default nothing is printed */
+  readonly skippedText?: string;
+}
+
+interface ChangeContext {
+  readonly actor: string;
+  readonly values: OptionValues;
+}
+
+function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean): Impact {
+  return deletes ? 'delete' : isMany ? 'many' : 'one';
+}
+
+/** Applies a change to each job that is given by id, and prints each result. */
+async function changeByIds(
+  invocation: Invocation,
+  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor'>,
+  askConfirmation: () => Promise<void>,
+): Promise<ExitCode> {
+  const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
+  const ids = [...new Set(args)];
+  const found = new Map<string, JobSnapshot | null>();
+  for (const id of ids) {
+    const job = await locateJob(jobs, id, values.text('scope'));
+    found.set(job?.id ?? id, job);
+  }
+
+  const previewOutput = isJson ? stderr : stdout;
+  previewOutput.line(databaseLabel(invocation));
+  if (ids.length > 1) {
+    previewOutput.table(
+      jobColumns,
+      [...found.values()].flatMap(job => (job === null ? [] : [jobRow(job, terminal.now())])),
+    );
+  }
+  if ([...found.values()].some(job => job !== null)) {
+    await askConfirmation();
+  }
+
+  const results = [];
+  for (const [id, job] of found) {
+    const context = { actor: terminal.actor, values };
+    const { result, dependents } = await countingDependents(jobs, id, async () =>
+      job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
+    );
+    results.push({ id, scope: job?.scope ?? null, answer: result });
+    if (!isJson) {
+      stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
+      if (dependents > 0) {
+        stdout.line(styled('green', '✓ '), `${formatCount(dependents, 'dependent job')} requeued`);
+      }
+      const advice = job && (await change.adviceFor?.(jobs, job));
+      if (advice) {
+        stdout.line('  ', advice);
+      }
+    }
+  }
+  if (isJson) {
+    stdout.json({ jobs: results });
+  }
+
+  return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
+}
+
+/** Counts the jobs that `--children` requeues by their events, because a change's result describes only the job `id`. */
+async function countingDependents({ events }: Jobs, id: string, change: () => Promise<string>) {
+  let dependents = 0;
+  const unsubscribe = events.subscribe(event => {
+    if ((event.event === 'job_retried' || event.event === 'job_resurrected') && event.id !== id) dependents++;
+  });
+  const result = await change().finally(unsubscribe);
+
+  return { result, dependents };
+}
+
+function isSuccess({ resultTexts }: Pick<Change, 'resultTexts'>, result: string): boolean {
+  return resultTexts[result]?.startsWith('✓') ?? false;
+}
+
+function resultLine(id: string, text: string) {
+  return text.startsWith('✓ ')
+    ? [styled('green', '✓ '), `${id} ${text.slice(2)}`]
+    : [styled('red', '✗ '), `${id} ${text}`];
+}
+
+const sampleSize = 3;
+
+/** Prints the count and a sample of the matching jobs, then changes only those that matched at that time. */
+async function changeMatching(
+  invocation: Invocation,
+  change: Change,
+  askConfirmation: () => Promise<void>,
+): Promise<ExitCode> {
+  const { stdout, stderr, isJson, values, terminal } = invocation;
+  const now = terminal.now();
+  const typed = await withBatch(invocation, filterOf(invocation, change, now));
+  const limit = limitOf(values) ?? Infinity;
+  const filter = await withGroup(invocation, asOf(now, typed));
+  const previewOutput = isJson ? stderr : stdout;
+
+  // From here on, Ctrl+C stops the command between two batches.
+  const interrupted = terminal.untilInterrupted();
+  const { count: preview, isMore, skipped, examined } = await previewOf(invocation, change, filter, limit);
+  if (interrupted.aborted) {
+    throw notConfirmed('Nothing was changed.');
+  }
+  const subject = formatCount(preview, `${statesText(filter.states!)} job`, isMore);
+  const hasSkipped = change.skippedText !== undefined && skipped > 0;
+  previewOutput.line(
+    databaseLabel(invocation),
+    `: ${subject}${describeFilter(typed, values.text('group'), now)}${preview === 0 && !hasSkipped ? '' : ` ${change.previewText}`}.`,
+  );
+  if (hasSkipped) {
+    const among = examined === null ? '' : ` of the newest ${formatNumber(examined)}`;
+    previewOutput.line(
+      `${formatCount(skipped, preview === 0 || examined !== null ? 'job' : 'other job')}${among} ${change.skippedText}.`,
+    );
+  }
+  if (preview > 0) {
+    const { jobs } = await listSelected(invocation.jobs, filter, { limit: Math.min(sampleSize, preview) });
+    previewOutput.table(
+      jobColumns,
+      jobs.map(job => jobRow(job, now)),
+    );
+    if (preview > jobs.length) {
+      previewOutput.line(`… and ${isMore ? 'many' : formatNumber(preview - jobs.length)} more`);
+    }
+    await askConfirmation();
+  } else if (skipped === 0) {
+    explainExactNames(values, stderr);
+  }
+
+  const { result, isStopped } =
+    preview === 0
+      ? { result: { matched: skipped, affected: 0 }, isStopped: false }
+      : await changeUpTo(invocation, change, filter, { limit, interrupted });
+  if (isJson) {
+    stdout.json({ ...result, ...(isStopped && { isStopped }) });
+  } else if (preview > 0) {
+    stdout.line(
+      `${formatCount(result.affected, 'job')} ${change.doneText}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
+    );
+  }
+
+  return isStopped || ((preview > 0 || hasSkipped) && result.affected === 0) ? exitCodes.problemFound : exitCodes.ok;
+}
+
+/**
+ * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
+ */
+function filterOf({ values }: Invocation, { name, states, defaultStates = states }: Change, now: number): JobFilter {
+  const filter = jobFilterOf(values, now, defaultStates);
+  const impossible = filter.states!.find(state => !states.includes(state));
+  if (impossible !== undefined) {
+    throw usageError(`Invalid --state "${impossible}" for \`${name}\`. Use one of: ${states.join(', ')}.`);
+  }
+
+  return filter;
+}
+
+/**
+ * Limits a filter to the jobs that match at `now`. A job that fails later wasn't in the preview that the user
+ * confirmed.
+ */
+function asOf(now: number, filter: JobFilter): JobFilter {
+  const capped = (before?: Date) => new Date(Math.min(before?.getTime() ?? Infinity, now + 1));
+  const isFinished = filter.states!.every(state => !(activeStates as readonly JobState[]).includes(state));
+
+  return {
+    ...filter,
+    createdBefore: capped(filter.createdBefore),
+    ...(isFinished && { finishedBefore: capped(filter.finishedBefore) }),
+  };
+}
+
+/** Formats the states for the preview line: `failed or interrupted`, or `unfinished` for all active states. */
+function statesText(states: readonly JobState[]): string {
+  return states.length === activeStates.length && activeStates.every(state => states.includes(state))
+    ? 'unfinished'
+    : states.join(' or ');
+}
+
+async function changeUpTo(
+  { jobs, values, terminal }: Invocation,
+  change: Change,
+  filter: Selection,
+  { limit, interrupted }: { readonly limit: number; readonly interrupted: AbortSignal },
+): Promise<BulkRun> {
+  const printProgress = ({ affected }: BulkAnswer) => {
+    if (terminal.err.columns !== null) {
+      terminal.err.write(`\r${formatNumber(affected)}`);
+    }
+  };
+
+  const total = { matched: 0, affected: 0 };
+  for (;;) {
+    // The `limit` of a bulk call is at most 1,000, or `'all'`.
+    const left = limit - total.affected;
+    const { result, isStopped } = await runUntilStopped(
+      onProgress => {
+        const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
+        return change.changeMany(jobs, filter, { ...options, onProgress }, values);
+      },
+      progress => {
+        printProgress({ ...progress, affected: total.affected + progress.affected });
+        return interrupted.aborted;
+      },
+    );
+    total.matched += result.matched;
+    total.affected += result.affected;
+    if (isStopped || left === Infinity || result.affected === 0 || total.affected >= limit) {
+      if (terminal.err.columns !== null) {
+        terminal.err.write('\r\x1b[K');
+      }
+      return { result: total, isStopped };
+    }
+  }
+}
+
+/** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
+function describeFilter(filter: JobFilter, group: string | undefined, now: number): string {
+  const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
+  const { createdBefore, finishedBefore, batchOf } = filter;
+  const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
+
+  return [
+    names && ` named ${names.join(', ')}`,
+    batchOf !== undefined && ` in the batches of ${batchOf}`,
+    queues && ` in queue ${queues.join(', ')}`,
+    scope !== undefined && (scope === '' ? ' without a scope' : ` in scope ${scope}`),
+    reasons && ` with reason ${reasons.join(', ')}`,
+    labels.length > 0 && ` with metadata ${labels.join(', ')}`,
+    text !== undefined && ` containing "${text}"`,
+    group !== undefined && ` in failure group ${group}`,
+    createdFrom && `, created since ${formatTime(createdFrom, now)}`,
+    finishedFrom && `, finished since ${formatTime(finishedFrom, now)}`,
+    createdBefore && `, created before ${formatTime(createdBefore, now)}`,
+    finishedBefore && `, finished before ${formatTime(finishedBefore, now)}`,
+  ]
+    .filter(part => typeof part === 'string')
+    .join('');
+}
+
+/** The dry run of the change stops after this many jobs. Beyond that, the preview only counts the matching jobs. */
+const maxExamined = 1000;
+
+interface Preview {
+  /** How many jobs would be changed. */
+  readonly count: number;
+  /** Whether there are more than were counted. */
+  readonly isMore: boolean;
+  /** How many matching jobs would be skipped. */
+  readonly skipped: number;
+  /** How many of the newest jobs were examined to count `skipped`; null if all were. */
+  readonly examined: number | null;
+}
+
+/** Counts the jobs that would be changed. Its cost is bounded: `admin.count()` stops at 10,000 jobs. */
+async function previewOf(
+  { jobs, values }: Invocation,
+  change: Change,
+  filter: Selection,
+  limit: number,
+): Promise<Preview> {
+  const { result, isStopped } = await runUntilStopped(
+    onProgress => change.changeMany(jobs, filter, { limit: 'all', preview: true, onProgress }, values),
+    ({ matched }) => matched >= maxExamined,
+  );
+  const skipped = result.matched - result.affected;
+  // The database can't count a group.
+  const { count, isMore } =
+    isStopped && filter.group === undefined
+      ? await jobs.admin.count(filter)
+      : { count: isStopped ? result.matched : result.affected, isMore: isStopped };
+
+  const examined = isStopped ? result.matched : null;
+
+  return { count: Math.min(count, limit), isMore: isMore && count < limit, skipped, examined };
+}
+
+interface BulkRun {
+  /** How many jobs were matched and changed until the bulk call finished or was stopped. */
+  readonly result: BulkAnswer;
+  readonly isStopped: boolean;
+}
+
+/** Runs a bulk call until it finishes or `shouldStop` is true. Throwing from `onProgress` stops it after that batch. */
+async function runUntilStopped(
+  run: (onProgress: (progress: BulkAnswer) => void) => Promise<BulkAnswer>,
+  shouldStop: (progress: BulkAnswer) => boolean,
+): Promise<BulkRun> {
+  const stopSignal = new Error('enough');
+  let last: BulkAnswer = { matched: 0, affected: 0 };
+
+  try {
+    const result = await run(progress => {
+      last = progress;
+      if (shouldStop(progress)) {
+        throw stopSignal;
+      }
+    });
+    return { result, isStopped: false };
+  } catch (error) {
+    if (error !== stopSignal) {
+      throw error;
+    }
+    return { result: last, isStopped: true };
+  }
+}
+
+/** Creates a command that takes ids or the filters of `list`, so it can act on exactly what `list` shows. */
+export function commandFor(change: Change): Command {
+  const { name, summary, options, examples } = change;
+
+  return {
+    name,
+    args: '[ID…]',
+    summary,
+    options: { ...filterOptions, ...options },
+    examples,
+    isReadOnly: false,
+    run: async invocation => {
+      const isFiltered = Object.keys({ ...filterOptions, ...groupOption }).some(
+        option => invocation.values.has(option) && option !== 'scope',
+      );
+      if (invocation.values.has('redo') && invocation.args.length !== 1) {
+        throw usageError('--redo requires exactly one job ID, for example: resurrect order-77 --redo labels');
+      }
+      if (invocation.args.length > 0) {
+        if (isFiltered) {
+          throw usageError('Specify job IDs or filters, not both.');
+        }
+        return changeByIds(invocation, change, () => confirm(invocation, impactOf(change, invocation.args.length > 1)));
+      }
+      if (!isFiltered && !invocation.values.has('scope')) {
+        throw usageError(`Specify job IDs or the filters of \`list\`, for example: ${examples.at(-1)}`);
+      }
+
+      return changeMatching(invocation, change, () => confirm(invocation, impactOf(change, true)));
+    },
+  };
+}
+
+/** Takes only ids: `jobs.reschedule()` has no `onlyIf` with which to recheck a filter. */
+export const reschedule: Command = {
+  name: 'reschedule',
+  args: 'ID…',
+  summary: 'Changes when queued or awaiting jobs are due.',
+  options: {
+    at: { value: 'TIME', summary: 'The new time: 2h (from now), 13:40 (the next one) or 2026-12-24T09:00.' },
+    scope: filterOptions.scope!,
+  },
+  examples: ['reschedule order-77:reminder --at 2h', 'reschedule order-77:reminder --at 2026-12-24T09:00'],
+  isReadOnly: false,
+  run: async invocation => {
+    const { args, values, terminal } = invocation;
+    const time = values.text('at');
+    if (args.length === 0 || time === undefined) {
+      throw usageError(`Specify job IDs and --at, for example: ${reschedule.examples[0]}`);
+    }
+    const now = terminal.now();
+    const at = parseTime('at', time, now);
+    const resultTexts = {
+      rescheduled: at.getTime() > now ? `✓ is rescheduled to ${formatTime(at, now)}` : '✓ is rescheduled to now',
+      not_waiting: 'is running or has finished',
+      not_found: 'was not found',
+    };
+
+    return changeByIds(
+      invocation,
+      { changeOne: (jobs, id, { actor }) => jobs.reschedule(id, at, { actor }), resultTexts },
+      () => confirm(invocation, impactOf({}, args.length > 1)),
+    );
+  },
+};
