@@ -1,4 +1,4 @@
-import type { PageName } from './access/rules.ts';
+import type { PageName } from './access/access.ts';
 
 /** The query parameters of a dashboard URL. Null and undefined values are omitted. */
 export type Query = { readonly page: PageName } & Readonly<Record<string, string | number | null | undefined>>;

@@ -1,16 +1,16 @@
 import { describe, expect, test } from '@jest/globals';
-import { Access } from '../../src/dashboard/access/access.ts';
-import { AuthorizedJobs } from '../../src/dashboard/access/authorized-jobs.ts';
-import { pages } from '../../src/dashboard/pages/all-pages.ts';
-import type { DashboardAccess } from '../../src/dashboard/index.ts';
 import {
+  Access,
   actionRules,
   pageRules,
   permissions,
   type ActionName,
   type PageName,
   type Permission,
-} from '../../src/dashboard/access/rules.ts';
+} from '../../src/dashboard/access/access.ts';
+import { AuthorizedJobs } from '../../src/dashboard/access/authorized-jobs.ts';
+import { pages } from '../../src/dashboard/pages/all-pages.ts';
+import type { DashboardAccess } from '../../src/dashboard/index.ts';
 import { aClaim, aSubmission, useJobs } from '../support/builders.ts';
 import { failJob } from './support/failed-job.ts';
 import { everything, Visitor } from './support/visitor.ts';

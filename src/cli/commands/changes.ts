@@ -1,4 +1,4 @@
-import { pendingMembers, stepsOf } from '../../dashboard/queries/job-steps.ts';
+import { pendingMembers, stepsOf } from '../../dashboard/queries/job.ts';
 import {
   activeStates,
   finishedStates,

@@ -1,8 +1,7 @@
-import { stepsOf } from '../../dashboard/queries/job-steps.ts';
+import { stepsOf } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
-import { redactedResult } from '../../dashboard/redaction/redacted-result.ts';
+import { redactedResult, StepRedactor } from '../../dashboard/redaction/values.ts';
 import { redacted, withoutSecrets, type Redacted } from '../../dashboard/redaction/secrets.ts';
-import { StepRedactor } from '../../dashboard/redaction/step-redactor.ts';
 import type {
   AttemptSnapshot,
   AuditEntry,

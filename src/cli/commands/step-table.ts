@@ -1,6 +1,6 @@
 import { kindText, stepProgressText, stepStateText } from '../../dashboard/components/job/step-labels.ts';
-import { maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job-steps.ts';
-import type { StepRedactor } from '../../dashboard/redaction/step-redactor.ts';
+import { maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job.ts';
+import type { StepRedactor } from '../../dashboard/redaction/values.ts';
 import type { JobKey, StepSnapshot } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled, truncateTo } from '../output/span.ts';

@@ -1,7 +1,7 @@
 import type { BoundedCount } from '../../index.ts';
 import type { Query } from '../links.ts';
 import type { Context, View } from '../pages/page.ts';
-import type { Notice } from '../components/notice.ts';
+import type { Notice } from '../components/elements.ts';
 
 /** Handles a submitted form. The form's `action` field selects the action. */
 export interface Action {

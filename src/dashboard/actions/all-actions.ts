@@ -1,4 +1,4 @@
-import type { ActionName } from '../access/rules.ts';
+import type { ActionName } from '../access/access.ts';
 import type { Action } from './action.ts';
 import { bulkCancel, bulkPurge, bulkRetry } from './bulk.ts';
 import { clearKey, limitKey, pauseKey, resumeKey } from './limits.ts';

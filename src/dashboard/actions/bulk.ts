@@ -1,5 +1,4 @@
-import { applyBulkAction, countsOf } from '../bulk/bulk-changes.ts';
-import { planForList, planForSelection, type BulkPlan } from '../bulk/bulk-plan.ts';
+import { applyBulkAction, countsOf, planForList, planForSelection, type BulkPlan } from '../bulk-plan.ts';
 import { parseTimestamp, listFields } from '../queries/job-list.ts';
 import { previewOf } from '../pages/bulk.ts';
 import type { Context } from '../pages/page.ts';

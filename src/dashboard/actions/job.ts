@@ -1,10 +1,9 @@
 import type { Control, JobKey } from '../../index.ts';
-import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
-import { stepsOf } from '../queries/job-steps.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
-import type { ActionName } from '../access/rules.ts';
+import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');

@@ -1,7 +1,7 @@
 import { limitRules, parseConcurrency, parseRate } from '../../core/input/parse-limit.ts';
 import type { LimitControl } from '../../index.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
-import type { ActionName } from '../access/rules.ts';
+import type { ActionName } from '../access/access.ts';
 import { successNotice, type Action } from './action.ts';
 
 export const pauseKey = keyAction(

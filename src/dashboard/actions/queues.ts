@@ -1,6 +1,6 @@
 import type { QueueControl } from '../../index.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
-import type { ActionName } from '../access/rules.ts';
+import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 export const pauseQueue: Action = {

@@ -1,6 +1,6 @@
 import type { JobKey, RecurringControl } from '../../index.ts';
 import { BadRequestError } from '../http/http-errors.ts';
-import type { ActionName } from '../access/rules.ts';
+import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
 
 const notFound = warningNotice('The recurring job no longer exists.');

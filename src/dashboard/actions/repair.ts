@@ -6,7 +6,7 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
-import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { jobKeyFromUrl } from '../queries/job.ts';
 import { compacted } from '../redaction/json-text.ts';
 import { definitionOf, editView, type FieldError } from '../pages/edit.ts';
 import type { Context } from '../pages/page.ts';

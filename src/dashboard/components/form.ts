@@ -1,6 +1,5 @@
-import type { Access } from '../access/access.ts';
+import type { Access, ActionName } from '../access/access.ts';
 import { html, type Content, type Html } from '../html.ts';
-import type { ActionName } from '../access/rules.ts';
 
 export interface ActionForm {
   readonly access: Access;

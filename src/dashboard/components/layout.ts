@@ -2,7 +2,7 @@ import { assetLink } from '../asset-registry.ts';
 import { html, untrustedPlainText, untrustedText, type Content, type Html } from '../html.ts';
 import type { Context, View } from '../pages/page.ts';
 import { clockTime } from './time.ts';
-import { notice, type Notice } from './notice.ts';
+import { notice, type Notice } from './elements.ts';
 
 export interface MenuEntry {
   readonly label: string;

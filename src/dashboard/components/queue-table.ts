@@ -1,10 +1,8 @@
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
-import { isAtConcurrencyLimit, type QueueRow } from '../queries/queue-rows.ts';
-import { badge } from './badge.ts';
-import { numberText } from './number.ts';
-import { table, type Column } from './table.ts';
+import { isAtConcurrencyLimit, type QueueRow } from '../queries/queues.ts';
+import { badge, numberText, table, type Column } from './elements.ts';
 import { age, duration } from './time.ts';
 
 /** The table of queues, with the numbers of due, running and scheduled jobs in each. */

@@ -1,7 +1,6 @@
 import type { Statistics } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
-import { propertyList } from './property-list.ts';
-import { numberText } from './number.ts';
+import { numberText, propertyList } from './elements.ts';
 import { clockTime, duration } from './time.ts';
 
 /** The throughput card for the last three hours: started attempts, failed jobs, wait time and run time. */

@@ -1,23 +1,19 @@
 import { AmbientTransactionError, InvalidOptionError, QueryTooSlowError } from '../../index.ts';
-import type { Access } from '../access/access.ts';
+import type { Access, ActionName, PageName } from '../access/access.ts';
+import { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import type { Action, ActionResult } from '../actions/action.ts';
 import { actions } from '../actions/all-actions.ts';
-import { html } from '../html.ts';
 import { layout, type MenuEntry } from '../components/layout.ts';
+import { notice, numberText, type Notice } from '../components/elements.ts';
+import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { pages } from '../pages/all-pages.ts';
 import type { Context, Page, View } from '../pages/page.ts';
-import { notice, type Notice } from '../components/notice.ts';
-import { numberText } from '../components/number.ts';
-import { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { forgetStateCounts } from '../queries/state-counts.ts';
-import { readForm } from './read-form.ts';
-import { BadRequestError, ForbiddenError, NotFoundError, HttpError } from './http-errors.ts';
+import { BadRequestError, BusyError, ForbiddenError, HttpError, NotFoundError } from './http-errors.ts';
+import { isSameOrigin, readForm } from './request.ts';
 import { pageResponse, redirectTo } from './responses.ts';
-import type { ActionName, PageName } from '../access/rules.ts';
-import { isSameOrigin } from './same-origin.ts';
-import type { PageSemaphore } from './page-semaphore.ts';
 
 interface DashboardRequest {
   readonly request: Request;
@@ -188,3 +184,50 @@ const titles: Readonly<Record<number, string>> = {
   404: 'Not found',
   503: 'Busy',
 };
+
+const concurrency = 2;
+const maxWaiting = 200;
+/**
+ * A page gives up its semaphore slot after this time, even if it is still loading. A query on a dead connection may
+ * never finish, and must not block the dashboard.
+ */
+const slotTimeoutMs = 15_000;
+
+/** A FIFO semaphore that lets two pages query at a time, leaving the rest of the connection pool to the application. */
+export class PageSemaphore {
+  readonly #waiting: Array<() => void> = [];
+  #free = concurrency;
+
+  /** @throws BusyError */
+  async run<T>(read: () => Promise<T>): Promise<T> {
+    await this.#acquire();
+    let timer: NodeJS.Timeout | undefined;
+    const timeout = new Promise(resolve => (timer = setTimeout(resolve, slotTimeoutMs).unref()));
+    const result = Promise.resolve().then(read);
+
+    await Promise.race([Promise.allSettled([result]), timeout]);
+    clearTimeout(timer);
+    this.#release();
+
+    return result;
+  }
+
+  async #acquire(): Promise<void> {
+    if (this.#free > 0) {
+      this.#free--;
+    } else if (this.#waiting.length < maxWaiting) {
+      await new Promise<void>(resolve => this.#waiting.push(resolve));
+    } else {
+      throw new BusyError();
+    }
+  }
+
+  #release(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) {
+      this.#free++;
+    } else {
+      next();
+    }
+  }
+}

@@ -1,4 +1,4 @@
-import type { PageName } from '../access/rules.ts';
+import type { PageName } from '../access/access.ts';
 import { auditPage } from './audit.ts';
 import { bulkPage } from './bulk.ts';
 import { editPage } from './edit.ts';

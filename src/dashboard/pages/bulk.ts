@@ -1,17 +1,12 @@
-import { countsOf, type BulkCounts } from '../bulk/bulk-changes.ts';
-import { maxBatchSize, planForList, type BulkTarget, type BulkPlan } from '../bulk/bulk-plan.ts';
+import { countsOf, maxBatchSize, planForList, type BulkCounts, type BulkPlan, type BulkTarget } from '../bulk-plan.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
-import { stateBadge } from '../components/badge.ts';
+import { jobsText, notice, stateBadge, table } from '../components/elements.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { actionForm, field } from '../components/form.ts';
 import { filterText } from '../components/job/job-filter.ts';
-import { jobName } from '../components/job/job-name.ts';
-import { jobSummary } from '../components/job/job-summary.ts';
-import { notice } from '../components/notice.ts';
-import { jobsText } from '../components/number.ts';
-import { table } from '../components/table.ts';
+import { jobName, jobSummary } from '../components/job/job-summary.ts';
 import { BadRequestError, ForbiddenError } from '../http/http-errors.ts';
 import type { Context, Page, View } from './page.ts';
 

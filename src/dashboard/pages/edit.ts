@@ -1,13 +1,13 @@
 import type { AnyDefinition, JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
+import { jobKeyFromUrl } from '../queries/job.ts';
 import { compacted, indentedWithin } from '../redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { actionForm, field } from '../components/form.ts';
-import { notice } from '../components/notice.ts';
+import { notice } from '../components/elements.ts';
 import { age } from '../components/time.ts';
-import { maxFormBytes } from '../http/read-form.ts';
+import { maxFormBytes } from '../http/request.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 import { redacted } from '../redaction/secrets.ts';
 import type { Context, Page, View } from './page.ts';

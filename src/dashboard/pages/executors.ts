@@ -1,10 +1,7 @@
 import type { ExecutorSnapshot, UnknownJobs } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { badge } from '../components/badge.ts';
-import { empty } from '../components/empty-state.ts';
-import { jobsText, numberText } from '../components/number.ts';
-import { table } from '../components/table.ts';
+import { badge, empty, jobsText, numberText, table } from '../components/elements.ts';
 import { age } from '../components/time.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import type { Page } from './page.ts';

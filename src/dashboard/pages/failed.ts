@@ -3,12 +3,10 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { periodStart, parseTimestamp, periods, scopeFields, scopeIn } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
-import { empty } from '../components/empty-state.ts';
+import { empty, numberText, table } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
 import { reasonText } from '../components/job/job-summary.ts';
-import { numberText } from '../components/number.ts';
-import { scopeTabs } from '../components/scope-tabs.ts';
-import { table } from '../components/table.ts';
+import { scopeTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 

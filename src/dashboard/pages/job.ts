@@ -1,32 +1,29 @@
 import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content } from '../html.ts';
-import { jobKeyFromUrl } from '../queries/job-key-from-url.ts';
-import { areSlowToCount, stepsOf } from '../queries/job-steps.ts';
+import { areSlowToCount, jobKeyFromUrl, stepsOf } from '../queries/job.ts';
 import { linkTo } from '../links.ts';
-import { stateBadge } from '../components/badge.ts';
+import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
-import { jobButtons } from '../components/job/job-buttons.ts';
+import { jobButtons, unavailableActions } from '../components/job/job-buttons.ts';
 import {
   attemptsCard,
   auditCard,
-  errorCard,
   dependenciesCard,
+  errorCard,
   failureCard,
+  jobProperties,
   payloadCard,
   resultCard,
 } from '../components/job/job-cards.ts';
-import { jobProperties } from '../components/job/job-properties.ts';
 import { progressOf } from '../components/job/job-summary.ts';
 import { stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
 import { age } from '../components/time.ts';
-import { unavailableActions } from '../components/job/unavailable-actions.ts';
 import { stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { NotFoundError } from '../http/http-errors.ts';
-import { redactedResult } from '../redaction/redacted-result.ts';
+import { redactedResult, StepRedactor } from '../redaction/values.ts';
 import { createRedactor, redacted } from '../redaction/secrets.ts';
-import { StepRedactor } from '../redaction/step-redactor.ts';
 import type { Context, Page } from './page.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */

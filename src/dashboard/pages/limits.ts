@@ -3,13 +3,9 @@ import type { LimitKeyStatus } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { badge } from '../components/badge.ts';
-import { dropdown } from '../components/dropdown.ts';
-import { empty } from '../components/empty-state.ts';
+import { badge, dropdown, empty, numberText, table } from '../components/elements.ts';
 import { actionButton, actionForm, field } from '../components/form.ts';
 import { limitKey } from '../components/limit-key.ts';
-import { numberText } from '../components/number.ts';
-import { table } from '../components/table.ts';
 import { age } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 

@@ -1,11 +1,8 @@
 import type { DeadLetteredMessage, OutboxFilter, OutboxMessageSnapshot, StopCode } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { badge } from '../components/badge.ts';
-import { dropdown } from '../components/dropdown.ts';
-import { empty } from '../components/empty-state.ts';
+import { badge, dropdown, empty, table } from '../components/elements.ts';
 import { actionButton, actionForm } from '../components/form.ts';
-import { table } from '../components/table.ts';
 import { age } from '../components/time.ts';
 import { withoutSecrets } from '../redaction/secrets.ts';
 import type { Context, Page } from './page.ts';

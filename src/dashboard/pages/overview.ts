@@ -1,17 +1,16 @@
-import type { Overview } from '../../index.ts';
-import { alertsFor, type Alert } from './overview-alerts.ts';
-import { html, type Html } from '../html.ts';
-import { linkTo } from '../links.ts';
-import { empty } from '../components/empty-state.ts';
-import { stateTiles } from '../components/job/state-tabs.ts';
-import { numberText } from '../components/number.ts';
+import type { DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
+import { empty, jobsText, numberText } from '../components/elements.ts';
+import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
+import { stateTiles } from '../components/tabs.ts';
 import { queueTable } from '../components/queue-table.ts';
 import { throughput } from '../components/throughput.ts';
-import { nullIfTooSlow } from '../queries/null-if-too-slow.ts';
-import { queueRows, runningIn, type QueueRow } from '../queries/queue-rows.ts';
-import { sharedQuery } from '../queries/shared-query.ts';
+import { age, duration } from '../components/time.ts';
+import { html, untrustedText, type Html } from '../html.ts';
+import { linkTo } from '../links.ts';
+import type { CheckedOptions } from '../options.ts';
+import { nullIfTooSlow, sharedQuery } from '../queries/shared-query.ts';
+import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
-import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
 const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
@@ -95,3 +94,159 @@ const idle = empty({
   title: 'No queued or running jobs',
   text: 'Queues appear here while they have queued or running jobs.',
 });
+
+/** A problem that needs an operator's attention. */
+interface Alert {
+  readonly kind: 'bad' | 'warn';
+  readonly text: Html;
+  /** The page that explains or fixes the problem. */
+  readonly href: string;
+  readonly label: string;
+}
+
+const maxGroupsShown = 3;
+
+/** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
+function alertsFor({ problems, executors }: Overview, options: CheckedOptions, now: Date): Alert[] {
+  return problems.flatMap(problem => alertsForProblem(problem, executors, options, now));
+}
+
+function alertsForProblem(
+  problem: Problem,
+  executors: readonly ExecutorSnapshot[],
+  options: CheckedOptions,
+  now: Date,
+): Alert[] {
+  const toExecutors = linkTo({ page: 'executors' });
+
+  switch (problem.code) {
+    case 'schema_missing':
+      return [
+        { kind: 'bad', text: html`${problem.message}`, href: linkTo({ page: 'overview' }), label: 'Check again' },
+      ];
+    case 'lease_expired': {
+      const text = html`Executor ${untrustedText(problem.executor.name)} is unresponsive: its lease expired
+      ${duration(problem.expiredMs)} ago.`;
+      return [alert('bad', text, toExecutors)];
+    }
+    case 'executor_unhealthy': {
+      const { name, problems = [] } = problem.executor;
+      return problems.map(({ code, message }) => {
+        const text = html`Executor ${untrustedText(name)} reports ${untrustedText(code)}.
+          <span class="sub">${untrustedText(message)}</span>`;
+        return alert('bad', text, toExecutors);
+      });
+    }
+    case 'jobs_orphaned': {
+      const text = html`${jobsText(problem.count, problem.isMore)} ${problem.count === 1 ? 'is' : 'are'} running without
+        an active executor. <span class="sub">Start an executor to recover them.</span>`;
+      return [alert('bad', text, linkTo({ page: 'jobs', view: 'running' }))];
+    }
+    case 'jobs_unserved':
+      return unhandledJobAlerts(problem.lanes, executors);
+    case 'recurring_overdue': {
+      const text = html`Recurring job ${untrustedText(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
+      return [alert('bad', text, linkTo({ page: 'recurring' }))];
+    }
+    case 'queue_late':
+    case 'queue_stalled': {
+      const { code, queue, lagMs } = problem;
+      const reason = code === 'queue_stalled' && ', and its executors are idle';
+      const text = html`Queue ${untrustedText(queue)} is ${duration(lagMs)} behind${reason}.`;
+      return [alert('warn', text, linkTo({ page: 'jobs', view: 'waiting', queue }))];
+    }
+    case 'key_blocked': {
+      const { key, scope, id } = problem;
+      const text = html`Ordered key ${untrustedText(key)} is blocked by the interrupted job ${untrustedText(id)}.
+        <span class="sub">The key’s jobs wait until you retry that job or mark it as succeeded.</span>`;
+      return [alert('bad', text, linkTo({ page: 'job', scope, id }))];
+    }
+    case 'jobs_failed':
+      return deadLetterAlerts(problem.groups, problem.isMore, options, now);
+    case 'messaging_unhealthy': {
+      const { code, message } = problem.problem;
+      const text = html`Messaging reports ${untrustedText(code)}. <span class="sub">${untrustedText(message)}</span>`;
+      return [alert('bad', text, problem.executors.length > 0 ? toExecutors : linkTo({ page: 'messages' }))];
+    }
+    case 'messages_stuck': {
+      const messages = problem.count === 1 ? 'message is' : 'messages are';
+      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
+        <span class="sub">
+          Failing repeatedly or not redelivered. Check the log of ${untrustedText(problem.consumers.join(', '))}.
+        </span>`;
+      return [{ kind: 'warn', text, href: linkTo({ page: 'overview' }), label: 'Check again' }];
+    }
+    case 'messages_late': {
+      const text = html`An outgoing message has been unsent for ${duration(problem.ageMs)}.`;
+      return [alert('warn', text, linkTo({ page: 'messages', view: 'waiting' }))];
+    }
+    case 'messages_stopped': {
+      const need = problem.count === 1 ? 'message needs' : 'messages need';
+      const text = html`${numberText(problem.count, problem.isMore)} outgoing ${need} review.`;
+      return [{ kind: 'warn', text, href: linkTo({ page: 'messages' }), label: 'Review' }];
+    }
+    case 'messages_dead_lettered': {
+      const messages = problem.count === 1 ? 'message' : 'messages';
+      const text = html`${numberText(problem.count, problem.isMore)} received ${messages} failed permanently.`;
+      return [alert('warn', text, linkTo({ page: 'messages', view: 'received' }))];
+    }
+  }
+}
+
+function alert(kind: Alert['kind'], text: Html, href: string): Alert {
+  return { kind, text, href, label: 'View' };
+}
+
+function unhandledJobAlerts(unserved: readonly Lane[], executors: readonly ExecutorSnapshot[]): Alert[] {
+  const href = linkTo({ page: 'executors' });
+  const count = unserved.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0);
+  const isMore = unserved.some(({ hasMoreDue, hasMoreScheduled }) => hasMoreDue || hasMoreScheduled);
+  const waiting = `${jobsText(count, isMore)} ${count === 1 && !isMore ? 'is' : 'are'} waiting`;
+  const [first, ...others] = unserved;
+  if (first === undefined) {
+    return [];
+  }
+  if (executors.length === 0) {
+    return [{ kind: 'bad', text: html`No executor is active, and ${waiting}.`, href, label: 'How to fix' }];
+  }
+
+  const names = html`${untrustedText(`${first.name}@${first.version}`)}${others.length > 0 && html` and ${others.length} more`}`;
+  return [{ kind: 'bad', text: html`No executor handles ${names}: ${waiting}.`, href, label: 'How to fix' }];
+}
+
+function deadLetterAlerts(
+  groups: readonly DeadLetterGroup[],
+  isMore: boolean,
+  options: CheckedOptions,
+  now: Date,
+): Alert[] {
+  const others = groups.slice(maxGroupsShown);
+  const alerts = groups.slice(0, maxGroupsShown).map((group): Alert => {
+    const isFailed = group.state === 'failed';
+    const verb = isFailed ? 'failed' : group.count === 1 ? 'was interrupted' : 'were interrupted';
+
+    return {
+      kind: isFailed ? 'bad' : 'warn',
+      text: html`${numberText(group.count, isMore)} ${untrustedText(group.name)}
+        ${group.count === 1 && !isMore ? 'job' : 'jobs'} ${verb}${group.count > 1 && ', most recently'}
+        ${age(group.last, now)}. <span class="sub">${groupText(group, options)}</span>`,
+      href: linkToGroup(group, null, '24h'),
+      label: 'View',
+    };
+  });
+  if (others.length === 0) {
+    return alerts;
+  }
+
+  const count = others.reduce((sum, group) => sum + group.count, 0);
+  return [
+    ...alerts,
+    {
+      kind: 'bad',
+      text: html`${numberText(count, isMore)} more failed in ${others.length} other
+      ${others.length === 1 ? 'group' : 'groups'}.`,
+      href: linkTo({ page: 'failed', within: '24h' }),
+      label: 'View',
+    },
+  ];
+}

@@ -1,12 +1,10 @@
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { dropdown } from '../components/dropdown.ts';
-import { empty } from '../components/empty-state.ts';
+import { dropdown, empty } from '../components/elements.ts';
 import { actionButton, actionForm, field } from '../components/form.ts';
 import { queueTable } from '../components/queue-table.ts';
-import { lanesIn, queueLoads, queueRows, type QueueRow } from '../queries/queue-rows.ts';
+import { lanesIn, queueLoads, queueRows, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
-import { statisticsIn } from '../queries/statistics.ts';
 import type { Context, Page } from './page.ts';
 
 /**

@@ -2,10 +2,8 @@ import type { RecurringSnapshot } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { scopeFields } from '../queries/job-list.ts';
 import { linkTo, linkWith } from '../links.ts';
-import { badge, stateBadge } from '../components/badge.ts';
-import { empty } from '../components/empty-state.ts';
+import { badge, empty, stateBadge, table } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
-import { table } from '../components/table.ts';
 import { age, time } from '../components/time.ts';
 import type { Context, Page } from './page.ts';
 

@@ -1,5 +1,6 @@
-import type { Context } from '../pages/page.ts';
+import { QueryTooSlowError } from '../../index.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import type { Context } from '../pages/page.ts';
 
 interface CacheEntry<T> {
   readonly at: number;
@@ -44,4 +45,38 @@ export function sharedQuery<T>(
  */
 function isFreshFor({ query, now, receivedAt }: Context, { at, endedAt }: CacheEntry<unknown>): boolean {
   return now.getTime() - at < ttlMs && (query.has('since') || (receivedAt < endedAt && !query.has('told')));
+}
+
+/**
+ * Caches a query's result for `ttlMsOf(result)` ms. Every request in that time gets the cached result, whether it is an
+ * auto-refresh or the user opening a page.
+ */
+export function cachedQuery<T>(
+  read: (jobs: DashboardJobs) => Promise<T>,
+  ttlMsOf: (result: T) => number,
+): (jobs: DashboardJobs, now: Date) => Promise<T> {
+  const cache = new WeakMap<DashboardJobs, { readonly at: number; readonly result: T }>();
+
+  return async (jobs, now) => {
+    const [last, at] = [cache.get(jobs), now.getTime()];
+    if (last !== undefined && at >= last.at && at - last.at < ttlMsOf(last.result)) {
+      return last.result;
+    }
+
+    const result = await read(jobs);
+    cache.set(jobs, { at, result });
+    return result;
+  };
+}
+
+/** For a query that a page can do without. */
+export async function nullIfTooSlow<T>(result: Promise<T>): Promise<T | null> {
+  try {
+    return await result;
+  } catch (error) {
+    if (error instanceof QueryTooSlowError) {
+      return null;
+    }
+    throw error;
+  }
 }

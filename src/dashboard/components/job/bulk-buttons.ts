@@ -2,7 +2,7 @@ import { html, type Content, type Html } from '../../html.ts';
 import { listFields, type JobList, type JobViewName } from '../../queries/job-list.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
-import type { ActionName } from '../../access/rules.ts';
+import type { ActionName } from '../../access/access.ts';
 import { actionForm } from '../form.ts';
 
 export type BulkName = Extract<ActionName, `bulk-${string}`>;

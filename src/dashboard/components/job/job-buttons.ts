@@ -1,14 +1,12 @@
-import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
-import { deadParents } from '../../queries/dead-parents.ts';
-import { awaitedStep, pendingMembers } from '../../queries/job-steps.ts';
+import type { JobDetails, JobFamily, JobState, WhyWaiting } from '../../../index.ts';
+import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
-import { dropdown } from '../dropdown.ts';
+import { awaitedStep, deadParents, pendingMembers } from '../../queries/job.ts';
+import { dropdown, numberText } from '../elements.ts';
 import { actionButton, actionForm, field } from '../form.ts';
-import { numberText } from '../number.ts';
 import type { StepList } from './steps-card.ts';
-import { unavailableReasons } from './unavailable-actions.ts';
 
 interface JobFacts {
   readonly family: JobFamily;
@@ -136,4 +134,65 @@ function purgeForm(access: Context['access']): Html {
         <button class="button danger">Delete job</button>`,
     }),
   );
+}
+
+const labels = {
+  retry: 'Retry',
+  repair: 'Edit',
+  'mark-succeeded': 'Mark as succeeded',
+  cancel: 'Cancel',
+  purge: 'Delete',
+} as const satisfies Partial<Record<ActionName, string>>;
+
+type JobAction = keyof typeof labels;
+type Reasons = Readonly<Partial<Record<JobAction, string>>>;
+
+const whileActive: Reasons = {
+  retry: 'the job hasn’t finished',
+  'mark-succeeded': 'the job hasn’t failed',
+  purge: 'cancel the job first',
+};
+const whenFinished: Reasons = { cancel: 'the job has finished' };
+const parentFirst = 'retry the parent job first';
+
+const byState: Readonly<Record<JobState, Reasons>> = {
+  awaiting: whileActive,
+  queued: whileActive,
+  running: { ...whileActive, repair: 'the job is running' },
+  failed: whenFinished,
+  interrupted: whenFinished,
+  cancelled: { ...whenFinished, 'mark-succeeded': 'the job was cancelled' },
+  succeeded: {
+    ...whenFinished,
+    retry: 'the job has succeeded; enqueue a new job to repeat the work',
+    repair: 'the job won’t run again',
+    'mark-succeeded': 'the job has already succeeded',
+  },
+};
+
+/** The reason why each unavailable action doesn't apply to the job now. Actions without an entry are available. */
+function unavailableReasons(job: JobDetails, family: JobFamily): Reasons {
+  const { state, cancelRequestedAt } = job;
+
+  return {
+    ...byState[state],
+    ...(state === 'cancelled' && deadParents(job, family).length > 0 && { retry: parentFirst, repair: parentFirst }),
+    ...(state === 'running' && cancelRequestedAt !== null && { cancel: 'cancellation was already requested' }),
+  };
+}
+
+/** Explains why actions that the user is permitted to take are unavailable for this job. */
+export function unavailableActions(access: Access, job: JobDetails, family: JobFamily): Content {
+  const reasons = unavailableReasons(job, family);
+  const unavailable = (Object.keys(labels) as JobAction[]).filter(action => action in reasons && access.mayDo(action));
+  if (unavailable.length === 0) {
+    return null;
+  }
+
+  return html`<details class="quiet unfit">
+    <summary>Unavailable actions</summary>
+    <ul class="bare">
+      ${unavailable.map(action => html`<li><strong>${labels[action]}:</strong> ${reasons[action]}.</li>`)}
+    </ul>
+  </details>`;
 }

@@ -1,16 +1,14 @@
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
-import { awaitedStep } from '../../queries/job-steps.ts';
-import { deadParents } from '../../queries/dead-parents.ts';
+import { awaitedStep, deadParents } from '../../queries/job.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { reasonText } from './job-summary.ts';
 import { stepProgressText } from './step-labels.ts';
 import type { StepList } from './steps-card.ts';
-import { stateBadge } from '../badge.ts';
+import { numberText, stateBadge } from '../elements.ts';
 import { limitKey } from '../limit-key.ts';
-import { numberText } from '../number.ts';
 import { age } from '../time.ts';
 
 /**

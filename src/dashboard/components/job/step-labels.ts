@@ -1,5 +1,5 @@
 import type { BatchCounts, StepSnapshot } from '../../../index.ts';
-import { numberText } from '../number.ts';
+import { numberText } from '../elements.ts';
 
 /** A step's kind, named after the handler's call. */
 export function kindText({ kind }: StepSnapshot): string {

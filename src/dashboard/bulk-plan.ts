@@ -1,10 +1,18 @@
-import { activeStates, finishedStates, type JobKey, type JobPage, type JobState } from '../../index.ts';
-import { jobListOf, type JobList } from '../queries/job-list.ts';
-import type { ListFilter } from '../queries/list-filter.ts';
-import type { Context } from '../pages/page.ts';
-import type { BulkName } from '../components/job/bulk-buttons.ts';
-import { visibleMatches } from '../redaction/visible-matches.ts';
-import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+import {
+  activeStates,
+  finishedStates,
+  type BoundedCount,
+  type BulkAnswer,
+  type JobKey,
+  type JobPage,
+  type JobState,
+} from '../index.ts';
+import type { BulkName } from './components/job/bulk-buttons.ts';
+import { BadRequestError, invalidValue } from './http/http-errors.ts';
+import type { Context } from './pages/page.ts';
+import { jobListOf, type JobList } from './queries/job-list.ts';
+import { deadLetterFilter, type ListFilter } from './queries/list-filter.ts';
+import { visibleMatches } from './redaction/visible-matches.ts';
 
 /** The target of a bulk action: the jobs that match a filter, in one scope or in all. */
 export interface BulkTarget {
@@ -144,4 +152,60 @@ function decodeJobKey(text: string): JobKey {
   }
 
   throw invalidValue('job', text, 'Select the jobs from the list again.');
+}
+
+export interface BulkCounts extends BoundedCount {
+  readonly byState: Readonly<Partial<Record<JobState, number>>>;
+}
+
+export async function countsOf(context: Context, { name, targets }: BulkPlan): Promise<BulkCounts> {
+  const all = { count: 0, isMore: false, byState: {} as Partial<Record<JobState, number>> };
+  for (const { scope, filter } of targets) {
+    for (const state of filter.states ?? []) {
+      const { count, isMore } = await countOf(context, name, { scope, filter: { ...filter, states: [state] } });
+      all.byState[state] = (all.byState[state] ?? 0) + count;
+      all.count += count;
+      all.isMore ||= isMore;
+    }
+  }
+
+  return all;
+}
+
+/**
+ * Counts the jobs that the action would change: exactly, or at least up to `maxBatchSize` (1,000). `authorized.count()`
+ * scans a limited number of rows, so it stops early when few of very many jobs match. The action doesn't stop early,
+ * and must never change more jobs than the confirmation page showed, so in that case a dry run counts the jobs.
+ */
+async function countOf(context: Context, name: BulkName, target: BulkTarget): Promise<BoundedCount> {
+  const counted = await context.authorized.count(target.scope, target.filter);
+  // The action skips running jobs whose cancellation was already requested, but the count includes them.
+  const mayDiffer = target.filter.states?.includes('running') || (counted.isMore && counted.count < maxBatchSize);
+  if (!mayDiffer) {
+    return counted;
+  }
+
+  const { affected } = await applyBulkAction(context, name, target, { preview: true });
+  return { count: affected, isMore: affected === maxBatchSize };
+}
+
+export async function applyBulkAction(
+  { authorized, access }: Context,
+  name: BulkName,
+  { scope, filter }: BulkTarget,
+  { preview = false } = {},
+): Promise<BulkAnswer> {
+  const options = { limit: maxBatchSize, actor: access.actor, preview };
+  const api = scope === null ? authorized.allScopes() : authorized.in(scope);
+
+  switch (name) {
+    case 'bulk-retry':
+      return api.deadLetters.resurrect(deadLetterFilter(filter), { ...options, children: true });
+    case 'bulk-cancel':
+      return 'admin' in api ? api.admin.cancelAll(filter, options) : api.cancelAll(filter, options);
+    case 'bulk-purge':
+      return 'admin' in api || filter.group !== undefined
+        ? api.deadLetters.purge(deadLetterFilter(filter), options)
+        : api.purge(filter, options);
+  }
 }

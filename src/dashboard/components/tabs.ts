@@ -1,8 +1,9 @@
-import { jobStates, type BoundedCount, type StateCounts } from '../../../index.ts';
-import { html, type Content, type Html } from '../../html.ts';
-import { linkTo, linkWith } from '../../links.ts';
-import { firstPageParams, jobViews, type JobViewName } from '../../queries/job-list.ts';
-import { numberText } from '../number.ts';
+import { jobStates, type BoundedCount, type StateCounts } from '../../index.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { linkTo, linkWith } from '../links.ts';
+import type { Context } from '../pages/page.ts';
+import { firstPageParams, jobViews, type JobViewName } from '../queries/job-list.ts';
+import { numberText } from './elements.ts';
 
 const viewNames = Object.keys(jobViews) as JobViewName[];
 
@@ -51,4 +52,15 @@ function countText({ count, isMore }: BoundedCount): Content {
   return isMore
     ? html`<span title="Counting stopped early, so there may be more">${numberText(count, true)}</span>`
     : numberText(count);
+}
+
+/** Tabs for a user who may see several scopes (such as tenants), but not all. Pages then show one scope at a time. */
+export function scopeTabs({ access: { scopes }, query }: Context, current: string | null): Content {
+  return (
+    scopes !== 'all' &&
+    scopes.length > 1 &&
+    html`<nav class="tabs" aria-label="Scopes">
+      ${scopes.map(scope => html`<a href="${linkWith(query, { scope, cursor: null, told: null })}" ${scope === current && html`aria-current="page"`}>${scope === '' ? 'No scope' : untrustedText(scope)}</a>`)}
+    </nav>` // prettier-ignore
+  );
 }

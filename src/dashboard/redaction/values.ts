@@ -1,7 +1,7 @@
-import type { JobDetails } from '../../index.ts';
+import type { JobDetails, StepSnapshot } from '../../index.ts';
 import type { CheckedOptions } from '../options.ts';
 import { tokensOf } from './json-text.ts';
-import { createRedactor, redacted, type Redacted } from './secrets.ts';
+import { createRedactor, isSecretKey, redacted, type Redacted } from './secrets.ts';
 
 /** Each value of a result is searched for each secret of the payload. More pairs than this would take seconds. */
 const maxPairs = 5_000_000;
@@ -24,7 +24,7 @@ const wholeMask = '"‹hidden result›"';
  *
  * @param payload the job's redacted payload
  */
-export function createValueRedactor(
+function createValueRedactor(
   job: JobDetails,
   payload: Redacted,
   redact: CheckedOptions['redact'],
@@ -58,3 +58,33 @@ export function createValueRedactor(
     return parts.join('') + text.slice(offset);
   };
 }
+
+/** Redacts the steps of one job on demand, because a job can have more values than a page has time for. */
+export class StepRedactor {
+  readonly #redactValue: (json: string) => string | null;
+  readonly #redactText: (text: string) => string;
+  readonly #masksByKey: boolean;
+
+  /** @param payload the job's redacted payload */
+  constructor(job: JobDetails, payload: Redacted, redact: CheckedOptions['redact']) {
+    this.#redactValue = createValueRedactor(job, payload, redact);
+    this.#redactText = createRedactor({ redact }, payload.hidden.values());
+    this.#masksByKey = redact === 'secrets';
+  }
+
+  /** Redacts the suffix, which a handler may build from the payload. The rest comes from the definition. */
+  name(name: string): string {
+    return name.replace(/(?<=:).*/s, suffix => this.#redactText(suffix));
+  }
+
+  /** The value as JSON, redacted like a result, or null if there is none. The step's name counts as the value's key. */
+  value({ name, valueText = null }: StepSnapshot): string | null {
+    if (valueText === null) {
+      return null;
+    }
+
+    return this.#masksByKey && isSecretKey(name) ? valueMask : (this.#redactValue(valueText) ?? valueMask);
+  }
+}
+
+const valueMask = '"‹hidden value›"';

@@ -1,6 +1,14 @@
-import type { ExecutorSnapshot, JobCount, Lane, QueueSettings } from '../../index.ts';
-import { cachedQuery } from './cached-query.ts';
+import {
+  InvalidOptionError,
+  SchemaMissingError,
+  type ExecutorSnapshot,
+  type JobCount,
+  type Lane,
+  type QueueSettings,
+  type Statistics,
+} from '../../index.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import { cachedQuery } from './shared-query.ts';
 
 /** A row of the queue table: job counts, and what may delay the jobs (a pause, a limit or a missing handler). */
 export interface QueueRow {
@@ -19,7 +27,7 @@ export interface QueueRow {
 }
 
 /** The running jobs and settings of all queues, and the active executors. */
-export interface QueueLoads {
+interface QueueLoads {
   readonly running: readonly JobCount[];
   readonly settings: readonly QueueSettings[];
   readonly executors: readonly ExecutorSnapshot[];
@@ -105,4 +113,23 @@ function unservedLanes(lanes: readonly Lane[], executors: readonly ExecutorSnaps
         (definitions?.some(known => known.name === name && known.version === version) ?? true),
     );
   });
+}
+
+/**
+ * The attempt counts and durations of the last three hours, cached for 30 seconds: executors (workers) write theirs
+ * once a minute, and with many executors this is the slowest query on a page. Null if there are none, for example
+ * before the migration that creates their table, or with a custom store that keeps none.
+ */
+export const statisticsIn = cachedQuery(read, statistics => (statistics === null ? 0 : 30_000));
+
+async function read({ admin }: DashboardJobs): Promise<Statistics | null> {
+  try {
+    const statistics = await admin.statistics();
+    return statistics.total.started === 0 ? null : statistics;
+  } catch (error) {
+    if (error instanceof SchemaMissingError || error instanceof InvalidOptionError) {
+      return null;
+    }
+    throw error;
+  }
 }

@@ -1,4 +1,24 @@
-import { SchemaMissingError, type Control, type StepSnapshot, type WhyWaiting } from '../../index.ts';
+import {
+  SchemaMissingError,
+  type Control,
+  type JobFamily,
+  type JobKey,
+  type JobSnapshot,
+  type StepSnapshot,
+  type WhyWaiting,
+} from '../../index.ts';
+import type { Context } from '../pages/page.ts';
+
+/** The key of the job that the URL identifies. */
+export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
+  return { scope: query.get('scope') ?? '', id: query.get('id') ?? '' };
+}
+
+/** The job's failed or cancelled parents. The job can't run until they are retried. */
+export function deadParents({ id }: JobSnapshot, { jobs, edges }: JobFamily): JobSnapshot[] {
+  const parents = edges.filter(({ childId }) => childId === id).map(({ parentId }) => parentId);
+  return jobs.filter(job => parents.includes(job.id) && (job.state === 'failed' || job.state === 'cancelled'));
+}
 
 /** A list of steps shows this many at a time. */
 export const stepsPerPage = 100;
