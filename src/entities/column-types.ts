@@ -4,7 +4,7 @@ import { schemaDialectOf } from './schema-dialect.ts';
 // MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
 // is. These subclasses therefore keep the library's column types fixed.
 
-export class FixedStringType extends StringType {
+class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {
     const { collation, adaptEntity } = schemaDialectOf(platform);
     if (platform.getConfig().get('discovery').getMappedType !== undefined) {
@@ -44,5 +44,18 @@ export const column = {
 function keepExistingTypes(properties: readonly EntityProperty[]): void {
   for (const property of properties) {
     property.ignoreSchemaChanges = ['type'];
+  }
+}
+
+/**
+ * A string type that adapts its entity's CHECK constraints and indexes to the database when MikroORM asks for the
+ * column type. Each table with constraints or indexes uses it for one column.
+ */
+export class CheckedStringType extends FixedStringType {
+  override getColumnType(prop: EntityProperty, platform: Platform): string {
+    const type = super.getColumnType(prop, platform);
+    if (!this.meta) return type; // The first call comes before the type is attached to an entity.
+
+    return [type, ...(schemaDialectOf(platform).adaptConstraints?.(this.meta, platform) ?? [])].join(' ');
   }
 }

@@ -1,9 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
-import { check } from './check-constraint.ts';
-import { createIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { check, createIndex } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
-import { CheckedStringType } from './checked-string-type.ts';
 
 export const inboxStates = ['processing', 'processed', 'failed', 'dead_lettered'] as const;
 export type InboxState = (typeof inboxStates)[number];

@@ -12,7 +12,7 @@ import { jobStepSchema } from './job-step.entity.ts';
 import { jobSchema } from './job.entity.ts';
 import { outboxMessageSchema } from './outbox-message.entity.ts';
 import { recurringJobSchema } from './recurring-job.entity.ts';
-import { withReservedIds } from './reserved-ids.ts';
+import { withReservedIds } from './read-only-entity.ts';
 
 export {
   IdempotencyClaim,

@@ -1,10 +1,8 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { attemptStates, type AttemptState } from '../core/job/states.ts';
-import { check, checksOnSqlite } from './check-constraint.ts';
-import { column } from './column-types.ts';
-import { createIndex } from './create-index.ts';
+import { check, checksOnSqlite, createIndex } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
-import { CheckedStringType } from './checked-string-type.ts';
 
 /** One attempt of a job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
 class DurableJobAttempt {

@@ -1,7 +1,6 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
-import { CheckedStringType } from './checked-string-type.ts';
-import { createIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { CheckedStringType, column } from './column-types.ts';
+import { createIndex } from './constraints.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
 /**

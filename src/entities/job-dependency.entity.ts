@@ -1,7 +1,6 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
-import { CheckedStringType } from './checked-string-type.ts';
-import { createIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { CheckedStringType, column } from './column-types.ts';
+import { createIndex } from './constraints.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
 /** A job's dependency on a parent: another job of the same scope that must succeed first. Read-only. */

@@ -1,8 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
-import { check } from './check-constraint.ts';
-import { column } from './column-types.ts';
+import { check } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
-import { CheckedStringType } from './checked-string-type.ts';
 
 /**
  * `active`: may claim jobs. `lapsed`: its lease expired, and another executor declared it dead. `stopped`: shut down.

@@ -1,7 +1,6 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
-import { check } from './check-constraint.ts';
-import { CheckedStringType } from './checked-string-type.ts';
-import { column } from './column-types.ts';
+import { check } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
 /**

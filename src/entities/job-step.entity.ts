@@ -1,8 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import type { StepKind, StepState } from '../core/job/steps.ts';
-import { CheckedStringType } from './checked-string-type.ts';
-import { column } from './column-types.ts';
-import { createIndex } from './create-index.ts';
+import { CheckedStringType, column } from './column-types.ts';
+import { createIndex } from './constraints.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
 /**

@@ -1,10 +1,8 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { finishedStates, jobStates, type JobState } from '../core/job/states.ts';
-import { check, checksOnSqlite } from './check-constraint.ts';
-import { createIndex, createUniqueIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { check, checksOnSqlite, createIndex, createUniqueIndex } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
-import { CheckedStringType } from './checked-string-type.ts';
 
 /**
  * A job as it is stored. Read-only: `em.find(Job, …)` works, but a flush ignores changes.

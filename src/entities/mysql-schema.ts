@@ -1,5 +1,5 @@
 import type { EntityMetadata } from '@mikro-orm/core';
-import { createMysqlIndex, type Index } from './create-index.ts';
+import { createMysqlIndex, type Index } from './constraints.ts';
 
 /**
  * Compares texts as bytes. The one binary collation that MySQL and MariaDB share, `utf8mb4_bin`, ignores trailing

@@ -1,10 +1,8 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { outboxStates, type OutboxState } from '../core/messages/message.ts';
-import { check } from './check-constraint.ts';
-import { createIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { check, createIndex } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
-import { CheckedStringType } from './checked-string-type.ts';
 
 /**
  * A message in the transactional outbox. Read-only. Timestamps are microseconds since the Unix epoch, and absent values

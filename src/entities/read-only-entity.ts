@@ -1,3 +1,4 @@
+import type { EntitySchema } from '@mikro-orm/core';
 import { JobsError } from '../core/basics/errors.ts';
 
 /** An entity of this library was passed to `em.remove()`. Nothing of that flush was written. */
@@ -19,4 +20,21 @@ export class ReadOnlyEntityError extends JobsError {
  */
 export function throwOnRemoval({ meta }: { readonly meta: { readonly className: string } }): never {
   throw new ReadOnlyEntityError(meta.className);
+}
+
+/** The first metadata id: higher than any application's entity count. */
+const first = 1_000_000_000;
+
+/**
+ * Gives the entities metadata ids that can't collide with the application's. MikroORM 7 looks up entities by an id that
+ * each loaded copy of MikroORM counts from 0. If the application and the library load different copies, the library's
+ * entities would replace the application's, and a schema diff would drop the application's tables.
+ */
+export function withReservedIds(schemas: EntitySchema[]): EntitySchema[] {
+  for (const [index, { meta }] of schemas.entries()) {
+    // Steps of 1000, because MikroORM derives further ids by adding small offsets to an entity's id.
+    (meta as { _id: number })._id = first + 1000 * index;
+  }
+
+  return schemas;
 }

@@ -1,8 +1,6 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
-import { check } from './check-constraint.ts';
-import { CheckedStringType } from './checked-string-type.ts';
-import { createIndex } from './create-index.ts';
-import { column } from './column-types.ts';
+import { check, createIndex } from './constraints.ts';
+import { CheckedStringType, column } from './column-types.ts';
 import { throwOnRemoval } from './read-only-entity.ts';
 
 /**

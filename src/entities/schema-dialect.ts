@@ -1,6 +1,5 @@
 import { MikroORM, type EntityMetadata, type Platform } from '@mikro-orm/core';
-import type { Check } from './check-constraint.ts';
-import type { Index } from './create-index.ts';
+import type { Check, Index } from './constraints.ts';
 import { databaseOf } from './database-of.ts';
 import { mysqlCollation, useMysqlSchema } from './mysql-schema.ts';
 

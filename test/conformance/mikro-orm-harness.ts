@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { ManualClock, type Handle, type Harness } from '../../src/conformance/index.ts';
 import type { Clock } from '../../src/core/basics/clock.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
-import type { Check } from '../../src/entities/check-constraint.ts';
+import type { Check } from '../../src/entities/constraints.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { jobAttemptSchema } from '../../src/entities/job-attempt.entity.ts';
 import { jobSchema } from '../../src/entities/job.entity.ts';
