@@ -1,17 +1,20 @@
 import { MikroORM, type EntityManager } from '@mikro-orm/core';
+import { Logger as NestLogger } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
-import { InvalidOptionError } from '../core/basics/errors.ts';
-import type { RegisteredHandler } from '../core/attempts/handler.ts';
-import { checkedLogger, type Logger } from '../core/basics/logger.ts';
+import type { RegisteredHandler, RunningJob } from '../core/attempts/handler.ts';
+import { errorText } from '../core/basics/error-text.ts';
+import { InvalidOptionError, isJobsError } from '../core/basics/errors.ts';
+import { checkedLogger, type LogFields, type Logger } from '../core/basics/logger.ts';
+import type { AnyDefinition } from '../core/job/definition.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
+import { declaredBy, withSchedule } from '../core/recurring/recurring-options.ts';
 import { Jobs } from '../jobs.ts';
+import type { RunningConsumer } from '../transports/consumer.ts';
+import type { HandleMessage } from '../transports/message-handler.ts';
 import { discoverMethods, type DiscoveredMethod } from './discover-methods.ts';
-import { jobHandlers } from './job-handlers.ts';
-import { MessageConsumer } from './message-consumer.ts';
+import type { ConsumerMethodMetadata, JobMethodMetadata, MethodMetadata } from './decorators.ts';
 import { resolveModuleOptions, type JobsModuleOptions } from './module-options.ts';
-import { nestLogger } from './nest-logger.ts';
-import type { JobMethodMetadata, ConsumerMethodMetadata, MethodMetadata } from './method-metadata.ts';
-import { RetryingStart, type Startable } from './retrying-start.ts';
 
 /** The runner's injection token. It is a string, so that `get()` finds it from any copy of this package. */
 export function runnerToken(contextName?: string): string {
@@ -192,4 +195,200 @@ export class JobsRunner {
   #retrying(name: string, startable: Startable): Startable {
     return new RetryingStart(name, startable, this.#logger);
   }
+}
+
+type AnyJob = RunningJob<unknown, EntityManager>;
+
+/**
+ * Creates a handler for each `@HandleJob` method, and rejects two methods for one definition.
+ *
+ * @param definitions the definitions that must have a handler
+ * @throws InvalidOptionError
+ */
+function jobHandlers(
+  jobs: Jobs,
+  methods: ReadonlyArray<DiscoveredMethod<JobMethodMetadata>>,
+  definitions: readonly AnyDefinition[],
+): Array<RegisteredHandler<EntityManager>> {
+  const methodNames = new Map<string, string>();
+  for (const { name: methodName, metadata } of methods) {
+    const definition = nameOf(metadata.definition);
+    const other = methodNames.get(definition);
+    if (other !== undefined) {
+      const both = `${definition} on ${other} and ${methodName}`;
+      throw new InvalidOptionError(
+        '@HandleJob',
+        'decorate only one method per definition, in a class that only one module provides',
+        both,
+      );
+    }
+    methodNames.set(definition, methodName);
+  }
+
+  const missing = definitions.map(nameOf).filter(name => !methodNames.has(name));
+  if (missing.length > 0) {
+    throw new InvalidOptionError('definitions', 'each have a `@HandleJob` method', missing.join(', '));
+  }
+
+  const handlers = methods.map(method => {
+    return withSchedule(jobs.handler(method.metadata.definition, handlerFunction(method)), method.metadata.schedule);
+  });
+  // Also fails the startup of a process without executors.
+  declaredBy(handlers);
+
+  return handlers;
+}
+
+function handlerFunction({ metadata, call }: DiscoveredMethod<JobMethodMetadata>): (job: AnyJob) => unknown {
+  return metadata.isTransactional
+    ? job => job.transactional(async em => (await call(job, withEm(job, em))) as object)
+    : job => call(job, job);
+}
+
+/** Copies the job with the transaction's EntityManager. Spreading would needlessly evaluate the lazy `em` getter. */
+function withEm(job: AnyJob, em: EntityManager): AnyJob {
+  const properties = { ...Object.getOwnPropertyDescriptors(job), em: { value: em, enumerable: true } };
+  return Object.freeze(Object.defineProperties({}, properties)) as AnyJob;
+}
+
+function nameOf({ name, version }: AnyDefinition): string {
+  return `${name}@${version}`;
+}
+
+type Consume = (jobs: Jobs, options: object, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
+
+/**
+ * How long `stop()` waits: as long as an executor (worker) of `JobsModule` waits for its job handlers by default
+ * (`drainTimeout` of 20 s plus `abortGrace` of 5 s). A message still being handled after that is redelivered.
+ */
+const stopTimeoutMs = 25_000;
+
+/** Passes messages from the broker to a `@ConsumeMessage` method. */
+class MessageConsumer implements Startable {
+  readonly #start: () => Promise<RunningConsumer>;
+  #running: Promise<RunningConsumer | null> = Promise.resolve(null);
+
+  constructor(jobs: Jobs, consume: Consume, { metadata, call }: DiscoveredMethod<ConsumerMethodMetadata>) {
+    this.#start = () =>
+      consume(jobs, metadata.options, async (unit, message) => void (await call(message, unit, message)));
+  }
+
+  async start(): Promise<void> {
+    const running = this.#start();
+    this.#running = running.catch(() => null);
+    await running;
+  }
+
+  async stop(): Promise<void> {
+    await settlesWithin(
+      this.#running.then(running => running?.stop()),
+      stopTimeoutMs,
+    );
+  }
+}
+
+/** An executor (worker), outbox relay or message consumer. Its start may fail while its database or broker is down. */
+interface Startable {
+  /** Leaves nothing running if it rejects. */
+  start(): Promise<void>;
+  /** Never rejects. */
+  stop(): Promise<void>;
+}
+
+const startTimeoutMs = 5000;
+const retryDelayMs = 5000;
+
+/** Retries a service's start until it succeeds, so that an application can start before its database. */
+class RetryingStart implements Startable {
+  readonly #name: string;
+  readonly #startable: Startable;
+  readonly #logger: Logger;
+  readonly #stopping = new AbortController();
+  #retrying: Promise<void> = Promise.resolve();
+
+  /** @param name the service's name in log messages, such as `an executor` */
+  constructor(name: string, startable: Startable, logger: Logger) {
+    this.#name = name;
+    this.#startable = startable;
+    this.#logger = logger;
+  }
+
+  /**
+   * Resolves once the service has started, or once the first try has failed or taken five seconds, in which case the
+   * start continues in the background.
+   *
+   * @throws errors that a retry can't fix, such as an invalid option
+   */
+  async start(): Promise<void> {
+    const first = this.#tryStart();
+    if (!(await settlesWithin(first, startTimeoutMs))) {
+      this.#retrying = first.then(error => this.#retry(error));
+      return;
+    }
+
+    const error = await first;
+    if (error !== null && isPermanentError(error)) {
+      throw error;
+    }
+    this.#retrying = this.#retry(error);
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#startable.stop();
+    await this.#retrying;
+  }
+
+  /** Returns the startup error, or null on success. */
+  async #tryStart(): Promise<Error | null> {
+    return this.#startable.start().then(
+      () => null,
+      (error: Error) => error,
+    );
+  }
+
+  async #retry(first: Error | null): Promise<void> {
+    const { signal } = this.#stopping;
+    if (first === null || signal.aborted) {
+      return;
+    }
+    this.#logger.error(
+      { event: 'start_failed', error: first },
+      `${this.#name} could not start; retrying every ${retryDelayMs / 1000} seconds`,
+    );
+
+    for (let error: Error | null = first; error !== null; error = await this.#tryStart()) {
+      await sleep(retryDelayMs, signal);
+      if (signal.aborted) {
+        return;
+      }
+    }
+    this.#logger.info({ event: 'start_recovered' }, `${this.#name} has started`);
+  }
+}
+
+function isPermanentError(error: unknown): boolean {
+  return isJobsError(error) && !['SCHEMA_MISSING', 'CONNECTION_TIMEOUT'].includes(error.code);
+}
+
+/** Adapts Nest's logger. Fields are serialized into the message, because Nest prints an object over many lines. */
+export function nestLogger(): Logger {
+  const logger = new NestLogger('Jobs');
+
+  return {
+    info: (fields, message) => logger.log(lineOf(fields, message)),
+    warn: (fields, message) => logger.warn(lineOf(fields, message)),
+    error: (fields, message) => logger.error(lineOf(fields, message)),
+  };
+}
+
+function lineOf({ error, ...fields }: LogFields, message: string): string {
+  const line = `${message} ${JSON.stringify(fields)}`;
+  if (error === undefined) {
+    return line;
+  }
+
+  const text = errorText(error);
+  // Omit the stack trace: startup failures recur, and the error's first line names the fix.
+  return fields.event === 'start_failed' ? `${message}: ${text.split('\n')[0]}` : `${line}\n${text}`;
 }

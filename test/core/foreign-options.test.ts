@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
-import { HandleJob } from '../../src/nestjs/handle-job.ts';
+import { HandleJob } from '../../src/nestjs/decorators.ts';
 
 const sync = defineJob<null>()({ name: 'sync' });
 const jobs = new MemoryJobs();

@@ -5,7 +5,7 @@ import { Logger } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { EntitiesNotRegisteredError, Jobs, type JobOf } from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, handlersOf, JobsHealth, JobsModule } from '../../src/nestjs/index.ts';
-import { nestLogger } from '../../src/nestjs/nest-logger.ts';
+import { nestLogger } from '../../src/nestjs/jobs-runner.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { createOrm, dropOrm } from '../support/orm.ts';
 import { charge, decorate, openShop, ormModule, receipt } from './shop.ts';

@@ -1,0 +1,186 @@
+import { Inject } from '@nestjs/common';
+import type { AcceptedHandler } from '../core/attempts/handler.ts';
+import { systemClock } from '../core/basics/clock.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import { checkDefinition, type AnyDefinition, type PayloadInput } from '../core/job/definition.ts';
+import { hasSteps } from '../core/job/steps.ts';
+import type { Message } from '../core/messages/message.ts';
+import {
+  declaredSchedule,
+  scheduleOptions,
+  type DeclaredSchedule,
+  type RecurringIntervalOptions,
+  type RecurringOptions,
+} from '../core/recurring/recurring-options.ts';
+import { Jobs } from '../jobs.ts';
+import type { Unit } from '../unit-of-work/unit.ts';
+
+/** The options of `@HandleJob()`, apart from its schedule. */
+export interface HandleJobOptions {
+  /**
+   * Whether the method runs inside `job.transactional()`, so that its writes commit together with the job's completion.
+   * Not for a definition with `steps` or `signals`, because a step can't run inside a transaction.
+   * @default false
+   */
+  readonly transactional?: boolean;
+  /** The `contextName` of the ORM that stores these jobs. @default the default ORM */
+  readonly contextName?: string;
+}
+
+/** The schedule of a handler, as for `jobs.recurring.upsert()`, and the payload of its jobs. */
+type ScheduleOptions<Input> = (Omit<RecurringOptions, 'job'> | Omit<RecurringIntervalOptions, 'job'>) &
+  (Record<never, never> extends Input ? { readonly payload?: Input } : { readonly payload: Input });
+
+type NoSchedule = Partial<Record<(typeof scheduleOptions)[number] | 'payload', undefined>>;
+
+/**
+ * Registers a method of a provider or controller as the handler of a job definition. Each attempt has its own request
+ * context, so injected EntityManagers and repositories work as in an HTTP request. Request-scoped providers are
+ * instantiated per attempt, and their `REQUEST` is the job.
+ *
+ * With `cron` or `every`, it also declares a recurring job, whose `payload` defaults to `{}`. Each occurrence runs once
+ * across all instances, for as long as one of them has the decorator.
+ *
+ * @throws InvalidOptionError for an invalid definition or option, or on a static method
+ * @throws InvalidSubmissionError if `payload` doesn't match the definition's schema
+ */
+export function HandleJob<D extends AnyDefinition>(
+  definition: D,
+  options: HandleJobOptions & (ScheduleOptions<PayloadInput<D>> | NoSchedule) = {},
+) {
+  checkDefinition(definition);
+  checkKnown(options, ['transactional', 'contextName', ...scheduleOptions, 'payload']);
+  const { transactional: isTransactional = false, contextName, ...others } = options;
+  if (isTransactional && hasSteps(definition)) {
+    const rule = 'be omitted for a job with `steps` or `signals`; use `job.transactionalStep()` in the method';
+    throw new InvalidOptionError('transactional', rule, isTransactional);
+  }
+  const schedule = scheduleOf(definition, others);
+
+  return <M extends AcceptedHandler<D, never>>(
+    target: object,
+    name: string | symbol,
+    _descriptor: TypedPropertyDescriptor<M>,
+  ): void => {
+    recordMethod('@HandleJob', target, name, { kind: 'job', definition, isTransactional, schedule, contextName });
+  };
+}
+
+function scheduleOf(definition: AnyDefinition, options: { readonly payload?: unknown }): DeclaredSchedule | undefined {
+  const { payload = {}, ...schedule } = options;
+  const isScheduled = Object.values(options).some(value => value !== undefined);
+
+  return isScheduled ? declaredSchedule(definition, payload, schedule, systemClock.now()) : undefined;
+}
+
+/** The options of the broker's `consume()`: `queue` for RabbitMQ, `stream` and `durable` for NATS. */
+export interface ConsumeMessageOptions {
+  readonly queue?: string;
+  readonly stream?: string;
+  readonly durable?: string;
+  /**
+   * The consumer name under which the inbox records handled messages, to skip their redeliveries.
+   * @default the value of `queue` or `durable`
+   */
+  readonly consumer?: string;
+  /** The maximum number of messages that the method handles concurrently. @default 10 */
+  readonly concurrency?: number;
+  /**
+   * Converts each delivery into a message. Set it for deliveries that aren't in the JSON format of the outbox relay
+   * (`jobs.relay()`).
+   */
+  readonly read?: (delivery: never) => Message;
+  /** Returns the ordering key of a delivery, or null for none. @default the `key` that the outbox relay sent */
+  readonly key?: (delivery: never) => string | null;
+  /** RabbitMQ only: how many deliveries are fetched ahead. @default 2 × `concurrency` */
+  readonly prefetch?: number;
+  /** The `contextName` of the ORM in whose transactions the messages are handled. @default the default ORM */
+  readonly contextName?: string;
+}
+
+type ConsumerMethod = (unit: Unit<never>, message: Message) => Promise<void> | void;
+
+/**
+ * Registers a method of a provider or controller as the consumer of a queue. It handles each message once, in one
+ * transaction with the rows that it writes and the jobs that it enqueues. Messages come from the `broker` of
+ * `JobsModule`.
+ */
+export function ConsumeMessage({ contextName, ...options }: ConsumeMessageOptions) {
+  return <M extends ConsumerMethod>(
+    target: object,
+    name: string | symbol,
+    _descriptor: TypedPropertyDescriptor<M>,
+  ): void => {
+    recordMethod('@ConsumeMessage', target, name, { kind: 'message', options, contextName });
+  };
+}
+
+/** Returns the injection token of `Jobs`: the class itself, or the token for the ORM with this `contextName`. */
+export function getJobsToken(contextName?: string): typeof Jobs | string {
+  return contextName === undefined ? Jobs : `${contextName}_Jobs`;
+}
+
+/**
+ * Injects the `Jobs` of the ORM with this `contextName`. Without a name, it is the same as injecting `Jobs` by type.
+ */
+export function InjectJobs(contextName?: string): ParameterDecorator & PropertyDecorator {
+  return Inject(getJobsToken(contextName));
+}
+
+/** The metadata that `@HandleJob` or `@ConsumeMessage` records for a method. */
+export type MethodMetadata = JobMethodMetadata | ConsumerMethodMetadata;
+
+export interface JobMethodMetadata {
+  readonly kind: 'job';
+  readonly definition: AnyDefinition;
+  readonly isTransactional: boolean;
+  readonly schedule: DeclaredSchedule | undefined;
+  readonly contextName: string | undefined;
+}
+
+export interface ConsumerMethodMetadata {
+  readonly kind: 'message';
+  readonly options: object;
+  readonly contextName: string | undefined;
+}
+
+interface DecoratedMethod {
+  readonly name: string | symbol;
+  readonly metadata: MethodMetadata;
+}
+
+/** A global symbol, so that the ESM and CommonJS copies of this package see each other's metadata. */
+const key = Symbol.for('mikro-orm-jobs.methods');
+
+/**
+ * Records a method's metadata on its class prototype, by method name. Metadata on the function itself would be lost if
+ * another decorator replaced the function.
+ *
+ * @throws InvalidOptionError for a static method, which a provider instance doesn't have
+ */
+function recordMethod(decorator: string, target: object, name: string | symbol, metadata: MethodMetadata): void {
+  if (typeof target === 'function') {
+    throw new InvalidOptionError(decorator, 'decorate an instance method, not a static one', String(name));
+  }
+  if (!Object.hasOwn(target, key)) {
+    Object.defineProperty(target, key, { value: [] });
+  }
+
+  ownMethodsOf(target).push({ name, metadata });
+}
+
+/** The decorated methods of a class, including inherited ones that it doesn't decorate again. */
+export function decoratedMethods(prototype: object | null): DecoratedMethod[] {
+  if (prototype === null) {
+    return [];
+  }
+  const own = ownMethodsOf(prototype);
+  const inherited = decoratedMethods(Object.getPrototypeOf(prototype) as object | null);
+
+  return [...own, ...inherited.filter(({ name }) => !own.some(method => method.name === name))];
+}
+
+function ownMethodsOf(prototype: object): DecoratedMethod[] {
+  return Object.hasOwn(prototype, key) ? (prototype as { [key]: DecoratedMethod[] })[key] : [];
+}
