@@ -1,13 +1,19 @@
-import { ROOT_CONTEXT, trace, type Context, type Span } from '@opentelemetry/api';
+import { context, ROOT_CONTEXT, SpanKind, trace, type Attributes, type Context, type Span } from '@opentelemetry/api';
 import type { EventAttempt, HandlerResult, JobsEvent, MiddlewareJob, TraceContext } from '../index.ts';
-import { withBaggage } from './baggage.ts';
+import { linksTo, spanContextOf, withBaggage } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
-import { errorClassIn, errorSummary } from './error-summary.ts';
-import { instruments } from './instruments.ts';
-import { beginProcessing, endProcessing, type ProcessingResult } from './processing.ts';
+import {
+  beginSpan,
+  endSpan,
+  errorClassIn,
+  errorClassOf,
+  errorSummary,
+  startSpan,
+  withSpan,
+  type SpanError,
+} from './spans.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
-import { withSpan } from './spans.ts';
-import { spanContextOf } from './trace-context.ts';
+import { instruments } from './instruments.ts';
 
 /** One run of a job, tracked from its `attempt_started` event until its outcome is stored in the database. */
 interface RunningAttempt {
@@ -143,4 +149,62 @@ export class Attempts {
 /** The key is unambiguous, because job ids contain no spaces. */
 function keyOf({ scope, id, attempt }: Pick<EventAttempt, 'scope' | 'id' | 'attempt'>): string {
   return `${id} ${attempt} ${scope}`;
+}
+
+/** Runs a step in a child span of its attempt. The span has neither the name's suffix nor the value. */
+export async function inStepSpan<T>(name: string, next: () => Promise<T>): Promise<T> {
+  const active = context.active();
+  const span = startSpan(`step ${name}`, {}, active);
+
+  try {
+    const result = await withSpan(span, active, next);
+    endSpan(span, null);
+    return result;
+  } catch (error) {
+    endSpan(span, { type: errorClassOf(error), summary: errorSummary(error) });
+    throw error;
+  }
+}
+
+interface Processing {
+  readonly destination: string;
+  /** The trace context that came with the job or message. */
+  readonly trace: TraceContext | null;
+  readonly attributes: Attributes;
+  /** @default now */
+  readonly startTime?: number;
+}
+
+/** How a job attempt or the handling of an incoming message ended, for its span and the duration metric. */
+export interface ProcessingResult {
+  readonly outcome: string;
+  /** Null if there was no error. */
+  readonly problem: SpanError | null;
+  readonly durationMs: number;
+  readonly attributes?: Attributes;
+}
+
+export function beginProcessing({ trace, ...operation }: Processing, parent: Context): Span {
+  return beginSpan(
+    { ...operation, name: 'process', type: 'process', kind: SpanKind.CONSUMER, links: linksTo([trace]) },
+    parent,
+  );
+}
+
+/** Ends the span, if there is one, and records the duration metric. */
+export function endProcessing(span: Span | null, destination: string, result: ProcessingResult): void {
+  const { outcome, problem, durationMs, attributes: extraAttributes } = result;
+  if (span !== null) {
+    endSpan(span, problem, { [attributes.outcome]: outcome, ...extraAttributes });
+  }
+
+  guardSdkCall(() =>
+    instruments().processDuration.record(durationMs / 1000, {
+      [attributes.system]: system,
+      [attributes.operationName]: 'process',
+      [attributes.destination]: destination,
+      [attributes.outcome]: outcome,
+      ...(problem !== null && { [attributes.errorType]: problem.type }),
+    }),
+  );
 }

@@ -1,5 +1,7 @@
-import type { Meter } from '@opentelemetry/api';
+import { context, type Meter } from '@opentelemetry/api';
+import type { MeasuredJobs } from '../index.ts';
 import { attributes, metricNames } from './conventions.ts';
+import { untraced } from './propagation.ts';
 
 /** One database's due jobs per queue, and how many seconds the oldest due job and outbox message have waited. */
 export interface Load {
@@ -76,4 +78,133 @@ export function observeGauges(meter: Meter): void {
 
 function sumOf(numbers: readonly number[]): number {
   return numbers.reduce((sum, number) => sum + number, 0);
+}
+
+/** The minimum interval between database queries, however often metrics are collected. */
+const minReadIntervalMs = 30_000;
+/** The maximum time that a collection waits for a busy database. */
+const timeoutMs = 5000;
+
+/** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
+export class LoadReader {
+  readonly #jobs: MeasuredJobs;
+  #readAt = -Infinity;
+  #load: Promise<Load | null> = Promise.resolve(null);
+  #previousQueues: readonly string[] = [];
+
+  constructor(jobs: MeasuredJobs) {
+    this.#jobs = jobs;
+  }
+
+  /** Returns null if the query fails or times out. Reporting an unavailable database is left to `jobs.health()`. */
+  async read(): Promise<Load | null> {
+    const now = performance.now();
+    if (now - this.#readAt >= minReadIntervalMs) {
+      this.#readAt = now;
+      this.#load = context.with(untraced, () => this.#query().catch(() => null));
+    }
+
+    let timer: NodeJS.Timeout | undefined;
+    const timeout = new Promise<null>(resolve => {
+      timer = setTimeout(() => resolve(null), timeoutMs).unref();
+    });
+    return Promise.race([this.#load, timeout]).finally(() => clearTimeout(timer));
+  }
+
+  /**
+   * Returns a zero load once the executors (workers), consumers and outbox relay of the `Jobs` have all stopped,
+   * because the SDK would otherwise report the last values forever.
+   */
+  reset(): Load {
+    this.#readAt = -Infinity;
+
+    return this.#loadOf([], 0);
+  }
+
+  async #query(): Promise<Load> {
+    return this.#loadOf(await this.#jobs.backlog(), await this.#jobs.messageLagMs());
+  }
+
+  /** A queue that has become empty reports zero once. Otherwise the SDK would keep reporting its last value. */
+  #loadOf(queues: Awaited<ReturnType<MeasuredJobs['backlog']>>, messageLagMs: number): Load {
+    const backlog = new Map(this.#previousQueues.map(queue => [queue, { due: 0, lagS: 0 }]));
+    queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));
+    this.#previousQueues = queues.map(({ queue }) => queue);
+
+    return { backlog, messageLagS: messageLagMs / 1000 };
+  }
+}
+
+/**
+ * Reads the codes of the problems that `jobs.health()` reports, for a gauge: 1 for a current problem, 0 for one that
+ * has ended.
+ */
+export class ProblemReader {
+  readonly #jobs: MeasuredJobs;
+  /** SDKs keep reporting the last value of a series, so a code that was seen must return to 0. */
+  readonly #seen = new Set<string>();
+  #readAt = -Infinity;
+  #codes: Promise<readonly string[]> = Promise.resolve([]);
+
+  constructor(jobs: MeasuredJobs) {
+    this.#jobs = jobs;
+  }
+
+  /** Calls `health()` at most every 30 s (`minReadIntervalMs`). Needs no timeout, because `health()` has one of 5 s. */
+  async read(): Promise<ReadonlyMap<string, number>> {
+    const now = performance.now();
+    if (now - this.#readAt >= minReadIntervalMs) {
+      this.#readAt = now;
+      this.#codes = context.with(untraced, async () => (await this.#jobs.problems?.().catch(() => [])) ?? []);
+    }
+
+    return this.#valuesOf(await this.#codes);
+  }
+
+  /** Makes the next `read()` call `health()` again, instead of returning the cached codes. */
+  expire(): void {
+    this.#readAt = -Infinity;
+  }
+
+  reset(): ReadonlyMap<string, number> {
+    this.expire();
+    return this.#valuesOf([]);
+  }
+
+  #valuesOf(codes: readonly string[]): ReadonlyMap<string, number> {
+    codes.forEach(code => this.#seen.add(code));
+    return new Map([...this.#seen].map(code => [code, codes.includes(code) ? 1 : 0]));
+  }
+}
+
+/** Tracks the concurrency limits of the executors (workers) of one `Jobs`. */
+export class ExecutorLimits {
+  readonly #byExecutor = new Map<string, number>();
+  /**
+   * The old ids of executors that lost their lease and registered again. No event announces their new id, so
+   * `stopped()` removes the earliest of these when it gets an unknown id.
+   */
+  readonly #renamed: string[] = [];
+
+  get count(): number {
+    return this.#byExecutor.size;
+  }
+
+  get sum(): number {
+    return [...this.#byExecutor.values()].reduce((sum, limit) => sum + limit, 0);
+  }
+
+  started(executorId: string, limit: number): void {
+    this.#byExecutor.set(executorId, limit);
+  }
+
+  lostLease(executorId: string): void {
+    if (this.#byExecutor.has(executorId)) {
+      this.#renamed.push(executorId);
+    }
+  }
+
+  stopped(executorId: string): void {
+    this.#byExecutor.delete(this.#byExecutor.has(executorId) ? executorId : (this.#renamed.shift() ?? ''));
+  }
 }

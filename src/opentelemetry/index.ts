@@ -1,1 +1,1 @@
-export { openTelemetry, type OpenTelemetryOptions } from './open-telemetry.ts';
+export { openTelemetry, type OpenTelemetryOptions } from './instrumentation.ts';

@@ -1,34 +1,66 @@
 import { context, ROOT_CONTEXT, SpanKind } from '@opentelemetry/api';
-import type {
-  EventName,
-  HandlerResult,
-  JobsEvent,
-  JobsTelemetry,
-  MeasuredJobs,
-  MiddlewareJob,
-  OutgoingMessage,
-  ReceivedMessage,
-  Submission,
-  TraceContext,
+import {
+  InvalidOptionError,
+  type EventName,
+  type HandlerResult,
+  type JobsEvent,
+  type JobsTelemetry,
+  type MeasuredJobs,
+  type MiddlewareJob,
+  type OutgoingMessage,
+  type ReceivedMessage,
+  type Submission,
+  type Telemetry,
+  type TraceContext,
 } from '../index.ts';
-import { Attempts } from './attempts.ts';
-import { currentBaggage, withBaggage } from './baggage.ts';
+import { Attempts, beginProcessing, endProcessing, inStepSpan, type ProcessingResult } from './attempts.ts';
+import { currentBaggage, currentTrace, linksTo, untraced, withBaggage } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
-import { errorSummary } from './error-summary.ts';
-import { ExecutorLimits } from './executor-limits.ts';
-import { addGaugeSource, type GaugeSource, type Load } from './gauges.ts';
-import { instruments } from './instruments.ts';
-import { LoadReader } from './load-reader.ts';
-import { beginProcessing, endProcessing, type ProcessingResult } from './processing.ts';
-import { ProblemReader } from './problem-reader.ts';
+import { errorSummary, withSpan } from './spans.ts';
+import { addGaugeSource, ExecutorLimits, LoadReader, ProblemReader, type GaugeSource, type Load } from './gauges.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
+import { instruments } from './instruments.ts';
 import { measureSending, rejectionsIn } from './sending.ts';
-import { withSpan } from './spans.ts';
-import { inStepSpan } from './steps.ts';
-import { currentTrace, linksTo, untraced } from './trace-context.ts';
+
+/** The options of `openTelemetry()`. */
+export interface OpenTelemetryOptions {
+  /**
+   * Whether an attempt continues the trace of the code that enqueued its job. Otherwise each attempt starts a new trace
+   * with a link to that span, so that traces don't grow without bound.
+   * @default false
+   */
+  readonly continueTrace?: boolean;
+  /**
+   * Whether the active baggage is stored with jobs and messages, and is active again in their handlers and consumers.
+   * @default true
+   */
+  readonly baggage?: boolean;
+}
+
+/**
+ * Creates OpenTelemetry spans and metrics: `new Jobs({ orm, telemetry: openTelemetry() })`. They go to the SDK that
+ * your application registers; without one, nothing is recorded.
+ *
+ * @throws InvalidOptionError for an unknown or invalid option
+ */
+export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
+  const { continueTrace = false, baggage = true, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) {
+    throw new InvalidOptionError(unknown, 'be omitted (the options are `continueTrace` and `baggage`)', undefined);
+  }
+  if (typeof continueTrace !== 'boolean') {
+    throw new InvalidOptionError('continueTrace', 'be true or false', continueTrace);
+  }
+  if (typeof baggage !== 'boolean') {
+    throw new InvalidOptionError('baggage', 'be true or false', baggage);
+  }
+
+  return jobs => new Instrumentation(jobs, continueTrace, baggage);
+}
 
 /** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
-export class Instrumentation implements JobsTelemetry, GaugeSource {
+class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #jobs: MeasuredJobs;
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();

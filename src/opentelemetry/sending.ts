@@ -1,9 +1,8 @@
 import type { Attributes, Context, Link, SpanKind } from '@opentelemetry/api';
 import { attributes, system } from './conventions.ts';
-import { errorClassOf, errorSummary } from './error-summary.ts';
+import { beginSpan, endSpan, errorClassOf, errorSummary, withSpan, type SpanError } from './spans.ts';
 import { instruments } from './instruments.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
-import { beginSpan, endSpan, withSpan, type SpanError } from './spans.ts';
 
 export interface Sending {
   readonly name: 'stage' | 'submit' | 'send';

@@ -10,7 +10,7 @@ import {
   type Executor,
   type RegisteredHandler,
 } from '../../src/index.ts';
-import { errorSummary } from '../../src/opentelemetry/error-summary.ts';
+import { errorSummary } from '../../src/opentelemetry/spans.ts';
 import { openTelemetry, type OpenTelemetryOptions } from '../../src/opentelemetry/index.ts';
 import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { Log } from '../executor/support/log.ts';
