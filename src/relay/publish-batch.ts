@@ -1,7 +1,6 @@
+import { withCauses } from '../core/basics/error-text.ts';
 import { slicesOf } from '../core/basics/slices.ts';
 import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';
-import { timeoutDivisor, type BatchSize } from './batch-size.ts';
-import { isConnectionError } from './connection-error.ts';
 import type { Rejections } from './rejections.ts';
 
 /**
@@ -21,7 +20,7 @@ export interface Published {
 }
 
 /** A `transport.publish()` call that threw or timed out, so it is unknown which of its messages were delivered. */
-export interface Rejection {
+interface Rejection {
   readonly error: unknown;
   /** Whether it took so long that its size may be the cause. */
   readonly isSlow: boolean;
@@ -196,4 +195,62 @@ function deliveryOf(answer: PublishAnswer): Delivery {
   return answer === undefined || typeof answer === 'string'
     ? { was: 'taken', receipt: answer ?? null }
     : { was: 'refused', error: answer };
+}
+
+/**
+ * The factor by which the batch size falls after a `transport.publish()` call was too slow. The messages of a call that
+ * timed out may have been delivered, and are resent as duplicates. To keep such calls rare, the size falls in few,
+ * large steps.
+ */
+const timeoutDivisor = 8;
+
+/**
+ * The number of messages per `transport.publish()` call. It adapts to the transport, so that a call takes about half of
+ * the outbox relay's `timeout` at most.
+ */
+export class BatchSize {
+  readonly #max: number;
+  readonly #targetMs: number;
+  #current: number;
+
+  constructor(max: number, timeoutMs: number) {
+    this.#max = max;
+    this.#targetMs = timeoutMs / 2;
+    this.#current = max;
+  }
+
+  get current(): number {
+    return this.#current;
+  }
+
+  /** Shrinks the batch after a call of this size was too slow although the transport works. */
+  tooSlow(size: number): void {
+    this.#current = Math.min(this.#current, Math.ceil(size / timeoutDivisor));
+  }
+
+  succeeded(size: number, elapsedMs: number): void {
+    if (size >= this.#current && elapsedMs < this.#targetMs) {
+      const growth = Math.min(2, this.#targetMs / elapsedMs);
+      this.#current = Math.min(Math.ceil(this.#current * growth), this.#max);
+    }
+  }
+
+  reset(): void {
+    this.#current = this.#max;
+  }
+}
+
+const codes =
+  /^(ECONN(REFUSED|RESET|ABORTED)|E(HOST|NET)(UNREACH|DOWN)|ENOTFOUND|EAI_AGAIN|ETIMEDOUT|EPIPE|UND_ERR_(CONNECT_TIMEOUT|SOCKET))$/;
+
+/** Whether the error, or one of its causes, is a network error of Node or `fetch`. */
+export function isConnectionError(error: unknown): boolean {
+  return withCauses(error).some(cause => {
+    try {
+      return codes.test(String((cause as { readonly code?: unknown }).code));
+    } catch {
+      // A transport may throw anything, including null.
+      return false;
+    }
+  });
 }

@@ -1,14 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { microsOfMs, uptime, type Micros } from '../core/basics/clock.ts';
-import type { ClaimedMessages, MessageOutcome, OnRowRefused } from '../core/contracts/messages.ts';
-import { Backoff, nextTurn, sleep, WakeUp } from '../core/loops/waiting.ts';
+import { dateOf, microsOfMs, uptime, type Micros } from '../core/basics/clock.ts';
+import type { ClaimedMessages, MessageOutcome, OnRowRefused, StoredMessage } from '../core/contracts/messages.ts';
+import type { EventStream } from '../core/events/event-stream.ts';
 import { isStatementTimeout } from '../core/loops/prune-batches.ts';
-import type { RelayHost } from './relay-host.ts';
-import type { ResolvedRelayOptions } from './relay-options.ts';
+import { Backoff, nextTurn, sleep, WakeUp } from '../core/loops/waiting.ts';
+import type { RelayHost, ResolvedRelayOptions } from './relay-options.ts';
 import type { RelayStatus } from './relay-status.ts';
 import { Sender, type Sent } from './sender.ts';
-import { SkippedMessages } from './skipped-messages.ts';
-import { emitOutcomes } from './emit-outcomes.ts';
 
 const firstClaimRetryMs = 1000;
 const longestClaimRetryMs = 30_000;
@@ -209,5 +207,93 @@ export class RelayLoop {
   /** A random factor for retry delays, which keeps relays from all retrying at once. */
   #jitter(): number {
     return 0.8 + 0.4 * this.#host.random();
+  }
+}
+
+/**
+ * Emits events for stored outcomes: one per destination for sent messages, and one per message that failed or was
+ * stopped (moved to `review`, where it waits for an operator).
+ */
+function emitOutcomes(
+  events: EventStream,
+  messages: readonly StoredMessage[],
+  outcomes: readonly MessageOutcome[],
+  now: Micros,
+): void {
+  const byId = new Map(messages.map(message => [message.id, message]));
+  const sent = new Map<string | null, { count: number; longestWaitMs: number }>();
+
+  for (const outcome of outcomes) {
+    const { id, name, version, destination, createdAt, failureCount } = byId.get(outcome.id)!;
+    const message = { id, name, version, destination };
+
+    if (outcome.state === 'sent') {
+      const waitMs = Math.max(0, Math.floor((now - createdAt) / 1000));
+      const { count, longestWaitMs } = sent.get(destination) ?? { count: 0, longestWaitMs: 0 };
+      sent.set(destination, { count: count + 1, longestWaitMs: Math.max(longestWaitMs, waitMs) });
+    } else if (outcome.state === 'review') {
+      events.emit({ event: 'message_stopped', ...message, stopCode: outcome.stopCode, error: outcome.error });
+    } else if (outcome.error !== null) {
+      const nextSendAt = dateOf(outcome.nextSendAt);
+      events.emit({
+        event: 'message_failed',
+        ...message,
+        failures: failureCount + 1,
+        nextSendAt,
+        error: outcome.error,
+      });
+    }
+  }
+
+  for (const [destination, { count, longestWaitMs }] of sent) {
+    events.emit({ event: 'messages_sent', destination, count, longestWaitMs });
+  }
+}
+
+const firstDelayMs = 1000;
+const longestDelayMs = 60_000;
+/** The longest pause between claims in an outage while messages are skipped, so that those behind them get a try. */
+const longestUntriedDelayMs = 5000;
+const maxIds = 10_000;
+
+/**
+ * The messages that the outbox relay claimed but couldn't send, because no `transport.publish()` call succeeded. They
+ * keep their position in the outbox, so that its reported lag (how long the first due message has waited) stays
+ * accurate, and would fill every batch again. The relay therefore claims the messages behind them first.
+ */
+class SkippedMessages {
+  readonly ids = new Set<string>();
+  readonly #backOff = new Backoff(firstDelayMs, longestDelayMs);
+  #retryAt: Micros = 0;
+
+  /** How long until they are retried, in ms; Infinity if there are none. */
+  get retryInMs(): number {
+    return this.ids.size === 0 ? Infinity : Math.max(0, Math.ceil((this.#retryAt - uptime.now()) / 1000));
+  }
+
+  add(messages: ReadonlyArray<{ readonly id: string }>): void {
+    messages.forEach(({ id }) => this.ids.add(id));
+    if (this.ids.size > maxIds) {
+      this.ids.clear();
+    }
+  }
+
+  /** @returns how long to wait before the next claim, in ms */
+  outage(jitter: number): number {
+    const delayMs = this.#backOff.next() * jitter;
+    if (this.#retryAt <= uptime.now()) {
+      this.#retryAt = uptime.now() + microsOfMs(Math.round(delayMs));
+    }
+
+    return this.ids.size === 0 ? delayMs : Math.min(delayMs, longestUntriedDelayMs);
+  }
+
+  /** Call when the transport works again. Messages that were skipped because of an outage go first again. */
+  recovered(): void {
+    if (this.#backOff.hasFailed) {
+      this.#backOff.reset();
+      this.#retryAt = 0;
+      this.ids.clear();
+    }
   }
 }

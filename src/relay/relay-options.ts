@@ -1,9 +1,16 @@
+import type { Clock } from '../core/basics/clock.ts';
 import { durationMs, timerMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import type { OutboxStore } from '../core/contracts/messages.ts';
+import type { EventStream } from '../core/events/event-stream.ts';
+import type { MessagingProblems } from '../core/events/problems.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
+import type { CloseWatchParts } from '../core/loops/close-watch.ts';
 import type { Transport } from '../core/messages/transport.ts';
+import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
 /** The options of `jobs.relay()`. */
 export interface RelayOptions {
@@ -91,4 +98,25 @@ export function resolveRelayOptions(options: RelayOptions, defaultPoll: Duration
 function retryOf({ base = '5s', cap, ...others }: RetryPolicy): ResolvedRetryPolicy {
   const defaultCap = Math.max(defaultCapMs, durationMs(base, 'retry.base'));
   return resolveRetryPolicy({ ...others, base, cap: cap === undefined ? defaultCap : cap }) as ResolvedRetryPolicy;
+}
+
+/** The dependencies of an outbox relay (`jobs.relay()`), provided by `Jobs`. */
+export interface RelayHost {
+  readonly store: OutboxStore;
+  /**
+   * @throws AmbientTransactionError inside a transaction, whose async context the relay's background loops would keep
+   * after it ends
+   */
+  readonly refuseTransaction: () => void;
+  readonly beforeClose: CloseWatchParts['beforeClose'];
+  /** The default `pollInterval`, if the database has its own. */
+  readonly pollIntervalMs?: number | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly events: EventStream;
+  readonly messagingProblems: MessagingProblems;
+  /** From 0 (inclusive) to 1, such as `Math.random`. */
+  readonly random: () => number;
+  /** @default none */
+  readonly telemetry?: JobsTelemetry | undefined;
 }

@@ -1,7 +1,7 @@
 import { msBetween, uptime } from '../core/basics/clock.ts';
 import type { MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import { errorKind, LoopHealth, type ProblemReporter } from '../core/events/problems.ts';
-import type { RelayHost } from './relay-host.ts';
+import type { RelayHost } from './relay-options.ts';
 
 const logWindowMs = 60_000;
 const maxCausesPerWindow = 10;

@@ -7,8 +7,7 @@ import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/telemetry.ts';
 import { RelayLoop } from './relay-loop.ts';
-import type { RelayHost } from './relay-host.ts';
-import { resolveRelayOptions, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';
+import { resolveRelayOptions, type RelayHost, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';
 import { RelayStatus } from './relay-status.ts';
 
 const day: Micros = 86_400_000_000;

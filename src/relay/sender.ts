@@ -1,19 +1,24 @@
-import { unpackTraceState } from '../core/basics/baggage.ts';
-import { shown } from '../core/basics/errors.ts';
-import { microsOfMs } from '../core/basics/clock.ts';
-import { sha256 } from '../core/basics/text.ts';
 import { classify } from '../core/attempts/settlement.ts';
+import { unpackTraceState } from '../core/basics/baggage.ts';
+import { microsOfMs, type Micros } from '../core/basics/clock.ts';
+import { errorText } from '../core/basics/error-text.ts';
+import { shown } from '../core/basics/errors.ts';
+import { slicesOf } from '../core/basics/slices.ts';
+import { cutToBytes, sha256, storable } from '../core/basics/text.ts';
 import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
+import { retryDelayMs } from '../core/job/retry-policy.ts';
 import { contentOf } from '../core/messages/message.ts';
 import { rejectsOnlyInOutage, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
-import { BatchSize } from './batch-size.ts';
-import { isConnectionError } from './connection-error.ts';
-import { groupsOf } from './groups.ts';
-import { outcomeOf } from './outcome-of.ts';
-import { publishBatch, type BatchParts, type Published } from './publish-batch.ts';
+import {
+  BatchSize,
+  isConnectionError,
+  publishBatch,
+  type BatchParts,
+  type Delivery,
+  type Published,
+} from './publish-batch.ts';
 import { Rejections } from './rejections.ts';
-import type { RelayHost } from './relay-host.ts';
-import type { ResolvedRelayOptions } from './relay-options.ts';
+import type { RelayHost, ResolvedRelayOptions } from './relay-options.ts';
 
 export interface Sent {
   readonly outcomes: readonly MessageOutcome[];
@@ -206,4 +211,118 @@ function toOutgoing(message: StoredMessage): OutgoingMessage {
     traceState,
     ...(baggage !== null && { baggage }),
   });
+}
+
+/**
+ * Each failure divides the group size by this factor. After four (6^4 = 1,296), a message is sent alone, because the
+ * relay's `batchSize` option is at most 1,000.
+ */
+const shrinkage = 6;
+
+/**
+ * Splits the outbox messages that the relay has claimed into groups, one per `transport.publish()` call. The more often
+ * a message has failed, the smaller its call, because the message may crash the process, which counts as a failure for
+ * the others too. Messages that failed or were in a rejected call go last and in random order, so that most of their
+ * neighbours are sent before them.
+ *
+ * @param maxGroupOf the largest call for a message that was in a rejected call; undefined for the others
+ */
+export function groupsOf<M extends { readonly failureCount: number }>(
+  messages: readonly M[],
+  batchSize: number,
+  random: () => number,
+  maxGroupOf: (message: M) => number | undefined = () => undefined,
+): Array<readonly M[]> {
+  const untried: M[] = [];
+  const bySize = new Map<number, M[]>();
+
+  for (const message of messages) {
+    const maxGroup = maxGroupOf(message);
+    if (message.failureCount === 0 && maxGroup === undefined) {
+      untried.push(message);
+    } else {
+      const byFailures = Math.max(1, Math.floor(batchSize / shrinkage ** message.failureCount));
+      const size = Math.min(byFailures, maxGroup ?? Infinity);
+      bySize.set(size, bySize.get(size) ?? []);
+      bySize.get(size)!.push(message);
+    }
+  }
+
+  const ordered = (equal: readonly M[]) => shuffled(equal, random).sort((a, b) => a.failureCount - b.failureCount);
+  const tried = [...bySize].sort(([a], [b]) => b - a).flatMap(([size, equal]) => slicesOf(ordered(equal), size));
+
+  return [...slicesOf(untried, batchSize), ...tried];
+}
+
+function shuffled<T>(items: readonly T[], random: () => number): T[] {
+  return items
+    .map(item => ({ item, place: random() }))
+    .sort((a, b) => a.place - b.place)
+    .map(({ item }) => item);
+}
+
+const hour: Micros = 3_600_000_000;
+const maxReceiptBytes = 8192;
+
+interface OutcomeContext {
+  readonly options: Pick<ResolvedRelayOptions, 'retry' | 'maxFailures'>;
+  readonly now: Micros;
+  /** From 0 (inclusive) to 1. */
+  readonly random: () => number;
+}
+
+/** Maps the result of a send to the message's next state. */
+function outcomeOf(message: StoredMessage, delivery: Delivery, context: OutcomeContext): MessageOutcome {
+  const { id, createdAt } = message;
+  const { now } = context;
+
+  switch (delivery.was) {
+    case 'taken': {
+      const { receipt } = delivery;
+      return { id, state: 'sent', receipt: receipt === null ? null : cutToBytes(storable(receipt), maxReceiptBytes) };
+    }
+    case 'refused':
+      return failed(message, delivery.error, context);
+    case 'unknown':
+    case 'unsent':
+      // Due again as of its creation, so that it keeps its position in the outbox. `createdAt` may come from a clock
+      // that was ahead, so cap it at now.
+      return {
+        id,
+        state: 'pending',
+        nextSendAt: Math.min(createdAt, now),
+        error: null,
+        wasSent: delivery.was === 'unknown',
+      };
+  }
+}
+
+function failed(
+  { id, failureCount }: StoredMessage,
+  error: unknown,
+  { options: { retry, maxFailures }, now, random }: OutcomeContext,
+): MessageOutcome {
+  const why = classify(error, now);
+  const text = errorText(error);
+  const again = (nextSendAt: Micros, what: string | null) => {
+    return { id, state: 'pending', nextSendAt, error: what, wasSent: true } as const;
+  };
+  const stopped = (stopCode: 'refused' | 'failures_exhausted') => {
+    return { id, state: 'review', stopCode, error: text, wasSent: true } as const;
+  };
+
+  if (why.kind === 'snoozed') {
+    return again(why.at, null);
+  }
+  if (why.kind === 'permanent') {
+    return stopped('refused');
+  }
+  if (failureCount + 1 >= maxFailures) {
+    return stopped('failures_exhausted');
+  }
+
+  const afterBackoff = now + microsOfMs(retryDelayMs(retry, failureCount + 1, random()));
+  return why.kind === 'throttled'
+    ? again(Math.max(Math.min(why.at, now + hour), why.isMinimum ? afterBackoff : now), text)
+    : again(afterBackoff, text);
 }

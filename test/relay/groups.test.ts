@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { groupsOf } from '../../src/relay/groups.ts';
+import { groupsOf } from '../../src/relay/sender.ts';
 import { randomNumbers } from '../support/random.ts';
 
 const messages = (count: number, failureCount: number) => Array.from({ length: count }, () => ({ failureCount }));

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { OutgoingMessage } from '../../src/core/messages/transport.ts';
-import { BatchSize } from '../../src/relay/batch-size.ts';
-import { publishBatch } from '../../src/relay/publish-batch.ts';
+import { BatchSize, publishBatch } from '../../src/relay/publish-batch.ts';
 import { Rejections } from '../../src/relay/rejections.ts';
 import { randomNumbers } from '../support/random.ts';
 
