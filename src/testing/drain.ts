@@ -1,21 +1,22 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { InvalidOptionError } from '../core/basics/errors.ts';
-import { EventStream } from '../core/events/event-stream.ts';
+import { KeyReader, keyReason, type KeyReason } from '../control/limits/key-reader.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
+import { microsOf, type Clock, type Micros } from '../core/basics/clock.ts';
+import { InvalidOptionError, JobsError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { JobQueries, ListPosition } from '../core/contracts/job-queries.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
-import type { TurnOrders, TurnsRequest } from '../core/contracts/limits.ts';
+import type { DefinedLimit, LimitedDefinition, TurnOrders, TurnsRequest } from '../core/contracts/limits.ts';
 import type { ExhaustiveRequest } from '../core/contracts/store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
-import type { Micros } from '../core/basics/clock.ts';
+import { EventStream } from '../core/events/event-stream.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
+import { HandlerList } from '../executor/attempts/handler-list.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
 import { Scheduler } from '../executor/maintenance/scheduler.ts';
-import { HandlerList } from '../executor/attempts/handler-list.ts';
 import { resolveAwaiting, sweepMerges } from '../executor/maintenance/sweeps.ts';
-import { DrainLimitError } from './drain-limit-error.ts';
 import { drainResult, type DrainError, type DrainResult, type Ending } from './drain-result.ts';
-import { heldBackKeys } from './held-back-keys.ts';
 import { runAttempt } from './run-attempt.ts';
 
 /** The options of `drain()`. */
@@ -153,4 +154,59 @@ function checkedLimit(limit: number): number {
   }
 
   return limit;
+}
+
+const pageSize = 1000;
+
+/** For each key with due jobs of these definitions, why the oldest of them can't start. */
+export async function heldBackKeys(
+  stores: TestStores,
+  definitions: readonly LimitedDefinition[],
+  clock: Clock,
+): Promise<KeyReason[]> {
+  const limited = definitions.filter((definition): definition is DefinedLimit => definition.limit !== undefined);
+  if (limited.length === 0) {
+    return [];
+  }
+
+  const reader = new KeyReader(stores.limits, limited, clock);
+  const due = (await queuedJobs(stores.store(), limited)).filter(job => {
+    return job.limitKey !== undefined && reader.limitOf(job) !== undefined && microsOf(job.nextRunAt) <= clock.now();
+  });
+  const oldest = [...new Map(due.map(job => [job.limitKey!, job]))].sort(([a], [b]) => (a < b ? -1 : 1));
+  const readings = await reader.read(oldest.map(([key, definition]) => ({ key, definition })));
+
+  return oldest.flatMap(([, job], index) => keyReason(job, readings[index]!) ?? []);
+}
+
+/** Newest first. */
+async function queuedJobs(
+  store: Pick<JobQueries, 'list'>,
+  definitions: readonly DefinedLimit[],
+): Promise<JobSnapshot[]> {
+  const filter = { states: ['queued'], names: definitions.map(({ name }) => name) } as const;
+  const jobs: JobSnapshot[] = [];
+
+  for (let after: ListPosition | null = null; ;) {
+    const page = await store.list(filter, { after, limit: pageSize });
+    jobs.push(...page.map(({ job }) => job));
+    if (page.length < pageSize) {
+      return jobs;
+    }
+    after = page.at(-1)!.position;
+  }
+}
+
+/** `drain()` reached its `limit` of attempts while jobs were still due. */
+export class DrainLimitError extends JobsError {
+  readonly code = 'DRAIN_LIMIT';
+  readonly limit: number;
+
+  constructor(limit: number) {
+    super(
+      `drain() ran ${limit} attempts and jobs are still due. Check whether a handler keeps staging its own ` +
+        'job. If this many attempts are expected, as with a large batch, raise `limit`.',
+    );
+    this.limit = limit;
+  }
 }

@@ -1,10 +1,19 @@
-import { checkDefinition, type AnyDefinition, type Payload } from '../core/job/definition.ts';
+import {
+  dateOf,
+  earliestInstant,
+  latestInstant,
+  microsOf,
+  microsOfMs,
+  type Micros,
+  type SettableClock,
+} from '../core/basics/clock.ts';
+import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { testBench, type TestBench } from '../core/contracts/test-bench.ts';
-import { Drain, type DrainOptions } from './drain.ts';
+import { testBench, type StagedText, type TestBench } from '../core/contracts/test-bench.ts';
+import { checkDefinition, type AnyDefinition, type Payload } from '../core/job/definition.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { DrainResult } from './drain-result.ts';
-import { stagedJob, type StagedJob } from './staged-job.ts';
-import { TestClock } from './test-clock.ts';
+import { Drain, type DrainOptions } from './drain.ts';
 
 /** The testing kit of one `Jobs` instance. `Em` is the type of its EntityManager; undefined for `MemoryJobs`. */
 export interface TestKit<Em> {
@@ -66,4 +75,55 @@ export function testJobs<Em>(jobs: { readonly [testBench]: TestBench<Em> }): Tes
     },
     drain: (options: DrainOptions<Em>) => new Drain(bench, options).run(),
   });
+}
+
+/** The fake clock of one `Jobs` instance. It is frozen until you move it. */
+export class TestClock {
+  readonly #clock: SettableClock;
+
+  constructor(clock: SettableClock) {
+    this.#clock = clock;
+  }
+
+  /** The current time of this `Jobs` instance. */
+  get now(): Date {
+    return dateOf(this.#clock.now());
+  }
+
+  /** Moves the clock forward. @throws InvalidOptionError */
+  advance(by: Duration): void {
+    this.#set('by', this.#clock.now() + microsOfMs(durationMs(by, 'by')), by);
+  }
+
+  /** Sets the clock to a time from 1970 to 2255. It may move backward. @throws InvalidOptionError */
+  set(to: Date): void {
+    this.#set('to', to instanceof Date ? microsOf(to) : NaN, to);
+  }
+
+  /** Restores the instance's original clock. `testJobs`, `set` and `advance` freeze it again. */
+  restore(): void {
+    this.#clock.restore();
+  }
+
+  #set(option: string, now: Micros, given: unknown): void {
+    if (!(now >= earliestInstant && now <= latestInstant)) {
+      throw new InvalidOptionError(option, 'result in a valid Date from 1970 to 2255', given);
+    }
+
+    this.#clock.set(now);
+  }
+}
+
+/** A stored job, with the payload that a handler would get. */
+export interface StagedJob<P> extends JobSnapshot {
+  readonly payload: P;
+  /** The stored JSON string. */
+  readonly payloadText: string;
+}
+
+/** @throws PayloadInvalidError when a stored payload doesn't fit the definition's schema */
+function stagedJob({ job, payload }: StagedText, definition: AnyDefinition | undefined): StagedJob<unknown> {
+  const parsed: unknown = definition === undefined ? JSON.parse(payload) : definition.parse(payload);
+
+  return Object.freeze({ ...job, payload: parsed, payloadText: payload });
 }

@@ -20,7 +20,7 @@ import * as stepError from '../../src/core/job/steps.ts';
 import * as result from '../../src/core/job/result.ts';
 import * as wait from '../../src/control/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
-import * as drainLimit from '../../src/testing/drain-limit-error.ts';
+import * as drainLimit from '../../src/testing/drain.ts';
 import * as testingList from '../../src/testing/index.ts';
 import * as rabbitmqList from '../../src/transports/rabbitmq/index.ts';
 import * as unitErrors from '../../src/unit-of-work/errors.ts';
