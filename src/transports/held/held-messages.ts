@@ -1,14 +1,10 @@
-import { Backoff } from '../../core/loops/waiting.ts';
 import { runDetached } from '../../core/loops/async-context.ts';
+import { Backoff } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
+import type { Answer, DeliveryHandle } from '../source.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
-import { KeyOrder } from './key-order.ts';
-import { nextTryFor } from './next-try.ts';
-import { ConsumerSlots } from './slots.ts';
-import { ConsumerStallWatch } from './stall-watch.ts';
-import type { Answer, DeliveryHandle } from '../source.ts';
 
 export interface Received {
   readonly message: Message;
@@ -17,7 +13,7 @@ export interface Received {
   attempt(): Promise<TryResult>;
 }
 
-export interface HeldMessagesParts {
+interface HeldMessagesParts {
   readonly concurrency: number;
   readonly status: ConsumerStatus;
   readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded'>;
@@ -295,4 +291,164 @@ function isSame(a: Message, b: Message): boolean {
 
 function isOnLastDelivery({ handles }: Held): boolean {
   return handles.some(({ isLast }) => isLast);
+}
+
+/** The items of each key in order of arrival. An item whose key is null waits for no other. */
+class KeyOrder<Item> {
+  readonly #byKey = new Map<string, Set<Item>>();
+
+  /** Returns whether the item is the first of its key. */
+  add(key: string | null, item: Item): boolean {
+    if (key === null) {
+      return true;
+    }
+
+    const items = this.#byKey.get(key) ?? new Set<Item>();
+    this.#byKey.set(key, items.add(item));
+    return items.size === 1;
+  }
+
+  /** Returns the item that is now the first of the key. */
+  delete(key: string | null, item: Item): Item | undefined {
+    if (key === null) {
+      return undefined;
+    }
+
+    const items = this.#byKey.get(key)!;
+    items.delete(item);
+    const [first] = items;
+    if (first === undefined) this.#byKey.delete(key);
+    return first;
+  }
+}
+
+/**
+ * - `requeue`: return the message now, for the broker to redeliver after the delay.
+ * - `wait_and_requeue`: hold it for the delay, then return it. The redelivery counts towards the queue's delivery
+ *   limit.
+ * - `wait`: hold it for the delay, then try it again without a redelivery.
+ */
+interface NextTry {
+  readonly kind: 'requeue' | 'wait_and_requeue' | 'wait';
+  readonly afterMs: number;
+}
+
+const longestWaitMs = 600_000;
+const shortestPollMs = 250;
+
+/**
+ * Decides how to retry a message. Only one without an ordering key is requeued: one with a key would lose its position
+ * among the messages with that key.
+ */
+function nextTryFor(result: TryResult, hasKey: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
+  // Timers can fire a little early.
+  const dueMs = 'retryAt' in result ? Math.max(result.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
+  if (!hasKey && open === undefined) {
+    // The delivery has already been returned to the broker.
+    return { kind: 'requeue', afterMs: 0 };
+  }
+  if (result.outcome !== 'failed' && result.outcome !== 'snoozed') {
+    // Poll, because another process that is handling the message may finish long before its lease ends.
+    return { kind: 'wait', afterMs: Math.max(Math.min(dueMs, polls.next()), shortestPollMs) };
+  }
+
+  polls.reset();
+  const isFailure = result.outcome === 'failed';
+  if (!hasKey && open?.canDelay && (isFailure || !open.isLast)) {
+    return { kind: 'requeue', afterMs: dueMs };
+  }
+  return { kind: !hasKey && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
+}
+
+/**
+ * Starts a consumer's tries to handle messages in the order in which they became ready, at most `size` at once. Retries
+ * get at most half of the slots, so that slow failures don't starve new messages.
+ */
+class ConsumerSlots<Item> {
+  readonly #size: number;
+  readonly #start: (item: Item, isRetry: boolean) => void;
+  /** Each ready item with its sequence number, which orders first tries and retries together. */
+  readonly #firstTries = new Map<Item, number>();
+  readonly #retries = new Map<Item, number>();
+  #position = 0;
+  #running = 0;
+  #runningRetries = 0;
+
+  /** Each call of `start` must be followed by a `release()`. */
+  constructor(size: number, start: (item: Item, isRetry: boolean) => void) {
+    this.#size = size;
+    this.#start = start;
+  }
+
+  get running(): number {
+    return this.#running;
+  }
+
+  get hasReady(): boolean {
+    return this.#firstTries.size + this.#retries.size > 0;
+  }
+
+  /** How many first tries run or wait for a slot. */
+  get firstTries(): number {
+    return this.#firstTries.size + this.#running - this.#runningRetries;
+  }
+
+  enqueue(item: Item, isRetry: boolean): void {
+    (isRetry ? this.#retries : this.#firstTries).set(item, this.#position++);
+  }
+
+  release(isRetry: boolean): void {
+    this.#running--;
+    if (isRetry) this.#runningRetries--;
+  }
+
+  /** Starts ready items until no slot is free. */
+  fill(): void {
+    while (this.#running < this.#size) {
+      const [first] = this.#firstTries;
+      const [retry] = this.#runningRetries < this.#size / 2 ? this.#retries : [];
+      const isRetry = retry !== undefined && (first === undefined || retry[1] < first[1]);
+      const next = isRetry ? retry : first;
+      if (next === undefined) {
+        return;
+      }
+
+      (isRetry ? this.#retries : this.#firstTries).delete(next[0]);
+      this.#running++;
+      if (isRetry) this.#runningRetries++;
+      this.#start(next[0], isRetry);
+    }
+  }
+}
+
+/**
+ * Message callbacks have no timeout and report no progress, so only a long silence distinguishes hung ones from slow
+ * ones.
+ */
+const stalledAfterMs = 300_000;
+
+/** Reports a consumer whose messages wait for a concurrency slot while no callback finishes. */
+class ConsumerStallWatch {
+  readonly #status: ConsumerStatus;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(status: ConsumerStatus) {
+    this.#status = status;
+  }
+
+  setWaiting(isWaiting: boolean): void {
+    if (isWaiting) {
+      this.#timer ??= setTimeout(() => this.#status.stalled(), stalledAfterMs).unref();
+    } else {
+      this.reset();
+    }
+  }
+
+  reset(): void {
+    if (this.#timer !== null) {
+      clearTimeout(this.#timer);
+      this.#timer = null;
+      this.#status.moving();
+    }
+  }
 }

@@ -1,14 +1,15 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { JsMsg } from '@nats-io/jetstream';
+import type { ConsumerInfo, ConsumerMessages, JsMsg } from '@nats-io/jetstream';
+import type { Subscription } from '@nats-io/transport-node';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedText } from '../../core/job/option-checks.ts';
+import { Backoff, settlesWithin, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
-import { keyHeader, readDocument } from '../read-document.ts';
 import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
-import { traceIn, type Deliveries, type Intake } from '../source.ts';
-import { openJetStream } from './connection.ts';
-import { JetStreamDeliveries } from './deliveries.ts';
+import { keyHeader, readDocument } from '../read-document.ts';
+import { traceIn, type Answer, type Deliveries, type DeliveryHandle, type Intake } from '../source.ts';
+import { openJetStream, type OpenJetStream } from './connection.ts';
 import { Durable } from './durable.ts';
 import type { ResolvedNatsOptions } from './options.ts';
 
@@ -63,4 +64,242 @@ function read(delivery: JsMsg): Message {
 
 function key({ headers }: JsMsg): string | null {
   return headers?.get(keyHeader) || null;
+}
+
+/** The deliveries of one connection. Each is reported to the server as in progress until it is answered. */
+class JetStreamDeliveries implements Deliveries {
+  readonly closed: Promise<Error | undefined>;
+  readonly #open: OpenJetStream;
+  readonly #durable: Durable;
+  readonly #intake: Intake<JsMsg>;
+  readonly #puller: Puller;
+  readonly #unanswered = new Set<JsMsg>();
+  readonly #closing = new AbortController();
+  /** Counts first deliveries only: redeliveries keep arriving even when `max_ack_pending` blocks new messages. */
+  #received = 0;
+
+  constructor(open: OpenJetStream, durable: Durable, intake: Intake<JsMsg>) {
+    this.#open = open;
+    this.#durable = durable;
+    this.#intake = intake;
+    this.#puller = new Puller(durable, intake, message => this.#take(message));
+    this.closed = open.closed.finally(() => {
+      this.#closing.abort();
+      this.#puller.abort();
+      this.#unanswered.clear();
+    });
+
+    const loops = [this.#puller.run(), this.#reportProgress(), this.#watchDurable(), this.#watchPermissions()];
+    Promise.all(loops).catch((error: Error) => open.fail(error));
+  }
+
+  end(): Promise<void> {
+    return this.#puller.end();
+  }
+
+  async requeueAndClose(handles: readonly DeliveryHandle[]): Promise<void> {
+    handles.forEach(handle => handle.answer({ kind: 'requeue', afterMs: 0 }));
+    await this.close();
+  }
+
+  async close(): Promise<void> {
+    await this.#open.flush();
+    await this.#open.close();
+  }
+
+  #take(message: JsMsg): void {
+    if (this.#closing.signal.aborted) {
+      return;
+    }
+    if (!message.redelivered) {
+      this.#received++;
+      this.#intake.setFull(null);
+    }
+
+    const unanswered = this.#unanswered.add(message);
+    this.#intake.take(message, {
+      get isOpen() {
+        return unanswered.has(message);
+      },
+      isRedelivery: message.redelivered,
+      canDelay: true,
+      // A message that is reported as in progress is never redelivered, so holding it doesn't count towards
+      // `max_deliver`.
+      isNearLimit: false,
+      isLast: this.#durable.isLastDelivery(message.info.deliveryCount),
+      answer: answer => void (unanswered.delete(message) && this.#send(() => reply(message, answer))),
+    });
+  }
+
+  /**
+   * Reports the unanswered messages as in progress three times per `ack_wait`, so that they aren't redelivered. Wakes
+   * at least once a second, so that a shortened `ack_wait` takes effect.
+   */
+  async #reportProgress(): Promise<void> {
+    const { signal } = this.#closing;
+    let reportedAt = performance.now();
+
+    while (!signal.aborted) {
+      const dueMs = reportedAt + this.#durable.ackWaitMs / 3 - performance.now();
+      if (dueMs <= 0) {
+        reportedAt = performance.now();
+        this.#unanswered.forEach(message => this.#send(() => message.working()));
+      }
+      await sleep(Math.min(Math.max(dueMs, 1), 1000), signal);
+    }
+  }
+
+  /**
+   * The server doesn't tell a pull request that `max_ack_pending` is reached, so read the consumer's state whenever no
+   * new messages arrive.
+   */
+  async #watchDurable(): Promise<void> {
+    const { signal } = this.#closing;
+    const delays = new Backoff(1000, 10_000);
+
+    while (!signal.aborted) {
+      const received = this.#received;
+      await sleep(delays.next(), signal);
+      const info = this.#received === received && !signal.aborted ? await this.#durable.refresh() : null;
+
+      if (this.#received !== received) {
+        delays.reset();
+      } else if (info !== null && !signal.aborted) {
+        this.#reportFull(info);
+      }
+    }
+  }
+
+  #reportFull({ config, num_pending: ready, num_ack_pending: pending, num_redelivered: retried }: ConsumerInfo): void {
+    const { max_ack_pending: limit = -1 } = config;
+    // With a limit of 1, it is normal to stand by while another process handles a message.
+    const isStandby = limit === 1 && this.#unanswered.size === 0 && retried === 0;
+
+    if (limit <= 0 || pending < limit || ready === 0 || isStandby) {
+      this.#intake.setFull(null);
+    } else if (this.#intake.isIdle()) {
+      this.#intake.setFull('the durable consumer has reached its `max_ack_pending`');
+    }
+  }
+
+  /** The server drops a denied pull request or acknowledgement, and the client throws nothing. */
+  async #watchPermissions(): Promise<void> {
+    for await (const status of this.#open.client.status()) {
+      if (status.type === 'error' && status.error.name === 'PermissionViolationError') throw status.error;
+    }
+  }
+
+  /** An answer that is lost with the connection causes a redelivery, which `jobs.unitOfWork.consume()` deduplicates. */
+  #send(send: () => void): void {
+    try {
+      send();
+    } catch (error) {
+      this.#open.fail(error as Error);
+    }
+  }
+}
+
+function reply(message: JsMsg, answer: Answer): void {
+  switch (answer.kind) {
+    case 'ack':
+      return message.ack();
+    case 'reject':
+      return message.term();
+    case 'requeue':
+      return message.nak(Math.ceil(answer.afterMs));
+  }
+}
+
+/**
+ * The longest expiry of a pull request. A request is lost when the server that leads the JetStream consumer fails, and
+ * the client notices that only after about this time.
+ */
+const longestPullMs = 5000;
+/** A leader election fails a pull or two. Closing the connection at once would give up the unanswered deliveries. */
+const maxFailedPulls = 3;
+const retryMs = 500;
+const lastPullMs = 250;
+const roundTripMs = 1000;
+
+/** Pulls messages from a durable consumer while this process has free capacity, within the durable's limits. */
+class Puller {
+  readonly #durable: Durable;
+  readonly #intake: Intake<JsMsg>;
+  readonly #take: (message: JsMsg) => void;
+  readonly #ended = new AbortController();
+  readonly #changed = new WakeUp();
+  #request: ConsumerMessages | null = null;
+  #pulling: Promise<void> = Promise.resolve();
+
+  constructor(durable: Durable, intake: Intake<JsMsg>, take: (message: JsMsg) => void) {
+    this.#durable = durable;
+    this.#intake = intake;
+    this.#take = take;
+    intake.onChange(() => this.#changed.notify());
+  }
+
+  /** Resolves after `abort()` or `end()`. Rejects if the durable consumer is gone, or pulls keep failing. */
+  async run(): Promise<void> {
+    const { signal } = this.#ended;
+    let failures = 0;
+
+    while (!signal.aborted) {
+      this.#changed.clear();
+      const freeCapacity = this.#intake.freeCapacity();
+      if (freeCapacity <= 0) {
+        await this.#changed.wait(null, signal);
+        continue;
+      }
+
+      try {
+        await (this.#pulling = this.#pull(freeCapacity));
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        // The limits may have changed, or the consumer may be gone.
+        await this.#durable.refresh();
+        if (++failures === maxFailedPulls) throw error;
+        await sleep(retryMs, signal);
+      }
+    }
+  }
+
+  abort(): void {
+    this.#ended.abort();
+  }
+
+  /**
+   * Stops pulling without losing a message in flight, which would be redelivered only after `ack_wait`, behind later
+   * messages with its key. Never rejects.
+   */
+  async end(): Promise<void> {
+    this.abort();
+    // With a backlog, the server is filling the open pull request right now, so wait briefly for it to complete.
+    if (await settlesWithin(this.#pulling, lastPullMs)) {
+      return;
+    }
+
+    await settlesWithin(this.#closeRequest(), roundTripMs);
+    // Reading the consumer's state makes the server drop the closed pull request. Otherwise the first message that is
+    // requeued would be delivered to that request, where nobody receives it.
+    await settlesWithin(this.#durable.refresh(), roundTripMs);
+  }
+
+  async #pull(freeCapacity: number): Promise<void> {
+    const { max_batch: maxBatch, max_expires: maxExpiresNs } = this.#durable.config;
+    // The durable's `max_bytes` can be ignored: it limits only requests that ask for a number of bytes.
+    this.#request = await this.#durable.consumer.fetch({
+      max_messages: Math.min(freeCapacity, maxBatch || Infinity),
+      expires: Math.min(longestPullMs, Math.floor((maxExpiresNs || Infinity) / 1e6)),
+    });
+
+    for await (const message of this.#request) this.#take(message);
+  }
+
+  async #closeRequest(): Promise<void> {
+    const request = this.#request as (ConsumerMessages & { sub?: Subscription }) | null;
+    // `close()` discards what the server has already sent. The client offers draining only on its subscription.
+    await (request?.sub?.drain() ?? request?.close());
+    await this.#pulling;
+  }
 }

@@ -1,16 +1,15 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { ConsumeMessage } from 'amqplib';
+import type { Channel, ConsumeMessage } from 'amqplib';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../../core/job/option-checks.ts';
-import { settlesWithin } from '../../core/loops/waiting.ts';
+import { settlesWithin, sleep } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { Consumer, resolveConsumerOptions, type ConsumerOptions } from '../consumer.ts';
-import { keyHeader, readDocument } from '../read-document.ts';
 import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
-import { traceIn, type Deliveries, type Intake } from '../source.ts';
+import { keyHeader, readDocument } from '../read-document.ts';
+import { traceIn, type Answer, type Deliveries, type DeliveryHandle, type Intake } from '../source.ts';
 import { openConsuming } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
-import { Subscriptions, type SubscriptionsParts } from './subscriptions.ts';
 
 /** The options of a RabbitMQ consumer. */
 export interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage> {
@@ -116,4 +115,220 @@ function read({ content }: ConsumeMessage): Message {
 function key({ properties }: ConsumeMessage): string | null {
   const header: unknown = properties.headers?.[keyHeader];
   return typeof header === 'string' ? header : null;
+}
+
+interface SubscriptionsParts {
+  readonly channel: Channel;
+  readonly queue: string;
+  readonly prefetch: number;
+  /** How long a delivery may stay unanswered before it is requeued, to stay below RabbitMQ's `consumer_timeout`. */
+  readonly holdLimitMs: number;
+  readonly intake: Intake<ConsumeMessage>;
+  /** Closes the connection with this reason. */
+  readonly fail: (error: Error) => void;
+  /** Called, repeatedly, while waiting messages fill the prefetch of a single active consumer. */
+  readonly onStall: () => void;
+}
+
+interface Subscription {
+  readonly tag: string;
+  unacked: number;
+  /** Whether it has received a delivery, which a standby of a single active consumer doesn't. */
+  isActive: boolean;
+  onActive?: () => void;
+  /** The acks and nacks that are held back while this consumer tag is being replaced. */
+  deferred: Array<() => void> | null;
+}
+
+/** From this many redeliveries, a message is near its limit: a quorum queue discards it after 20 by default. */
+const nearLimit = 15;
+const stallCheckMs = 500;
+
+/**
+ * Keeps deliveries coming while others wait unacknowledged, such as for a retry. The prefetch applies per consumer tag,
+ * and a cancelled tag keeps its unacknowledged deliveries, so a tag that is filled by waiting messages is replaced with
+ * a new one.
+ */
+class Subscriptions {
+  readonly #parts: SubscriptionsParts;
+  /** The unanswered deliveries, each with the timer that requeues it after `holdLimitMs`. */
+  readonly #open = new Map<ConsumeMessage, NodeJS.Timeout>();
+  readonly #ended = new AbortController();
+  #current: Subscription | null = null;
+  #replacing: Promise<void> | null = null;
+  #count = 0;
+
+  constructor(parts: SubscriptionsParts) {
+    this.#parts = parts;
+  }
+
+  async start(): Promise<void> {
+    this.#current = await this.#subscribe();
+    this.#parts.intake.onChange(() => this.#adjust());
+    this.#adjust();
+  }
+
+  /**
+   * Opens no more tags. The active one stays: cancelling it would hand a single active consumer's role to another
+   * process, which would overtake the messages that are still held here.
+   */
+  async end(): Promise<void> {
+    this.#ended.abort();
+    await this.#replacing;
+  }
+
+  /** Forgets the unanswered deliveries. Call it when the channel closes, which makes the broker requeue them. */
+  abandon(): void {
+    this.#ended.abort();
+    this.#open.forEach(timer => clearTimeout(timer));
+    this.#open.clear();
+  }
+
+  #adjust(): void {
+    if (this.#replacing === null && this.#isStarved()) {
+      this.#replacing = this.#replace(this.#current!).then(() => {
+        this.#replacing = null;
+        this.#adjust();
+      }, this.#parts.fail);
+    }
+  }
+
+  #isStarved(): boolean {
+    const { prefetch, intake } = this.#parts;
+    return this.#current!.unacked >= prefetch && !this.#ended.signal.aborted && intake.freeCapacity(prefetch) > 0;
+  }
+
+  /**
+   * Defers the old tag's answers, so that it stays full and only one tag receives at a time. Otherwise a quorum queue
+   * would reorder the messages of an ordering key: it requeues a delivery that is on its way to a cancelled tag, and
+   * when the channel closes it returns deliveries tag by tag. The old tag is cancelled last, because an auto-delete
+   * queue is deleted with its last tag.
+   */
+  async #replace(old: Subscription): Promise<void> {
+    const { channel } = this.#parts;
+    old.deferred = [];
+    let next = await this.#subscribe();
+    await this.#awaitDelivery(old, next);
+
+    if (!next.isActive) {
+      await channel.cancel(next.tag);
+      if (!next.isActive) {
+        return flush(old);
+      }
+      // The new tag received a delivery just before it was cancelled, so the old tag must receive no more.
+      next = await this.#subscribe();
+    }
+    await channel.cancel(old.tag);
+    this.#current = next;
+    flush(old);
+  }
+
+  /** Waits for the new tag's first delivery. Gives up when the queue is empty and the old tag has answers to send. */
+  async #awaitDelivery(old: Subscription, next: Subscription): Promise<void> {
+    const { channel, queue, intake, onStall } = this.#parts;
+    const { signal } = this.#ended;
+    const isOver = () => next.isActive || signal.aborted;
+
+    for (let stalls = 0; !isOver();) {
+      await sleep(stallCheckMs, signal, wake => (next.onActive = wake));
+      const hasReady = !isOver() && (await channel.checkQueue(queue)).messageCount > 0;
+      if (isOver() || (!hasReady && old.deferred?.length)) {
+        break;
+      }
+
+      // A tag that gets none of the ready messages is a standby: the queue has a single active consumer.
+      stalls = hasReady && (old.deferred !== null || this.#isStarved()) ? stalls + 1 : 0;
+      if (stalls >= 2) {
+        flush(old);
+        onStall();
+      } else if (stalls === 0) {
+        intake.setFull(null);
+      }
+    }
+    intake.setFull(null);
+  }
+
+  async #subscribe(): Promise<Subscription> {
+    const { channel, queue, intake, fail } = this.#parts;
+    const tag = this.#count++ === 0 ? 'mikro-orm-jobs' : `mikro-orm-jobs-${this.#count}`;
+    const subscription: Subscription = { tag, unacked: 0, isActive: false, deferred: null };
+    const onDelivery = (delivery: ConsumeMessage | null) => {
+      if (delivery === null) {
+        return fail(new Error(`RabbitMQ cancelled the consumer; the queue "${queue}" may have been deleted.`));
+      }
+      subscription.unacked++;
+      if (!subscription.isActive) subscription.onActive?.();
+      subscription.isActive = true;
+      intake.take(delivery, this.#handleOf(delivery, subscription));
+    };
+
+    await channel.consume(queue, onDelivery, { consumerTag: tag });
+    return subscription;
+  }
+
+  #handleOf(delivery: ConsumeMessage, subscription: Subscription): DeliveryHandle {
+    const open = this.#open;
+    const { fields, properties } = delivery;
+    // On a first delivery, the header is a copy from another queue, as when a dead letter is republished.
+    const redeliveries = fields.redelivered ? Number(properties.headers?.['x-delivery-count'] ?? 0) : 0;
+    const handle: DeliveryHandle = {
+      get isOpen() {
+        return open.has(delivery);
+      },
+      isRedelivery: fields.redelivered,
+      canDelay: false,
+      isNearLimit: redeliveries >= nearLimit,
+      isLast: false,
+      answer: ({ kind }) => {
+        clearTimeout(open.get(delivery));
+        if (open.delete(delivery)) this.#answer(delivery, subscription, kind);
+      },
+    };
+    const release = () => void this.#release(handle, redeliveries > 0);
+    open.set(delivery, setTimeout(release, this.#parts.holdLimitMs));
+
+    return handle;
+  }
+
+  /**
+   * Requeues a delivery that has reached the hold limit. A quorum queue counts that as a redelivery, so during a
+   * database outage the consumer disconnects instead, and the messages stay in the queue until the outage ends.
+   */
+  async #release(handle: DeliveryHandle, isCounted: boolean): Promise<void> {
+    const { intake } = this.#parts;
+    if (isCounted) await intake.checkInbox();
+    if (!handle.isOpen || this.#ended.signal.aborted) {
+      return;
+    }
+
+    if (isCounted && intake.isPaused()) {
+      intake.reconnect();
+    } else {
+      intake.release(handle);
+    }
+  }
+
+  #answer(delivery: ConsumeMessage, subscription: Subscription, kind: Answer['kind']): void {
+    if (subscription.deferred !== null) {
+      subscription.deferred.push(() => this.#answer(delivery, subscription, kind));
+      return;
+    }
+
+    subscription.unacked--;
+    try {
+      if (kind === 'ack') {
+        this.#parts.channel.ack(delivery);
+      } else {
+        this.#parts.channel.nack(delivery, false, kind === 'requeue');
+      }
+    } catch {
+      // The channel is closing: the message is redelivered, and `jobs.unitOfWork.consume()` deduplicates it.
+    }
+  }
+}
+
+function flush(subscription: Subscription): void {
+  const { deferred } = subscription;
+  subscription.deferred = null;
+  deferred?.forEach(send => send());
 }
