@@ -3,9 +3,8 @@ import { isDataException, isRowRejected } from '../adapter/sql/database-errors.t
 import { isJobsError } from '../core/basics/errors.ts';
 import type { Message } from '../core/messages/message.ts';
 import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
-import type { Consumed } from './consumed.ts';
+import type { Consumed, Unit } from './unit.ts';
 import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
-import type { Unit } from './unit.ts';
 
 /**
  * The result of one try at handling a message: an outcome of `jobs.unitOfWork.consume()`, or what its error means.

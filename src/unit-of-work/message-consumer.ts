@@ -1,24 +1,23 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { withAcquireTimeout } from '../adapter/connection/run.ts';
+import type { Acquired, Receipt } from '../adapter/sql/inbox.ts';
+import { classify } from '../core/attempts/settlement.ts';
+import { dateOf, latestInstant, microsOfMs, type Micros } from '../core/basics/clock.ts';
 import { errorText, loggableError } from '../core/basics/error-text.ts';
-import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
-import { dateOf, microsOfMs, type Micros } from '../core/basics/clock.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import { retryDelayMs } from '../core/job/retry-policy.ts';
 import { baggageIn, traceContextOf, type TraceContext } from '../core/job/trace-context.ts';
 import type { PermitRequest } from '../core/loops/connection-budget.ts';
-import { anySignal } from './unit-transactions.ts';
+import { checkedDelivery, type Delivery, type Message } from '../core/messages/message.ts';
 import type { BrokerCall, InboxAccess } from './broker-call.ts';
-import type { Consumed } from './consumed.ts';
+import type { Consumed, Unit } from './unit.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
 import { Inbox } from './inbox.ts';
-import { reportFailure, reportTakeover } from './report-failure.ts';
-import { ReceiptKeeper } from './receipt-keeper.ts';
 import type { ResolvedUnitOfWorkOptions } from './options.ts';
-import type { Acquired, Receipt } from '../adapter/sql/inbox.ts';
+import { ReceiptKeeper } from './receipt-keeper.ts';
 import type { LastWrite } from './running-unit.ts';
-import type { Unit } from './unit.ts';
-import type { UnitTransactions } from './unit-transactions.ts';
-import { verdictFor, type Verdict } from './verdict.ts';
+import { anySignal, type UnitTransactions } from './unit-transactions.ts';
 
 const operation = 'unitOfWork.consume()';
 /** The retry delay of a suspect (a message that may have crashed a process) while another suspect is running. */
@@ -269,3 +268,91 @@ interface Released {
 }
 
 const lost: Consumed = Object.freeze({ outcome: 'lost', reply: 'requeue' });
+
+/** What happens to an incoming message after its `jobs.unitOfWork.consume()` callback has thrown. */
+type Verdict =
+  { readonly kind: 'failed' | 'snoozed'; readonly nextAttemptAt: Micros } | { readonly kind: 'dead_lettered' };
+
+const hourInMs = 3_600_000;
+
+/** Decides between snooze, retry and dead letter. A pure function. @param random from 0 (inclusive) to 1 */
+export function verdictFor(
+  error: unknown,
+  failuresBefore: number,
+  { maxFailures, retry }: Pick<ResolvedUnitOfWorkOptions, 'maxFailures' | 'retry'>,
+  now: Micros,
+  random: number,
+): Verdict {
+  const asked = classify(error, now);
+  const failures = failuresBefore + 1;
+
+  if (asked.kind === 'snoozed') {
+    return { kind: 'snoozed', nextAttemptAt: Math.min(asked.at, latestInstant) };
+  }
+  if (asked.kind === 'permanent' || failures > maxFailures) {
+    return { kind: 'dead_lettered' };
+  }
+
+  const longest = now + microsOfMs(Math.max(retry.capMs, hourInMs));
+  const afterBackoff = now + microsOfMs(retryDelayMs(retry, failures, random));
+  const nextAttemptAt =
+    asked.kind === 'throttled'
+      ? Math.max(Math.min(asked.at, longest), asked.isMinimum ? afterBackoff : now)
+      : afterBackoff;
+
+  return { kind: 'failed', nextAttemptAt };
+}
+
+/**
+ * Logs a message's first failure, a failure with a different error than the last, a lost lease and a dead letter,
+ * because a direct caller of `jobs.unitOfWork.consume()` often reads only the result's `reply`, and would miss them.
+ * The library's RabbitMQ and NATS consumers (`broker`) log them themselves, with the name of their queue.
+ *
+ * @param lastError the error that was stored for the message before this try
+ */
+function reportFailure(
+  consumed: Consumed,
+  lastError: string | null,
+  { delivery, broker }: { readonly delivery: Delivery; readonly broker: BrokerCall | undefined },
+  logger: Logger,
+): void {
+  const isNewFailure = consumed.outcome === 'failed' && headOf(errorText(consumed.error)) !== headOf(lastError);
+  if (broker !== undefined) {
+    if (isNewFailure) broker.onNewFailure();
+    return;
+  }
+
+  const fields = { messageId: delivery.messageId, consumer: delivery.consumer };
+  if (isNewFailure) {
+    logger.warn(
+      { event: 'message_not_handled', ...fields, error: loggableError(consumed.error) },
+      'the callback of a message failed; the message can be retried',
+    );
+  } else if (consumed.outcome === 'lost') {
+    logger.warn(
+      { event: 'message_not_handled', ...fields },
+      'the lease of a message expired, so its callback was rolled back; the message can be retried',
+    );
+  } else if (consumed.outcome === 'dead_lettered' && 'error' in consumed) {
+    logger.warn(
+      { event: 'message_rejected', ...fields, error: loggableError(consumed.error) },
+      'a message was dead-lettered',
+    );
+  }
+}
+
+/**
+ * Logs that a message with an expired lease is retried, because a crashed process couldn't log its own failure. Call it
+ * before the callback, which may crash this process too.
+ */
+function reportTakeover({ messageId, consumer, failureCount }: Receipt, logger: Logger): void {
+  logger.warn(
+    { event: 'message_recovered', messageId, consumer, failures: failureCount },
+    'retrying a message whose lease expired: its process crashed, was blocked or lost the database',
+  );
+}
+
+/** The name and message of an error. Its stack differs between tries. */
+function headOf(text: string | null): string | undefined {
+  return text?.split('\n', 1)[0];
+}

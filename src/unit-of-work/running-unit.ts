@@ -1,13 +1,20 @@
-import type { EntityManager } from '@mikro-orm/core';
+import type { EntityManager, EventSubscriber, FlushEventArgs, TransactionEventArgs } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
 import { sql } from '../adapter/sql/statement.ts';
-import type { DriverTransaction } from '../adapter/transactions/open-transaction.ts';
+import {
+  assertSameMessage,
+  assertStorable,
+  writeMessages,
+  type PendingMessage,
+  type SendingDialect,
+} from '../adapter/store/write-messages.ts';
+import { markOpen, type DriverTransaction } from '../adapter/transactions/open-transaction.ts';
 import { assertNoSavepointConflict, recordFinalWrites } from '../adapter/transactions/savepoint-log.ts';
-import type { Message, OutboxOptions } from '../core/messages/message.ts';
+import type { CreationClock } from '../core/basics/clock.ts';
 import { TransactionRequiredError } from '../core/basics/errors.ts';
+import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
+import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { UnitControlError, UnitRolledBackError } from './errors.ts';
-import type { PendingMessages } from './pending-messages.ts';
-import { UnitTransactionGuard } from './transaction-guard.ts';
 
 /**
  * The last write before the COMMIT, with which `consume()` marks its message as processed. Resolves with whether it
@@ -178,3 +185,115 @@ function rolledBack(cause: unknown): unknown {
 }
 
 function nothing(): void {}
+
+/** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
+export class PendingMessages {
+  readonly #clock: CreationClock;
+  readonly #dialect: SendingDialect;
+  readonly #traced: UnitOfWorkDependencies<unknown>['traced'];
+  #messages = new Map<string, PendingMessage>();
+
+  constructor(clock: CreationClock, { dialect, traced }: Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'traced'>) {
+    this.#clock = clock;
+    this.#dialect = dialect;
+    this.#traced = traced;
+  }
+
+  /** @throws InvalidMessageError @throws MessageContractError */
+  add(message: Message, options?: OutboxOptions): void {
+    const frozen = freezeMessage(message, this.#traced === undefined ? options : this.#traced(options));
+    assertStorable(frozen, this.#dialect);
+    const known = this.#messages.get(frozen.id);
+
+    if (known === undefined) {
+      this.#messages.set(frozen.id, { ...frozen, createdAt: this.#clock.next() });
+    } else {
+      assertSameMessage(known, frozen);
+    }
+  }
+
+  drop(): void {
+    this.#messages = new Map();
+  }
+
+  /** Returns whether there were any messages. @throws MessageContractError if a different stored message has the id */
+  async write(session: Session): Promise<boolean> {
+    const messages = [...this.#messages.values()];
+    this.drop();
+    await writeMessages({ ...session, dialect: this.#dialect }, messages, this.#clock.now());
+
+    return messages.length > 0;
+  }
+}
+
+interface GuardedUnit {
+  readonly em: EntityManager;
+  /** Whether the callback is still running. The transaction must not end until it has returned or thrown. */
+  readonly isWorking: boolean;
+  /** Makes the unit rollback-only. */
+  fail(cause: unknown): void;
+  /** Runs the last statements of the transaction. Rejects to roll it back. */
+  beforeCommit(): Promise<void>;
+}
+
+/**
+ * An event subscriber that lets only `jobs.unitOfWork` end the transaction that it opened (a unit), even if the
+ * callback uses the global EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are
+ * ignored.
+ */
+class UnitTransactionGuard implements EventSubscriber {
+  readonly #unit: GuardedUnit;
+  #openFlushes = 0;
+
+  constructor(unit: GuardedUnit) {
+    this.#unit = unit;
+  }
+
+  /** Whether a flush began but never completed, because the database or a hook threw. */
+  get hasFailedFlush(): boolean {
+    return this.#openFlushes > 0;
+  }
+
+  beforeFlush({ em }: FlushEventArgs): void {
+    if (em === this.#unit.em) {
+      this.#openFlushes++;
+    }
+  }
+
+  afterFlush({ em }: FlushEventArgs): void {
+    if (em === this.#unit.em) {
+      this.#openFlushes--;
+    }
+  }
+
+  /** Rejects a second transaction on the same EntityManager. On SQLite, it would wait for the first forever. */
+  beforeTransactionStart({ em }: TransactionEventArgs): void {
+    if (em === this.#unit.em) {
+      this.#refuse('em.begin()');
+    }
+  }
+
+  async beforeTransactionCommit({ em }: TransactionEventArgs): Promise<void> {
+    if (em !== this.#unit.em) {
+      return;
+    }
+    if (this.#unit.isWorking) {
+      this.#refuse('em.commit()');
+    }
+
+    await this.#unit.beforeCommit();
+  }
+
+  beforeTransactionRollback({ em, transaction }: TransactionEventArgs): void {
+    if (em === this.#unit.em && this.#unit.isWorking) {
+      markOpen(transaction as DriverTransaction);
+      this.#refuse('em.rollback()');
+    }
+  }
+
+  #refuse(what: string): never {
+    const error = new UnitControlError(what);
+    this.#unit.fail(error);
+    throw error;
+  }
+}

@@ -11,11 +11,10 @@ import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
 import { brokerCall, inboxAccess, type BrokerCall } from './broker-call.ts';
-import type { Consumed } from './consumed.ts';
+import type { Consumed, Unit } from './unit.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageConsumer } from './message-consumer.ts';
 import { resolveUnitOfWorkOptions } from './options.ts';
-import type { Unit } from './unit.ts';
 import { UnitTransactions } from './unit-transactions.ts';
 
 /** The options of `unitOfWork.execute()`. */

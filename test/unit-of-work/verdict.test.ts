@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { PermanentError, RetryAfterError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { resolveUnitOfWorkOptions, type UnitOfWorkOptions } from '../../src/unit-of-work/options.ts';
-import { verdictFor } from '../../src/unit-of-work/verdict.ts';
+import { verdictFor } from '../../src/unit-of-work/message-consumer.ts';
 
 const now = 1_000_000_000;
 const inMs = (ms: number) => now + ms * 1000;
