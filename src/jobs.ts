@@ -1,42 +1,47 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { assertNoAmbientTransaction } from './adapter/transactions/open-transaction.ts';
-import { checkRegistered, warnIfEntityListsDiffer } from './adapter/sql/registered.ts';
-import { acceptedBy, oneOrSeveral, Tracing, type Submission } from './core/job/submission.ts';
 import { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
+import { checkRegistered, warnIfEntityListsDiffer } from './adapter/sql/registered.ts';
+import { assertNoAmbientTransaction } from './adapter/transactions/open-transaction.ts';
 import { adminOf, type Admin } from './control/admin.ts';
 import { controlOf, type ScopedJobs, type TransactionControl } from './control/control.ts';
-import type { AnyDefinition } from './core/job/definition.ts';
 import { deadLettersOf, type DeadLetters } from './control/dead-letters.ts';
-import { registerHandler, type AcceptedHandler, type RegisteredHandler } from './core/attempts/handler.ts';
+import { WithoutScope } from './control/jobs/without-scope.ts';
+import { limitControlOf, type LimitControl } from './control/limits/limit-control.ts';
+import { inboxControlOf, outboxControlOf, type InboxControl, type OutboxControl } from './control/messages.ts';
+import { healthOf, type Health, type HealthOptions } from './control/monitoring/health.ts';
+import { measuredJobsOf } from './control/monitoring/measured-jobs.ts';
+import { queueControlOf, type QueueControl } from './control/queue-control.ts';
+import type { RecurringControl } from './control/recurring.ts';
+import type { ControlStores, WithStores } from './control/with-stores.ts';
+import {
+  registerHandler,
+  type AcceptedHandler,
+  type JobHandler as Handler,
+  type JobOf as Job,
+  type RegisteredHandler,
+} from './core/attempts/handler.ts';
+import { checkKnown } from './core/basics/known-options.ts';
+import type { JobQueries } from './core/contracts/job-queries.ts';
+import type { JobStore } from './core/contracts/job-store.ts';
+import type { InboxQueries, OutboxQueries } from './core/contracts/messages.ts';
+import { testBench, type TestBench } from './core/contracts/test-bench.ts';
 import { EventStream } from './core/events/event-stream.ts';
 import type { JobsEvents } from './core/events/events.ts';
 import { MessagingProblems } from './core/events/problems.ts';
+import type { AnyDefinition } from './core/job/definition.ts';
+import type { StageResult } from './core/job/snapshot.ts';
+import { acceptedBy, oneOrSeveral, Tracing, type Submission } from './core/job/submission.ts';
 import { sleep } from './core/loops/waiting.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
-import { inboxControlOf, outboxControlOf, type InboxControl } from './control/messages.ts';
-import { measuredJobsOf } from './control/monitoring/measured-jobs.ts';
-import { WithoutScope } from './control/jobs/without-scope.ts';
-import { healthOf, type Health, type HealthOptions } from './control/monitoring/health.ts';
-import type { RecurringControl } from './control/recurring.ts';
-import type { ControlStores, WithStores } from './control/with-stores.ts';
-import { limitControlOf, type LimitControl } from './control/limits/limit-control.ts';
-import { queueControlOf, type QueueControl } from './control/queue-control.ts';
-import { checkKnown } from './core/basics/known-options.ts';
-import type { JobQueries } from './core/contracts/job-queries.ts';
-import type { InboxQueries, OutboxQueries } from './core/contracts/messages.ts';
-import type { StageResult } from './core/job/snapshot.ts';
-import type { JobStore } from './core/contracts/job-store.ts';
 import { measured, type JobsTelemetry } from './core/telemetry/telemetry.ts';
-import { testBench, type TestBench } from './core/contracts/test-bench.ts';
-import { Executor } from './executor/executor.ts';
 import type { RunningHost } from './executor/executor-host.ts';
+import { Executor } from './executor/executor.ts';
 import { checkedOptions, knownOfExecutor, type ExecutorOptions, type JobsOptions } from './jobs-options.ts';
-import type { JobHandler, JobOf, JobsOutbox } from './jobs-types.ts';
 import type { RelayOptions } from './relay/relay-options.ts';
 import { Relay } from './relay/relay.ts';
 import { UnitOfWork } from './unit-of-work/unit-of-work.ts';
 
-export type { ExecutorOptions, JobHandler, JobOf, JobsOutbox };
+export type { ExecutorOptions };
 
 /**
  * The entry point: create one for each ORM. It holds no connection or timer; executors do. `get`, `cancel`, `retry` and
@@ -271,4 +276,26 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   #refuseTransaction(operation: string, advice: string): void {
     assertNoAmbientTransaction(this.#em, operation, advice);
   }
+}
+
+/** The type of a standalone handler function: `JobHandler<typeof chargeCard, EntityManager>`. */
+export type JobHandler<D extends AnyDefinition, Em = EntityManager> = Handler<D, Em>;
+
+/**
+ * The type of the job parameter of a handler method: `charge(job: JobOf<typeof chargeCard>)`. Its step methods are
+ * `unknown` unless the definition has `steps` or `signals`.
+ */
+export type JobOf<D extends AnyDefinition, Em = EntityManager> = Job<D, Em>;
+
+/** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */
+export interface JobsOutbox extends OutboxControl {
+  /**
+   * Adds an outgoing message in the open transaction of `em`: it is stored only if that transaction commits. Adding the
+   * same message again has no effect. With a `key`, update the related rows first: their locks determine the order of
+   * concurrent transactions.
+   *
+   * @throws InvalidMessageError, TransactionRequiredError, EntityManagerMismatchError before any SQL
+   * @throws MessageContractError if a different message has this id; roll back your transaction
+   */
+  add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
 }

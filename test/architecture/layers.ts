@@ -151,7 +151,6 @@ export const layers: readonly Layer[] = [
 
   // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
-  file('jobs-types.ts', ['core', 'control'], ['type @mikro-orm/core']),
   file(
     'jobs.ts',
     [
@@ -164,7 +163,6 @@ export const layers: readonly Layer[] = [
       'relay',
       'unit-of-work',
       'jobs-options.ts',
-      'jobs-types.ts',
     ],
     ['type @mikro-orm/core'],
   ),
