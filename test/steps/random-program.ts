@@ -68,7 +68,9 @@ export function randomProgram(seed: number, isShared: boolean, firstId = 10, len
       em.remove(entity);
     },
     savepoint: em =>
-      em.transactional(nested => operations[pick('change', 'createLine', 'dropLine', 'remove')]!(nested)),
+      em.transactional(nested =>
+        operations[pick('change', 'createLine', 'dropLine', 'remove')]!(nested).catch(skipIfGone),
+      ),
     flush: em => em.flush(),
   };
 
@@ -82,7 +84,7 @@ export function randomProgram(seed: number, isShared: boolean, firstId = 10, len
       for (let left = pick(...lengths); left > 0; left--) {
         const name = pick(...Object.keys(operations), 'remove', 'remove', 'flush');
         log.push(`${name}:`);
-        await operations[name]!(em).catch(error => (error instanceof Gone ? undefined : Promise.reject(error)));
+        await operations[name]!(em).catch(skipIfGone);
       }
     },
   };
@@ -90,3 +92,7 @@ export function randomProgram(seed: number, isShared: boolean, firstId = 10, len
 
 /** Skips an operation whose entity has been removed. */
 class Gone extends Error {}
+
+function skipIfGone(error: unknown): void {
+  if (!(error instanceof Gone)) throw error;
+}

@@ -21,7 +21,8 @@ export function changedIn(em: EntityManager): object[] {
   // The persist stack also holds the loaded items of one-to-many collections.
   const created = [...em.getUnitOfWork(false).getPersistStack()].filter(isNew);
 
-  return [...created, ...entitiesOf(em).filter(entity => isChanged(em, entity))];
+  // What a hook persisted during an earlier flush is only in the identity map.
+  return [...created, ...entitiesOf(em).filter(entity => isNew(entity) || isChanged(em, entity))];
 }
 
 export function removedIn(em: EntityManager): object[] {

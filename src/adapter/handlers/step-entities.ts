@@ -281,7 +281,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     }
 
     const pending = new PendingChanges(this.#em, []).entities;
-    const ofHandler = this.#restored(known, managed).filter(entity => known.get(entity) && !isOfSteps(entity));
+    const ofHandler = this.#restored(known, managed).filter(entity => !isOfSteps(entity));
     if (pending.length === 0) {
       ofHandler.forEach(dropAddedItems);
     }
