@@ -19,7 +19,8 @@ export {
   type StepState,
   type WithSteps,
 } from './core/job/steps.ts';
-export type { StepMethods, WaitOptions } from './core/attempts/step-methods.ts';
+export { StepFailedError } from './core/job/step-failures.ts';
+export type { StepMethods, StepOptions, WaitOptions } from './core/attempts/step-methods.ts';
 export { NoResultError } from './core/job/result.ts';
 export type { TypedJob } from './control/jobs/typed-job.ts';
 export type { Duration } from './core/basics/duration.ts';
@@ -272,6 +273,7 @@ export type {
   StatisticsQueries,
 } from './core/contracts/statistics-queries.ts';
 export type { NotServed, WaitingReason } from './control/monitoring/waiting-reason.ts';
+export type { TimelineEntry } from './control/timeline.ts';
 export type { AwaitedStep } from './control/steps.ts';
 export type { WhyWaiting } from './control/monitoring/why-waiting.ts';
 export type { UnknownJobs } from './core/monitoring/unserved-jobs.ts';

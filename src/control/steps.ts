@@ -28,6 +28,7 @@ import {
   type WithSteps,
 } from '../core/job/steps.ts';
 import { wantsPayload, type GetOptions } from './jobs/job-lists.ts';
+import { timelineOf, type TimelineEntry } from './timeline.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
 /** Reads the steps of single jobs, and sends them signals. */
@@ -56,6 +57,13 @@ export interface StepControl {
    * @param options.payload also returns each step's stored value, as `valueText`
    */
   steps(id: string, options?: GetOptions): Promise<StepSnapshot[]>;
+
+  /**
+   * Like `steps()`, with each step's start, end and attempts. It includes the steps that have failed, with their errors.
+   *
+   * @param options.payload also returns each step's stored value, as `valueText`
+   */
+  timeline(id: string, options?: GetOptions): Promise<TimelineEntry[]>;
 }
 
 type SignalArgument<Value> = null extends Value ? [value?: Value] : [value: Value];
@@ -71,17 +79,32 @@ export function stepControlOf(
       });
     },
     steps: (id: string, options: GetOptions = {}) => {
-      return withStores('steps()', async ({ jobs }) => listSteps(jobs.steps, keyOf(id), wantsPayload(options)));
+      return withStores('steps()', async ({ jobs }) => {
+        return (await listSteps(jobs.steps, keyOf(id), wantsPayload(options))).map(([, snapshot]) => snapshot);
+      });
+    },
+    timeline: (id: string, options: GetOptions = {}) => {
+      return withStores('timeline()', async ({ jobs }) => {
+        const key = keyOf(id);
+        const steps = await listSteps(jobs.steps, key, wantsPayload(options));
+        const job = await jobs.get(key);
+
+        return job === null ? [] : timelineOf(job, steps, await jobs.attempts(key));
+      });
     },
   };
 }
 
 /** Counts one batch at a time, so that a job with many batches doesn't take every connection of the pool. */
-async function listSteps(store: StepStore, key: JobKey, withValues: boolean): Promise<StepSnapshot[]> {
-  const snapshots: StepSnapshot[] = [];
+async function listSteps(
+  store: StepStore,
+  key: JobKey,
+  withValues: boolean,
+): Promise<Array<[StoredStep, StepSnapshot]>> {
+  const snapshots: Array<[StoredStep, StepSnapshot]> = [];
   for (const step of await store.history(key)) {
     const counts = step.kind === 'batch' ? Object.freeze(await store.batches.count(key.scope, step)) : null;
-    snapshots.push(snapshotOf(step, counts, withValues));
+    snapshots.push([step, snapshotOf(step, counts, withValues)]);
   }
 
   return snapshots;
@@ -90,7 +113,7 @@ async function listSteps(store: StepStore, key: JobKey, withValues: boolean): Pr
 function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boolean): StepSnapshot {
   const { name, kind, state, deadline, total } = step;
   // The value of an open batch is the store's own bookkeeping, and isn't JSON.
-  const valueText = kind === 'batch' && state === 'open' ? null : step.value;
+  const valueText = step.isFailure || (kind === 'batch' && state === 'open') ? null : step.value;
 
   return Object.freeze({
     name,
@@ -98,7 +121,7 @@ function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boo
     state,
     counts,
     deadline: deadline === null ? null : dateOf(deadline),
-    total,
+    total: kind === 'step' ? 0 : total,
     createdAt: dateOf(step.createdAt),
     updatedAt: dateOf(step.updatedAt),
     ...(withValue && { valueText }),
@@ -217,7 +240,7 @@ export interface AwaitedStep {
 /** Returns the wait of a job that is due later; undefined if it is only delayed or snoozed. */
 export async function awaitedStepOf(stores: Stores, job: JobSnapshot, now: Micros): Promise<AwaitedStep | undefined> {
   const waits = (job.attemptCount === 0 ? [] : await historyOf(stores, job))
-    .filter(({ state, deadline }) => state === 'open' && deadline !== null && deadline > now)
+    .filter(({ state, deadline, isFailure }) => state === 'open' && !isFailure && deadline !== null && deadline > now)
     .map(({ name, kind, deadline }) => ({ name, kind, deadline: dateOf(deadline!) }) as AwaitedStep);
 
   // Several waits are open if `redo` or a deployment has led the handler to another one.

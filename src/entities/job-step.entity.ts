@@ -19,7 +19,7 @@ class DurableJobStep {
   jobCreatedAt!: number;
   /** The name that the handler or the signal's sender gave, with its suffix. */
   name!: string;
-  /** Which method of the job created it. */
+  /** Which method of the job created it. The column holds `failure` while a step with its own `maxAttempts` has failed. */
   kind!: StepKind;
   /** `open`: a wait or an iteration that has begun. `sent`: a signal that the job hasn't read yet. */
   state!: StepState;
@@ -27,11 +27,11 @@ class DurableJobStep {
   value!: string | null;
   /** When a wait ends at the latest, in microseconds since the Unix epoch. */
   deadline!: number | null;
-  /** The pages of an iteration or the members of a batch so far; 0 for other kinds. */
+  /** The pages of an iteration or the members of a batch so far, or the failures of a step with its own `maxAttempts`. */
   total!: number;
   /** For a batch, the `jobId` of the `JobDependency` rows whose parents are its members. */
   batchId!: string | null;
-  /** When it was first stored, in microseconds since the Unix epoch. */
+  /** When it began, in microseconds since the Unix epoch. */
   createdAt!: number;
   /** When it last changed, in microseconds since the Unix epoch. */
   updatedAt!: number;

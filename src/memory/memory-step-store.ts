@@ -46,7 +46,11 @@ export class MemoryStepStore implements StepStore {
     return name === undefined ? steps.of(key) : [steps.get(key, name) ?? []].flat();
   }
 
-  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
+  async checkpoint(
+    attempt: AttemptRef,
+    step: Checkpoint,
+    from: Checkpoint['state'] = 'open',
+  ): Promise<CheckpointAnswer> {
     const job = this.#ownedBy(attempt);
     const stored = this.#database.steps.get(attempt, step.name);
     if (job === undefined || (this.#isInHandlerTransaction && job.cancelRequestedAt !== null)) {
@@ -61,6 +65,10 @@ export class MemoryStepStore implements StepStore {
 
     this.#database.atomically(() => this.#put(job, step));
     return written;
+  }
+
+  nextTime(): Micros {
+    return this.#clock.next();
   }
 
   async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {
@@ -107,12 +115,23 @@ export class MemoryStepStore implements StepStore {
     }
   }
 
-  #put(job: JobKey, { name, kind, state, value, deadline, total, batchId }: Checkpoint): void {
+  #put(job: JobKey, { name, kind, state, value, deadline, total, batchId, isFailure, startedAt }: Checkpoint): void {
     const { steps } = this.#database;
     const updatedAt = this.#clock.next();
-    const createdAt = steps.get(job, name)?.createdAt ?? updatedAt;
+    const createdAt = steps.get(job, name)?.createdAt ?? startedAt ?? updatedAt;
 
-    steps.put(job, { name, kind, state, value, deadline, total, batchId, createdAt, updatedAt });
+    steps.put(job, {
+      name,
+      kind,
+      state,
+      value,
+      deadline,
+      total,
+      batchId,
+      createdAt,
+      updatedAt,
+      ...(isFailure && { isFailure }),
+    });
   }
 }
 

@@ -90,7 +90,7 @@ export const layers: readonly Layer[] = [
   // Never sees an EntityManager: it works on a store and on handlers.
   room('executor/claims', ['core'], []),
   room('executor/steps', ['core'], ['node:crypto']),
-  room('executor/attempts', ['core', 'executor/steps'], []),
+  room('executor/attempts', ['core', 'executor/steps'], ['node:util']),
   room('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
   room('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
   // Sends outgoing messages; it also works on a store.

@@ -347,7 +347,7 @@ forEachStore(kind => {
       [['book', 'chrage'], "has no stored step 'chrage' to redo"],
       [['charge:3'], "has no stored step 'charge:3' to redo"],
       ['book', '`redo` must be an array'],
-      [['book', 5], '`redo` must be 1 to 128 printable ASCII characters'],
+      [['book', 5], '`redo` must be a well-formed string of 1 to 128 characters'],
     ])('is unchanged after `redo: %j`, which is refused', async (redo, message) => {
       const resurrected = jobs.resurrect('a', { redo: redo as string[] });
 

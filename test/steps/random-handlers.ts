@@ -182,7 +182,7 @@ export class HandlerChecker {
       const em = this.#orm.em.fork({ useContext: true });
       await handler.deposit(em, index);
       if (kind !== 'page') await handler.load(em);
-      if (preload) await em.find(Cart, preload.ids, { populate: preload.populate } as object);
+      if (preload) await em.populate(await em.find(Cart, preload.ids), preload.populate as never);
       if (kind === 'step') await handler.work(em, index).then(() => em.flush());
       else if (kind !== 'sleep') await em.transactional(transaction => handler.work(transaction, index));
     }

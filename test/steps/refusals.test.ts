@@ -49,9 +49,6 @@ const retried: Case[] = [
   ['an unknown option of a wait', job => job.waitForSignal('go', { ...aDay, after: 1 } as never), 'INVALID_OPTION', 'after'],
   ['a sleep without a duration', job => job.sleep('nap', 'soon' as never), 'INVALID_OPTION', '`until`'],
   ['a sleep until an invalid Date', job => job.sleep('nap', new Date(NaN)), 'INVALID_OPTION', '`until`'],
-  ['a name with a space', job => job.step('a:x y', ignore), 'INVALID_OPTION', '`name`'],
-  ['a name of 129 characters', job => job.step(`a:${'x'.repeat(127)}`, ignore), 'INVALID_OPTION', '`name`'],
-  ['a name that is no string', job => job.step(undefined as never, ignore), 'INVALID_OPTION', '`name`'],
   ['a promise in place of a callback', job => job.step('a', page() as never), 'INVALID_OPTION', '`work`'],
 ];
 

@@ -204,8 +204,8 @@ forEachDatabase(
       expect(await orm.em.fork().count(OutboxMessage)).toBe(1);
       expect(await world.history('other')).toEqual(['go:0 sent']);
       expect(await jobs.steps('j')).toMatchObject([
-        { name: 'batch', total: 1 },
         { name: 'pages', total: 1 },
+        { name: 'batch', total: 1 },
       ]);
     });
 

@@ -25,6 +25,8 @@ import { MikroOrmStepEntities } from './step-entities.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
 
+const blockedAfterMs = 5000;
+
 /** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
 export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   implements ExecutorEnvironment<Em>, ResultEnvironment<Em>, StepEnvironment<Em>
@@ -152,10 +154,28 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     const begin = await this.#session.prepareTransaction();
     const lockedWork = (transaction: Em) => {
       warnOfNewContext(transaction, this.#logger);
-      return begin(transaction, signal).then(() => work(transaction));
+      return begin(transaction, signal).then(() =>
+        this.hasOneConnection ? this.#warnIfSlow(() => work(transaction)) : work(transaction),
+      );
     };
 
     return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), lockedWork, settle);
+  }
+
+  async #warnIfSlow<T>(work: () => Promise<T>): Promise<T> {
+    const timer = setTimeout(() => {
+      this.#logger.warn(
+        { event: 'connection_blocked', afterMs: blockedAfterMs },
+        "a job's transaction holds SQLite's only connection, so all other queries of the application wait; in its " +
+          'callback, await no other system, no later step and no query of another EntityManager',
+      );
+    }, blockedAfterMs).unref();
+
+    try {
+      return await work();
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   async #runInContext<T>(

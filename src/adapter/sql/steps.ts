@@ -55,10 +55,15 @@ export function isStepOf(t: Tables, [scopeHash, id]: RowKey, createdAt?: Micros)
   return sql`s.scope_hash = ${scopeHash} and s.job_id = ${id} and s.job_created_at = ${createdAt ?? stored}`;
 }
 
+/** A failure has a kind of its own, because version 1.0 takes every row of the kind `step` for a completed one. */
+export function storedKindOf({ kind, isFailure }: Checkpoint): string {
+  return isFailure ? 'failure' : kind;
+}
+
 export function toStoredStep(row: Row): StoredStep {
   return {
     name: row.name as string,
-    kind: row.kind as StepKind,
+    ...(row.kind === 'failure' ? { kind: 'step', isFailure: true } : { kind: row.kind as StepKind }),
     state: row.state as StepState,
     value: row.value as string | null,
     deadline: row.deadline === null ? null : Number(row.deadline),
@@ -97,16 +102,16 @@ function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw): State
     insert into ${t.step} as s (
       scope_hash, job_id, job_created_at, name, kind, state, value, deadline, total, batch_id, created_at, updated_at
     )
-    select j.scope_hash, j.id, j.created_at, ${step.name}, ${step.kind}, ${step.state}, ${step.value},
+    select j.scope_hash, j.id, j.created_at, ${step.name}, ${storedKindOf(step)}, ${step.state}, ${step.value},
            cast(${step.deadline} as bigint), cast(${step.total} as integer), ${step.batchId},
-           cast(${now} as bigint), cast(${now} as bigint)
+           cast(${step.startedAt ?? now} as bigint), cast(${now} as bigint)
     from ${t.job} j
     where j.scope_hash = ${scopeHash} and j.id = ${id} and j.attempt_token = ${attempt.token}
       ${isInTransaction ? sql`and j.cancel_requested_at is null` : sql``}
     ${locksJob(write) ? rowLock : sql``}
     on conflict (scope_hash, job_id, job_created_at, name) do update
     set state = excluded.state, value = excluded.value, deadline = excluded.deadline, total = excluded.total,
-        batch_id = excluded.batch_id, updated_at = excluded.updated_at
+        kind = excluded.kind, batch_id = excluded.batch_id, updated_at = excluded.updated_at
     where s.state = ${from} ${isInTransaction ? sql`` : sql`or (${isRepeated})`}
     returning (
       select cancel_requested_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}

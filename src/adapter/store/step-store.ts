@@ -52,7 +52,11 @@ export class MikroOrmStepStore implements StepStore {
     return (await read(readSteps(tables, hashedKey(key), name))).map(toStoredStep);
   }
 
-  async checkpoint(attempt: AttemptRef, step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<CheckpointAnswer> {
+  async checkpoint(
+    attempt: AttemptRef,
+    step: Checkpoint,
+    from: Checkpoint['state'] = 'open',
+  ): Promise<CheckpointAnswer> {
     const { session, dialect, creationClock } = this.#deps;
     const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
     const [row] = await session.write(dialect.steps.writeCheckpoint(session.tables, write)).catch((error: unknown) => {
@@ -60,6 +64,10 @@ export class MikroOrmStepStore implements StepStore {
     });
 
     return row !== undefined && (row.cancel_requested_at === null || 'cancel_requested');
+  }
+
+  nextTime(): Micros {
+    return this.#deps.creationClock.next();
   }
 
   async renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void> {

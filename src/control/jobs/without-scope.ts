@@ -14,6 +14,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   runNow: true,
   signal: true,
   steps: true,
+  timeline: true,
   whyWaiting: true,
   family: true,
   wait: true,

@@ -129,13 +129,24 @@ function threw(attempt: Attempt, error: unknown, context: SettlementContext): Se
       return { ...base(attempt, context), outcome: 'snoozed', nextRunAt: Math.min(asked.at, latestInstant) };
     case 'throttled':
       return rescheduled(attempt, 'throttled', error, context, policy => {
-        const longest = context.now + microsOfMs(Math.max(policy.capMs, hourInMs));
-        const backoffMs = asked.isMinimum ? retryDelayMs(policy, attempt.failureCount + 1, context.random) : 0;
-        return Math.max(Math.min(asked.at, longest), context.now + microsOfMs(backoffMs));
+        return throttledUntil(asked, policy, attempt.failureCount + 1, context);
       });
     case 'transient':
       return rescheduled(attempt, 'handler_error', error, context);
   }
+}
+
+/** The time of the retry that a `RetryAfterError` has asked for. */
+export function throttledUntil(
+  asked: Extract<ErrorClass, { kind: 'throttled' }>,
+  policy: ResolvedRetryPolicy,
+  failures: number,
+  { now, random }: Pick<SettlementContext, 'now' | 'random'>,
+): Micros {
+  const longest = now + microsOfMs(Math.max(policy.capMs, hourInMs));
+  const backoffMs = asked.isMinimum ? retryDelayMs(policy, failures, random) : 0;
+
+  return Math.max(Math.min(asked.at, longest), now + microsOfMs(backoffMs));
 }
 
 /** An abandoned handler's job is never retried, because the retry could run beside that handler. */
@@ -222,6 +233,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
     }
     switch (error.code) {
       case 'PERMANENT':
+      case 'STEP_FAILED':
         return { kind: 'permanent' };
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };

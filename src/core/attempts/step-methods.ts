@@ -1,5 +1,6 @@
 import type { Duration } from '../basics/duration.ts';
 import type { FromJson } from '../basics/from-json.ts';
+import type { RetryPolicy } from '../job/retry-policy.ts';
 import type { SchemaOutput } from '../job/standard-schema.ts';
 import type { BatchCounts, SignalOptions, SignalSchema, StepName, WithSteps } from '../job/steps.ts';
 import type { Submission } from '../job/submission.ts';
@@ -9,7 +10,7 @@ import type { Submission } from '../job/submission.ts';
  *
  * Every attempt runs the handler from the top, and a step that is done returns its stored value. Steps are found by
  * name, so each name can be used once per attempt; in a loop, add a suffix: `` `charge:${id}` ``. With its suffix, a name
- * has at most 128 printable ASCII characters without spaces.
+ * has at most 128 characters.
  *
  * A wait (`sleep`, `waitForSignal`, `waitForBatch`) that isn't over suspends the job, which frees its slot and spends no
  * attempt. That call never resolves or rejects, so no `catch` or `finally` runs. Steps may run in parallel, but can't
@@ -22,19 +23,20 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   /**
    * Runs `work` unless the step is done, stores its return value, and returns it, parsed from JSON even the first time.
    * `work` runs at least once: if the process dies before the value is stored, it runs again. If it throws, the attempt
-   * fails even if you catch the error, so return expected failures as values. Entity changes that `work` leaves
+   * fails even if you catch the error, unless the step has `options`. Entity changes that `work` leaves
    * unflushed commit with the step.
    *
+   * @throws StepFailedError if the step has used its own `maxAttempts`
    * @throws ResultInvalidError if the value isn't JSON, contains an entity or exceeds 1,000,000 bytes
    * @throws AmbientTransactionError inside a transaction; AttemptSettledError after `transactional`
    */
-  step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>): Promise<FromJson<T>>;
+  step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>, options?: StepOptions): Promise<FromJson<T>>;
   /**
    * Like `step`, but runs `work` in a transaction that also stores the step, so its writes take effect exactly once.
    * The EntityManager shares the entities that the handler loaded outside steps, and is flushed when `work` returns. On
    * SQLite the transaction holds the only connection, so call no other system in it.
    */
-  transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>): Promise<FromJson<T>>;
+  transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>, options?: StepOptions): Promise<FromJson<T>>;
   /**
    * Calls `page` repeatedly, each time in a new transaction with a clean EntityManager. `page` returns the next cursor,
    * which commits with its writes, or undefined or null to end. A later attempt resumes at the stored cursor.
@@ -58,7 +60,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    */
   waitForSignal<Name extends StepName<keyof Signals & string>>(
     name: Name,
-    options: WaitOptions,
+    options: WaitOptions | { readonly timeout: Date },
   ): Promise<{ readonly value: SchemaOutput<SignalSchema<Signals, Name>> } | null>;
   /**
    * Enqueues jobs as members of a batch, in the transaction of a `transactionalStep` or a page. Call it any number of
@@ -73,7 +75,15 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    * Suspends the job until all members of the batch have succeeded, failed or been cancelled. It doesn't throw if
    * members fail, or at the timeout: then `pending` is greater than 0.
    */
-  waitForBatch(name: StepName<Step>, options: WaitOptions): Promise<BatchCounts>;
+  waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Date }): Promise<BatchCounts>;
+}
+
+/** Gives a `job.step()` or `job.transactionalStep()` attempts of its own, and makes its final failure catchable. */
+export interface StepOptions {
+  /** How often the step runs at most, from 1 to 1,000. Its failures use none of the job's attempts. */
+  readonly maxAttempts: number;
+  /** The backoff between them. @default that of the job */
+  readonly retry?: Pick<RetryPolicy, 'base' | 'factor' | 'cap' | 'jitter'>;
 }
 
 /** The options of `job.waitForSignal()` and `job.waitForBatch()`. */

@@ -1,6 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
-import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StoredStep } from '../job/steps.ts';
+import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StepState, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
 
 /** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */
@@ -18,7 +18,10 @@ export interface StepStore {
    * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state.
    *   `cancel_requested` if the step was written although the job has a cancel request
    */
-  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: 'open' | 'sent'): Promise<CheckpointAnswer>;
+  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: StepState): Promise<CheckpointAnswer>;
+
+  /** A time for a step's `startedAt`, which is later than those of all steps before it. */
+  nextTime(): Micros;
 
   /** Makes this attempt the first of the job's `maxAttempts`, and resets its backoff. Fenced by the token. */
   renew(attempt: AttemptRef, retryUntil: Micros | null): Promise<void>;

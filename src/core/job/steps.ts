@@ -1,7 +1,7 @@
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import { byteLength } from '../basics/text.ts';
 import type { Micros } from '../basics/clock.ts';
-import { asOption, checkedId } from './option-checks.ts';
+import { asOption, checkedId, checkedName } from './option-checks.ts';
 import { checkedResultOption, type ResultOption } from './result.ts';
 import { isStandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
@@ -55,9 +55,14 @@ export interface Checkpoint {
    */
   readonly value: string | null;
   readonly deadline: Micros | null;
+  /** The pages of an iteration, the members of a batch, or the failures of a step with its own `maxAttempts`. */
   readonly total: number;
   /** `batch <uuid>`, which is no job's id. The members of the batch are stored as its dependencies. */
   readonly batchId: string | null;
+  /** Whether `value` is a `StepFailure`. The step is `open` while it has attempts left. */
+  readonly isFailure?: boolean;
+  /** When the step began, which becomes the `createdAt` of a new row. @default the time of the write */
+  readonly startedAt?: Micros | undefined;
 }
 
 export interface StoredStep extends Checkpoint {
@@ -128,9 +133,12 @@ export function stepFieldsOf(options: GivenOptions): WithSteps | undefined {
   return fields;
 }
 
-/** @throws InvalidOptionError unless the name of a step or signal, with its suffix, is valid as an id */
+/** @throws InvalidOptionError unless the name of a step or signal, with its suffix, is valid */
 export function checkedStepName(option: string, name: unknown): string {
-  return asOption(option, name, checkedId);
+  const text = asOption(option, name, value => checkedName(option, value, 128));
+  asOption(option, listedName(text), checkedId);
+
+  return text;
 }
 
 function checkedSteps(steps: unknown): readonly string[] {
@@ -162,7 +170,7 @@ function checkedSignals(signals: unknown): SignalOptions {
 }
 
 function checkedListedName(option: string, value: unknown): string {
-  const name = checkedStepName(option, value);
+  const name = asOption(option, value, checkedId);
   if (name.includes(':')) {
     throw new InvalidOptionError(option, 'have no `:`; list the name alone, and add the suffix where you use it', name);
   }

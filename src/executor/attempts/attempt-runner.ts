@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import { throughMiddleware, type JobMiddleware } from '../../core/attempts/middleware.ts';
 import { settlementFor, type Outcome } from '../../core/attempts/settlement.ts';
@@ -110,9 +111,10 @@ export class AttemptRunner<Em> {
         }
         return value;
       } catch (error) {
-        if (steps?.isSuspended && lazy.isMade) {
+        if (steps?.isWaiting && lazy.isMade) {
           warnOfUnwritten(this.#parts, attempt, lazy.em);
         }
+        if (steps === null) explainMissingSteps(error);
         throw error;
       } finally {
         // Keep the EntityManager usable until `job.transactional()` ends, even if the handler didn't await it.
@@ -286,7 +288,7 @@ interface HostStepParts<Em> extends Omit<StepParts, 'store' | 'environment' | 's
 
 /** Null if no handler has steps. @throws InvalidOptionError if one has, and the store can't hold them */
 function stepPartsOf<Em>(parts: HostStepParts<Em>): StepParts | null {
-  const { store, environment, stage, clock, events, logger, telemetry, stopping } = parts;
+  const { store, environment, stage, clock, random, events, logger, telemetry, stopping } = parts;
   const { handlers } = parts;
   const name = handlers.definitions.find(each => hasSteps(handlers.of(each).definition))?.name;
   if (name === undefined) {
@@ -298,7 +300,7 @@ function stepPartsOf<Em>(parts: HostStepParts<Em>): StepParts | null {
     });
   }
 
-  return { store, environment, stage, clock, events, logger, telemetry, stopping };
+  return { store, environment, stage, clock, random, events, logger, telemetry, stopping };
 }
 
 /** Warns if a handler has returned or is suspended with changes in its EntityManager that are never written. */
@@ -320,5 +322,14 @@ function warnOfUnwritten<Em>(
       'a handler ended without committing a transaction that it began, so the transaction is rolled back; ' +
         'commit it, or use `job.transactional()`',
     );
+  }
+}
+
+/** A job without steps lacks their methods, so plain JavaScript gets a TypeError that doesn't say why. */
+function explainMissingSteps(error: unknown): void {
+  const missing =
+    /^job\.(step|transactionalStep|iterate|sleep|waitForSignal|stageBatch|waitForBatch) is not a function$/;
+  if (types.isNativeError(error) && missing.test(Object.getOwnPropertyDescriptor(error, 'message')?.value as string)) {
+    error.message += ", because the job's definition has no `steps` option";
   }
 }

@@ -40,7 +40,7 @@ type Lazy = 'signal' | 'em';
 const source = Symbol('source');
 
 interface Sourced {
-  readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy'>;
+  readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy' | 'steps'>;
 }
 
 // Getters shared by all jobs. An object literal would create new ones per job, which V8 retains, together with the
@@ -51,6 +51,13 @@ const signalProperty = {
     const { run } = this[source]();
     run.isSignalUsed = true;
     return run.signal;
+  },
+};
+/** A completed step renews the budget during the attempt. */
+const maxAttemptsProperty = {
+  enumerable: true,
+  get(this: Sourced) {
+    return this[source]().steps!.attempt.attemptLimit;
   },
 };
 const emProperty = {
@@ -65,7 +72,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const { run, lazy, completion, once, resultOf, steps, logger } = parts;
   const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
     progress: progressOf(run, logger),
-    transactional: <T,>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
+    transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
     once: (key, options, work) => once().once(key, options, work),
     resultOf,
   };
@@ -111,6 +118,7 @@ function withGetters<Job, P, Em>(job: Job, parts: JobParts<P, Em>): Job & Pick<R
   Object.defineProperty(job, source, { value: () => parts });
   Object.defineProperty(job, 'signal', signalProperty);
   Object.defineProperty(job, 'em', emProperty);
+  if (parts.steps !== null) Object.defineProperty(job, 'maxAttempts', maxAttemptsProperty);
 
   return job as Job & Pick<RunningJob<P, Em>, Lazy>;
 }

@@ -1,15 +1,18 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
 import type { StepMethods } from '../../core/attempts/step-methods.ts';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { parsePayload } from '../../core/job/payload.ts';
+import { withFailedStep } from '../../core/job/step-failures.ts';
 import { checkedStepName, listedName, StepError, type Checkpoint, type WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
 import { PlainSteps } from './plain-steps.ts';
 import { StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
+import { StepRetries } from './step-retries.ts';
 import { StepSequence, Suspension, type StepCall } from './step-sequence.ts';
 import { StepTransactions, type AttemptParts } from './step-transactions.ts';
 import { Waits } from './waits.ts';
@@ -23,13 +26,14 @@ type Transactional = <T>(
 /** The steps of one attempt: provides the handler's step methods, and their part in the attempt's outcome. */
 export class AttemptSteps {
   readonly #run: SteppedAttempt;
-  readonly #definition: WithSteps;
+  readonly #definition: AnyDefinition & WithSteps;
   readonly #parts: StepParts;
   readonly #sequence: StepSequence;
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
   readonly #checkpoints: Checkpoints;
   #plainSteps: PlainSteps | undefined;
+  #retries: StepRetries | undefined;
 
   constructor(run: SteppedAttempt, definition: AnyDefinition & WithSteps, parts: StepParts) {
     this.#run = run;
@@ -44,6 +48,10 @@ export class AttemptSteps {
   /** The attempt with the retry budget that its progress has earned. */
   get attempt(): Attempt {
     return this.#budget.attempt;
+  }
+
+  get isWaiting(): boolean {
+    return this.isSuspended && this.#sequence.suspension!.reason !== 'interruption';
   }
 
   get isSuspended(): boolean {
@@ -75,20 +83,33 @@ export class AttemptSteps {
       this.#sequence.throwUnlessComplete();
 
       return value;
+    } catch (error) {
+      await this.#retries?.reopenUnhandled(error);
+      throw error;
     } finally {
       // After the middleware, which may flush.
       await this.#plainSteps?.end();
     }
   }
 
-  /** Gives the snooze of a suspension its exact time: a `SnoozeError` has only milliseconds. */
+  /** Names the step in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
   adjusted(settlement: Settlement): Settlement | ArmedSnooze {
-    const { suspension } = this.#sequence;
+    const { suspension, failedCall } = this.#sequence;
+    if (failedCall !== undefined && (settlement.outcome === 'failed' || settlement.outcome === 'rescheduled')) {
+      return {
+        ...settlement,
+        error: withFailedStep(settlement.error ?? '', { ...failedCall, name: shownName(failedCall.name) }),
+      };
+    }
     if (suspension === null || settlement.outcome !== 'snoozed') {
       return settlement;
     }
 
-    return { ...settlement, nextRunAt: suspension.until, ...(suspension.isArmed && { keepsDueTime: true }) };
+    return {
+      ...settlement,
+      nextRunAt: suspension.until,
+      ...(suspension.reason === 'armed_wait' && { keepsDueTime: true }),
+    };
   }
 
   /** Returns the step methods, and a `job.transactional()` that can't complete a job with a failed or running step. */
@@ -101,16 +122,17 @@ export class AttemptSteps {
     const shared = { ...this.#parts, ...own, run: this.#run, lazy, entities };
     const parts = { ...shared, plainSteps: (this.#plainSteps = new PlainSteps(shared)) };
     const transactions = new StepTransactions(parts);
-    const steps = new WorkSteps(parts, transactions);
+    this.#retries = new StepRetries(parts, this.#run.attempt.retryPolicy ?? this.#definition.retryPolicy);
+    const steps = new WorkSteps(parts, transactions, this.#retries);
     const waits = new Waits(parts);
     const call = (method: string, is: StepCall['is'], name: string, step: () => Promise<Checkpoint | Suspension>) => {
-      return this.#call({ method, is, name }, lazy, step);
+      return this.#call({ method, is, name, startedAt: this.#parts.store.steps.nextTime() }, lazy, step);
     };
 
     return {
-      step: (name, work) => call('step', 'work', name, () => steps.step(name, work)),
-      transactionalStep: (name, work) => {
-        return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work));
+      step: (name, work, options) => call('step', 'work', name, () => steps.step(name, work, options)),
+      transactionalStep: (name, work, options) => {
+        return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work, options));
       },
       iterate: (name, first, page) => call('iterate', 'transaction', name, () => steps.iterate(name, first, page)),
       sleep: (name, until) => call('sleep', 'wait', name, () => waits.sleep(name, until)),
@@ -143,13 +165,22 @@ export class AttemptSteps {
   }
 
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
+    this.#retries!.stepCalled();
+
     return this.#sequence.call<never>(call, async () => {
-      checkedStepName('name', call.name);
+      checkName(call.name);
       // A transaction may hold the only connection, and a step needs one of its own.
       this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
       const step = await run();
+      if (step instanceof Suspension) {
+        return step;
+      }
 
-      return step instanceof Suspension ? step : (this.#valueOf(step) as never);
+      const value = step.isFailure ? undefined : this.#valueOf(step);
+      return () => {
+        if (step.isFailure) throw this.#retries!.errorOf(step);
+        return value as never;
+      };
     });
   }
 
@@ -169,6 +200,20 @@ export class AttemptSteps {
       );
     }
   }
+}
+
+/** A suffix comes from the job's data, so a retry would build the same name. */
+function checkName(name: string): void {
+  try {
+    checkedStepName('name', name);
+  } catch (error) {
+    throw Object.assign(error as Error, { cause: new PermanentError('A retry would use the same step name.') });
+  }
+}
+
+/** The name of a failed call may be the reason for its failure. */
+function shownName(name: unknown): string {
+  return typeof name === 'string' ? name.slice(0, 128) : typeof name;
 }
 
 function ignoreRefusal(error: unknown): void {

@@ -47,7 +47,7 @@ export class Checkpoints {
   }
 
   /** Writes a step outside a transaction. @returns false if the store refused it */
-  async write(step: Checkpoint, from: 'open' | 'sent' = 'open'): Promise<boolean> {
+  async write(step: Checkpoint, from: Checkpoint['state'] = 'open'): Promise<boolean> {
     this.#history.reserve(step);
     const answer = await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from));
     if (answer === false) {
@@ -77,13 +77,13 @@ export class Checkpoints {
     return isWritten;
   }
 
-  progressed({ name, kind, state }: Checkpoint): void {
+  progressed({ name, kind, state, isFailure }: Checkpoint): void {
     const { clock, events } = this.#parts;
     const now = clock.now();
     this.#budget.renewed(now);
     this.#run.stepped(now);
 
-    if (state === 'done' && events.isHeard) {
+    if (state === 'done' && !isFailure && events.isHeard) {
       events.emit({ event: 'step_done', ...eventAttempt(this.#run.attempt), step: name, kind });
     }
   }

@@ -6,7 +6,7 @@ import { Refused, type Checkpoints } from './checkpoints.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import type { StepSequence } from './step-sequence.ts';
 
-interface PlainStepParts extends Pick<StepParts, 'clock' | 'logger' | 'stopping'> {
+interface PlainStepParts extends Pick<StepParts, 'clock' | 'logger' | 'environment'> {
   readonly run: SteppedAttempt;
   readonly sequence: StepSequence;
   readonly checkpoints: Checkpoints;
@@ -22,6 +22,8 @@ export class PlainSteps {
   #deferred: Checkpoint[] = [];
   /** The callbacks and transactions in progress, which a flush would catch halfway. */
   #working = 0;
+  /** The checkpoints that wait for the only connection, while a transaction holds it. Its callback may await their steps. */
+  #queued: Checkpoint[] | null = null;
   #hasUnfinishedStep = false;
   #flushFailure: { readonly error: unknown } | null = null;
   /** No step may begin meanwhile: MikroORM loses a change that is made during the entity's update. */
@@ -61,10 +63,13 @@ export class PlainSteps {
     while (this.#flushing !== null) await this.#flushing;
 
     const steps = flushesHandler ? this.#deferred.splice(0) : [];
+    const queued: Checkpoint[] = [];
+    let included: Checkpoint[] = [];
+    if (this.#parts.environment.hasOneConnection) this.#queued = queued;
     this.#working++;
     try {
-      const result = await transaction(store => this.#writeIn(store, steps));
-      steps.forEach(step => this.#parts.checkpoints.progressed(step));
+      const result = await transaction(store => this.#writeIn(store, [...steps, ...(included = [...queued])]));
+      [...steps, ...queued.splice(0, included.length)].forEach(step => this.#parts.checkpoints.progressed(step));
 
       return result;
     } catch (error) {
@@ -73,13 +78,15 @@ export class PlainSteps {
       throw error;
     } finally {
       this.#working--;
+      this.#queued = null;
+      await this.#write(queued);
     }
   }
 
   /** Call when the attempt ends. Stores the deferred steps, unless the next attempt is to repeat them. */
   async end(): Promise<void> {
-    const { run, sequence, entities, stopping } = this.#parts;
-    const isInterrupted = sequence.hasFailed || (sequence.suspension !== null && stopping?.aborted);
+    const { run, sequence, entities } = this.#parts;
+    const isInterrupted = sequence.hasFailed || sequence.suspension?.reason === 'interruption';
     const steps = this.#deferred.splice(0);
     const isUnflushed = entities.end() || (steps.length > 0 && entities.changes() !== 'none');
     if (isUnflushed && isInterrupted) {
@@ -150,7 +157,8 @@ export class PlainSteps {
   async #write(steps: readonly Checkpoint[]): Promise<void> {
     const { checkpoints } = this.#parts;
     for (const step of steps) {
-      if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+      if (this.#queued !== null) this.#queued.push(step);
+      else if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
     }
   }
 

@@ -15,6 +15,7 @@ export interface StepParts {
   readonly environment: ExecutorEnvironment<unknown> & StepEnvironment<unknown>;
   readonly stage: Stage;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly events: Pick<EventStream, 'emit' | 'isHeard'>;
   readonly logger: Logger;
   readonly telemetry?: JobsTelemetry | undefined;

@@ -4,27 +4,30 @@ import { dateOf, msBetween, uptime, type Micros } from '../../core/basics/clock.
 import { StepError } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import type { FailedStep } from '../../core/job/step-failures.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 
 /** One call of a step method. */
-export interface StepCall {
-  readonly method: string;
-  readonly name: string;
+export interface StepCall extends FailedStep {
   readonly is: 'work' | 'transaction' | 'wait';
 }
 
 /** What a step returns in place of a value to end the attempt with a snooze. */
 export class Suspension {
   readonly until: Micros;
-  /** Whether the job's due time is stored already, and may have been advanced since. */
-  readonly isArmed: boolean;
+  /**
+   * `armed_wait`: the job's due time is stored already, and may have been advanced since. `interruption`: a shutdown
+   * or a step's own retry has ended the attempt, at a place that the handler didn't choose.
+   */
+  readonly reason: 'wait' | 'armed_wait' | 'interruption';
 
-  constructor(until: Micros, isArmed = false) {
+  constructor(until: Micros, reason: Suspension['reason'] = 'wait') {
     this.until = until;
-    this.isArmed = isArmed;
+    this.reason = reason;
   }
 }
 
+/** Ends a callback whose step must run again in the next attempt. */
 class CutShort extends Error {}
 
 /** SQLite and the memory store never wait for I/O, so a run of steps would keep leases from being renewed. */
@@ -35,16 +38,19 @@ const enclosingCall = new AsyncVariable<StepCall>();
 /** Decides which step calls of an attempt may begin, and ends the attempt after those in flight. */
 export class StepSequence {
   readonly #run: SteppedAttempt;
-  readonly #parts: Pick<StepParts, 'clock' | 'stopping'>;
+  readonly #parts: Pick<StepParts, 'stopping'>;
   readonly #inFlight = new Map<StepCall, Promise<unknown>>();
   #phase: 'handling' | 'ending' | 'ended' = 'handling';
   #failure: { readonly error: unknown } | null = null;
+  /** The calls whose callback has awaited a step that suspended the job. */
+  readonly #cutShort = new Set<StepCall | undefined>();
+  #failedCall: StepCall | undefined;
   #suspension: Suspension | null = null;
   #snooze: SnoozeError | null = null;
   #leaveHandler: () => void = () => {};
   #yieldedAt = uptime.now();
 
-  constructor(run: SteppedAttempt, parts: Pick<StepParts, 'clock' | 'stopping'>) {
+  constructor(run: SteppedAttempt, parts: Pick<StepParts, 'stopping'>) {
     this.#run = run;
     this.#parts = parts;
   }
@@ -63,6 +69,11 @@ export class StepSequence {
   /** The calls in flight that were made before the enclosing one. */
   get earlierCalls(): Array<Promise<unknown>> {
     return [...this.#inFlight.values()].slice(0, [...this.#inFlight.keys()].indexOf(this.enclosing!));
+  }
+
+  /** The call that has failed the attempt, or else one that is still running, as in an abandoned handler. */
+  get failedCall(): StepCall | undefined {
+    return this.#failedCall ?? [...this.#inFlight.keys()][0];
   }
 
   get hasFailed(): boolean {
@@ -110,17 +121,43 @@ export class StepSequence {
     return error;
   }
 
-  /** Runs a step. The promise never settles if the attempt is suspended, and its rejection counts as handled. */
-  call<T>(call: StepCall, step: () => Promise<T | Suspension>): Promise<T> {
-    return this.#admitted(call, () => {
-      const result = enclosingCall.run(call, async () => {
+  /** Ends the attempt after the calls in flight. Of parallel steps' retries the latest counts, so that none is early. */
+  suspend(suspension: Suspension): Suspension {
+    if (this.#suspension === null || suspension.until > this.#suspension.until) this.#suspension = suspension;
+    this.#leaveHandler();
+
+    return suspension;
+  }
+
+  /**
+   * Runs a step. The promise never settles if the attempt is suspended, and its rejection counts as handled.
+   *
+   * @param step returns a function that gives the call's value. The handler may catch what that function throws
+   */
+  call<T>(call: StepCall, step: () => Promise<(() => T) | Suspension>): Promise<T> {
+    let outcome: Promise<(() => T) | Suspension> | undefined;
+    const result = this.#admitted(call, () => {
+      outcome = enclosingCall.run(call, async () => {
         // The callback must find this call among those in flight.
         await Promise.resolve();
         return this.#track(call, step);
       });
-      this.#inFlight.set(call, result);
+      this.#inFlight.set(call, outcome);
 
-      return result.then(value => (value instanceof Suspension ? never<T>() : value));
+      return outcome.then(value => (value instanceof Suspension ? never<T>() : value()));
+    });
+
+    // Another step that awaits this one would keep the attempt from ending.
+    return new StepPromise(result, () => {
+      const { enclosing } = this;
+      return (
+        enclosing &&
+        outcome?.then(value => {
+          if (!(value instanceof Suspension)) return result;
+          this.#cutShort.add(enclosing);
+          throw new CutShort();
+        })
+      );
     });
   }
 
@@ -146,7 +183,12 @@ export class StepSequence {
     }
 
     this.throwIfAborted();
-    return this.#parts.stopping?.aborted ? new Suspension(this.#parts.clock.now()) : null;
+    return this.#suspension ?? (this.#parts.stopping?.aborted ? this.#interruption() : null);
+  }
+
+  /** The job stays due since the same time, so that it keeps its place before the jobs that wait for its limit. */
+  #interruption(): Suspension {
+    return new Suspension(this.#run.attempt.scheduledFor, 'interruption');
   }
 
   /**
@@ -154,15 +196,15 @@ export class StepSequence {
    * with `Promise.allSettled()`, so it must run again.
    */
   throwIfCutShort(): void {
-    if (this.#run.isSignalUsed && this.#run.signal.aborted) {
+    if ((this.#run.isSignalUsed && this.#run.signal.aborted) || this.#cutShort.has(this.enclosing)) {
       this.throwIfAborted();
       throw new CutShort();
     }
   }
 
-  /** Turns a step that a shutdown has cut short into a suspension, and rethrows any other error. */
+  /** Turns a step that was cut short into a suspension, and rethrows any other error. */
   suspendIfCutShort(error: unknown): Suspension {
-    if (error instanceof CutShort) return new Suspension(this.#parts.clock.now());
+    if (error instanceof CutShort || this.#cutShort.has(this.enclosing)) return this.#interruption();
     throw error;
   }
 
@@ -200,6 +242,7 @@ export class StepSequence {
       return false;
     }
 
+    if (call !== null) this.#explainRefusal(call);
     this.throwIfFailed();
     this.#refuseEnded(operation);
     if (this.#phase === 'ending') {
@@ -210,6 +253,22 @@ export class StepSequence {
 
     this.#refuseOverlap(call);
     return true;
+  }
+
+  /** Adds a line to the error, which keeps its class and first line: handlers and dead-letter groups depend on those. */
+  #explainRefusal({ name }: StepCall): void {
+    const error = this.#failure?.error as Partial<Error> | undefined;
+    const advice = 'To catch its failure and continue, give that step the option `maxAttempts`.';
+    const isCatchable = this.#failedCall?.method === 'step' || this.#failedCall?.method === 'transactionalStep';
+    if (
+      isCatchable &&
+      !this.#run.signal.aborted &&
+      typeof error?.message === 'string' &&
+      !error.message.endsWith(advice)
+    ) {
+      const reason = `The step "${name}" did not run, because this error of "${this.#failedCall!.name}" fails the attempt.`;
+      Reflect.set(error, 'message', `${error.message}\n${reason} ${advice}`);
+    }
   }
 
   #refuseNesting(call: StepCall | null, operation: string): void {
@@ -260,11 +319,11 @@ export class StepSequence {
     try {
       const value = await step();
       if (value instanceof Suspension) {
-        this.#suspension ??= value;
-        this.#leaveHandler();
+        this.suspend(value);
       }
       return value;
     } catch (error) {
+      this.#failedCall ??= call;
       throw this.fail(error);
     } finally {
       this.#inFlight.delete(call);
@@ -279,6 +338,28 @@ export class StepSequence {
       await nextTurn();
     }
     this.#phase = 'ended';
+  }
+}
+
+/** Settles as `result`, except for code to which `substitute` gives another promise. `await` calls a subclass's `then`. */
+class StepPromise<T> extends Promise<T> {
+  readonly #substitute: () => Promise<T> | undefined;
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  constructor(result: Promise<T>, substitute: () => Promise<T> | undefined) {
+    super(resolve => resolve(result));
+    this.#substitute = substitute;
+    void super.then(undefined, () => {});
+  }
+
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    return this.#substitute()?.then(onValue, onError) ?? super.then(onValue, onError);
   }
 }
 

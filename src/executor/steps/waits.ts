@@ -1,4 +1,4 @@
-import type { WaitOptions } from '../../core/attempts/step-methods.ts';
+import { attemptFields } from '../../core/events/events.ts';
 import { delayInMs, type Duration } from '../../core/basics/duration.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
@@ -9,6 +9,7 @@ import { newBatch } from './staged-members.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
+type WaitOptions = { readonly timeout: Duration | Date };
 type Wait = Checkpoint & { readonly deadline: Micros };
 
 /** Implements `job.sleep()`, `job.waitForSignal()` and `job.waitForBatch()`. */
@@ -20,7 +21,7 @@ export class Waits {
   }
 
   async sleep(name: string, until: Duration | Date): Promise<Checkpoint | Suspension> {
-    const deadline = until instanceof Date ? checkedInstant(until) : this.#after(delayInMs(until, 'until'));
+    const deadline = this.#deadlineOf('until', until);
     const stored = this.#parts.history.begin(name, 'sleep');
     if (stored?.state === 'done') {
       return stored;
@@ -38,7 +39,7 @@ export class Waits {
 
   async forSignal(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
     const { history, checkpoints } = this.#parts;
-    const deadline = this.#after(timeoutMsOf(options));
+    const deadline = this.#deadlineOf('timeout', timeoutOf(options));
     const stored = history.begin(name, 'signal');
     if (stored?.state === 'done') {
       return stored;
@@ -64,10 +65,18 @@ export class Waits {
   async forBatch(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
     const { history, checkpoints, run } = this.#parts;
     const { scope } = run.ref;
-    const deadline = this.#after(timeoutMsOf(options));
+    const deadline = this.#deadlineOf('timeout', timeoutOf(options));
     const stored = history.begin(name, 'batch');
     if (stored?.state === 'done') {
       return stored;
+    }
+
+    if (stored === undefined) {
+      this.#parts.logger.warn(
+        { event: 'batch_not_staged', ...attemptFields(run.attempt), step: name },
+        'a handler waits for a batch that it never passed to `job.stageBatch()`, so the wait ends at once with ' +
+          '`total: 0`; jobs from `jobs.stage()` are not members',
+      );
     }
 
     const wait = this.#begin({ ...(stored ?? newBatch(name)), value: null }, deadline);
@@ -97,7 +106,7 @@ export class Waits {
     const { checkpoints, run, clock } = this.#parts;
     await checkpoints.persistently(steps => steps.arm(run.ref, deadline));
 
-    return (await hasEnded()) ? new Suspension(clock.now()) : new Suspension(deadline, true);
+    return (await hasEnded()) ? new Suspension(clock.now()) : new Suspension(deadline, 'armed_wait');
   }
 
   /** Reads the signal that has kept the wait from being written. */
@@ -121,8 +130,10 @@ export class Waits {
     return step;
   }
 
-  #after(ms: number): Micros {
-    return Math.min(this.#parts.clock.now() + microsOfMs(ms), latestInstant);
+  #deadlineOf(option: string, until: Duration | Date): Micros {
+    return until instanceof Date
+      ? checkedInstant(option, until)
+      : Math.min(this.#parts.clock.now() + microsOfMs(delayInMs(until, option)), latestInstant);
   }
 
   #hasPassed({ deadline }: Wait): boolean {
@@ -130,19 +141,19 @@ export class Waits {
   }
 }
 
-function checkedInstant(until: Date): Micros {
+function checkedInstant(option: string, until: Date): Micros {
   const instant = instantOf(until);
   if (instant === null) {
-    throw new InvalidOptionError('until', 'be a duration, or a valid Date from 1970 to 2255', until);
+    throw new InvalidOptionError(option, 'be a duration, or a valid Date from 1970 to 2255', until);
   }
 
   return instant;
 }
 
-function timeoutMsOf(options: WaitOptions | undefined): number {
+function timeoutOf(options: WaitOptions | undefined): Duration | Date {
   if (options?.timeout === undefined) {
     throw new InvalidOptionError('timeout', "be given, because every wait has a limit: `{ timeout: '1d' }`", undefined);
   }
 
-  return delayInMs(checkKnown(options, ['timeout']).timeout, 'timeout');
+  return checkKnown(options, ['timeout']).timeout;
 }

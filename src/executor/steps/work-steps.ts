@@ -1,11 +1,13 @@
 import { createHash } from 'node:crypto';
 import { storedValue } from '../../core/attempts/once-options.ts';
+import type { StepOptions } from '../../core/attempts/step-methods.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
 import { PermanentError, ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import { attemptFields } from '../../core/events/events.ts';
-import { jsonTextWithoutEntities } from '../../core/job/payload.ts';
+import { jsonTextWithoutEntities, payloadText } from '../../core/job/payload.ts';
 import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
+import type { StepRetries } from './step-retries.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
 
@@ -15,35 +17,71 @@ type Page = (em: unknown, cursor: never) => unknown;
 export class WorkSteps {
   readonly #parts: AttemptParts;
   readonly #transactions: StepTransactions;
+  readonly #retries: StepRetries;
+  readonly #withLostValues = new Set<string>();
   readonly #replayed = new Set<string>();
 
-  constructor(parts: AttemptParts, transactions: StepTransactions) {
+  constructor(parts: AttemptParts, transactions: StepTransactions, retries: StepRetries) {
     this.#parts = parts;
     this.#transactions = transactions;
+    this.#retries = retries;
   }
 
-  async step(name: string, work: () => unknown): Promise<Checkpoint | Suspension> {
+  async step(name: string, work: () => unknown, options?: StepOptions): Promise<Checkpoint | Suspension> {
     const { history, sequence, plainSteps } = this.#parts;
     checkCallback('work', work);
+    const policy = this.#retries.policyOf(options);
     const stored = history.begin(name, 'step');
+    if (stored?.state === 'done') {
+      return stored;
+    }
+
+    // Once the callback has returned, its effect has happened, and a failed checkpoint must not lead to a compensation.
+    let isWorking = false;
     const checkedWork = async () => {
-      const step = doneStep(name, await work());
+      isWorking = true;
+      const step = await this.#doneStep(name, stored, work);
+      isWorking = false;
       this.#refuseOpenTransaction(name);
       sequence.throwIfCutShort();
       return step;
     };
     const run = () => plainSteps.run(name, checkedWork).catch((error: unknown) => sequence.suspendIfCutShort(error));
 
-    return stored ?? (await sequence.beforeWork()) ?? this.#traced(name, run);
+    try {
+      return (await sequence.beforeWork()) ?? (await this.#traced(name, run));
+    } catch (error) {
+      if (policy === null || !isWorking) throw error;
+      return this.#retries.failed(name, stored, policy, error);
+    }
   }
 
-  async transactionalStep(name: string, work: (em: unknown) => unknown): Promise<Checkpoint | Suspension> {
+  async transactionalStep(
+    name: string,
+    work: (em: unknown) => unknown,
+    options?: StepOptions,
+  ): Promise<Checkpoint | Suspension> {
     checkCallback('work', work);
+    const policy = this.#retries.policyOf(options);
     const stored = this.#parts.history.begin(name, 'step');
-    if (stored !== undefined) this.#warnOfRepeatedChanges(name);
-    const run = () => this.#transactions.commit({ name, kind: 'step' }, async em => doneStep(name, await work(em)));
+    if (stored?.state === 'done') {
+      if (!stored.isFailure) this.#warnOfRepeatedChanges(name);
+      return stored;
+    }
 
-    return stored ?? this.#transactions.inTurn(() => this.#traced(name, run));
+    let hasBegun = false;
+    const run = () =>
+      this.#transactions.commit({ name, kind: 'step' }, em => {
+        hasBegun = true;
+        return this.#doneStep(name, stored, () => work(em));
+      });
+
+    return this.#transactions.inTurn(() =>
+      this.#traced(name, run).catch((error: unknown) => {
+        if (policy === null || !hasBegun) throw error;
+        return this.#retries.failed(name, stored, policy, error);
+      }),
+    );
   }
 
   async iterate(name: string, first: unknown, page: Page): Promise<Checkpoint | Suspension> {
@@ -54,7 +92,9 @@ export class WorkSteps {
       return from;
     }
 
-    return this.#transactions.inTurn(() => this.#traced(name, () => this.#pages(from, page)));
+    return this.#transactions.inTurn(() =>
+      this.#traced(name, () => this.#pages({ ...from, startedAt: this.#parts.store.steps.nextTime() }, page)),
+    );
   }
 
   async #pages(from: Checkpoint, page: Page): Promise<Checkpoint | Suspension> {
@@ -64,8 +104,40 @@ export class WorkSteps {
     let step: Checkpoint | Suspension = from;
     while (!(step instanceof Suspension) && step.state !== 'done') {
       const last: Checkpoint = step;
-      const work = async (em: unknown) => afterPage(last, await page(em, storedValue(last.value) as never), visited);
+      const work = async (em: unknown) => {
+        const next = await page(em, storedValue(last.value) as never);
+        return this.#warnOfLostValue(afterPage(last, next, visited), next);
+      };
       step = (await this.#parts.sequence.beforeWork()) ?? (await this.#transactions.commit(last, work));
+    }
+
+    return step;
+  }
+
+  async #doneStep(name: string, failure: Checkpoint | undefined, work: () => unknown): Promise<Checkpoint> {
+    const startedAt = this.#parts.store.steps.nextTime();
+    const returned = await work();
+    const value = stepValueText(name, returned);
+
+    return this.#warnOfLostValue(
+      { ...openStep(name, 'step'), state: 'done', value, total: failure?.total ?? 0, startedAt },
+      returned,
+    );
+  }
+
+  /** A payload with such a value is refused. A step has had its effect by now, and handlers often ignore its value. */
+  #warnOfLostValue(step: Checkpoint, value: unknown): Checkpoint {
+    const { logger, run } = this.#parts;
+    const name = listedName(step.name);
+    try {
+      // A Map, a Set and their like become an object.
+      if (value != null && step.value?.includes('{') && !this.#withLostValues.has(name)) payloadText(value);
+    } catch (error) {
+      this.#withLostValues.add(name);
+      logger.warn(
+        { event: 'step_value_lost', ...attemptFields(run.attempt), step: step.name },
+        `part of a step's value was not stored: it must ${(error as InvalidSubmissionError).rule.replace('; the payload is', '; it is')}`,
+      );
     }
 
     return step;
@@ -103,10 +175,6 @@ export class WorkSteps {
   #traced<T>(name: string, run: () => Promise<T>): Promise<T> {
     return this.#parts.telemetry?.step?.(listedName(name), run) ?? run();
   }
-}
-
-function doneStep(name: string, value: unknown): Checkpoint {
-  return { ...openStep(name, 'step'), state: 'done', value: stepValueText(name, value) };
 }
 
 function afterPage(last: Checkpoint, next: unknown, visited: VisitedCursors): Checkpoint {

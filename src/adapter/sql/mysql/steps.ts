@@ -1,7 +1,14 @@
 import { isOpenBatch, pendingMember } from '../batches.ts';
 import { hashedKey } from '../job-row.ts';
 import { sql, type Row, type Run, type Statement } from '../statement.ts';
-import { hasStepKey, locksJob, stepKeyColumns, type CheckpointWrite, type StepStatements } from '../steps.ts';
+import {
+  hasStepKey,
+  locksJob,
+  stepKeyColumns,
+  storedKindOf,
+  type CheckpointWrite,
+  type StepStatements,
+} from '../steps.ts';
 import { names, unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf } from './fragments.ts';
@@ -33,7 +40,8 @@ export const mysqlSteps: StepStatements = {
 /** In a handler's transaction it reads only with locks, because that may have an old snapshot. */
 async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Promise<Row[]> {
   const { attempt, step, from, isInTransaction, now } = write;
-  const { name, kind, state, value, deadline, total, batchId } = step;
+  const { name, state, value, deadline, total, batchId, startedAt = now } = step;
+  const kind = storedKindOf(step);
   const [scopeHash, jobId] = hashedKey(attempt);
   const [job] = await run(sql`
     select created_at, cancel_requested_at from ${t.job} ${byPrimaryKey}
@@ -48,7 +56,7 @@ async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Pro
   const insert = t.syntax.insertNew({
     table: t.step,
     columns: [...stepKeyColumns, 'kind', 'state', 'value', 'deadline', 'total', 'batch_id', 'created_at', 'updated_at'],
-    rows: [[scopeHash, jobId, jobCreatedAt, name, kind, state, value, deadline, total, batchId, now, now]],
+    rows: [[scopeHash, jobId, jobCreatedAt, name, kind, state, value, deadline, total, batchId, startedAt, now]],
     returning: ['name'],
   });
   const isRepeated = sql`or (s.kind = ${kind} and s.state = ${state} and coalesce(s.value, '') = ${value ?? ''})`;
@@ -57,6 +65,7 @@ async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Pro
     alias: 's',
     key: stepKeyColumns,
     set: sql`
+      kind = ${kind},
       state = ${state}, value = ${value}, deadline = ${deadline}, total = ${total}, batch_id = ${batchId}, updated_at = ${now}
     `,
     where: sql`

@@ -1,0 +1,86 @@
+import { dateOf } from '../core/basics/clock.ts';
+import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
+import { isFinished } from '../core/job/states.ts';
+import { failedStepOf, failureOf } from '../core/job/step-failures.ts';
+import type { StepKind, StepSnapshot, StoredStep } from '../core/job/steps.ts';
+
+/** One step of a job with its outcome, as `jobs.timeline()` returns it. */
+export interface TimelineEntry extends Omit<StepSnapshot, 'state' | 'createdAt' | 'updatedAt'> {
+  /**
+   * `open`, `sent` and `done` are those of a `StepSnapshot`. `retrying`: the step has failed, and will run again.
+   * `failed`: it has ended its job, or used its own `maxAttempts`.
+   */
+  readonly status: 'open' | 'sent' | 'done' | 'retrying' | 'failed';
+  /** When it first began. */
+  readonly startedAt: Date;
+  /** When it was completed, or last failed; null if it is `open` or `sent`. */
+  readonly endedAt: Date | null;
+  /** How often it ran. Runs that a crash or a shutdown ended aren't counted. */
+  readonly attempts: number;
+  /** The last error with its stack trace, if it is `retrying` or `failed`. */
+  readonly error: string | null;
+  /** Whether its failure is stored, so that a retry of the job runs it again only with `redo`. */
+  readonly needsRedo: boolean;
+}
+
+const kinds = new Map<string, StepKind>([
+  ['iterate', 'cursor'],
+  ['sleep', 'sleep'],
+  ['waitForSignal', 'signal'],
+  ['waitForBatch', 'batch'],
+]);
+
+/** Joins a job's stored steps with those that its failed attempts name, in the order of their starts. */
+export function timelineOf(
+  job: JobSnapshot,
+  steps: ReadonlyArray<readonly [StoredStep, StepSnapshot]>,
+  attempts: readonly AttemptSnapshot[],
+): TimelineEntry[] {
+  const failing = isFinished(job.state) ? 'failed' : 'retrying';
+  const stored = new Map(steps.map(([step]) => [step.name, step]));
+  const entries = new Map(steps.map(([step, snapshot]) => [step.name, entryOf(step, snapshot, failing)]));
+  const lastEnded = attempts.findLast(({ endedAt }) => endedAt !== null);
+
+  for (const attempt of attempts) {
+    const failed = failedStepOf(attempt.error ?? '');
+    if (failed === null) continue;
+
+    const { name, method, error } = failed;
+    const step = stored.get(name);
+    const entry = entries.get(name) ?? unstoredEntry(name, kinds.get(method) ?? 'step', dateOf(failed.startedAt));
+    const hasMovedOn =
+      step !== undefined &&
+      (step.state === 'done' || attempt !== lastEnded || dateOf(step.updatedAt) > attempt.endedAt!);
+    entries.set(name, {
+      ...entry,
+      startedAt: dateOf(Math.min(failed.startedAt, entry.startedAt.getTime() * 1000)),
+      // An open step counts its current run, which is this one.
+      attempts: entry.attempts + (hasMovedOn || entry.status !== 'open' ? 1 : 0),
+      ...(!hasMovedOn && { status: failing, error, endedAt: attempt.endedAt }),
+    });
+  }
+
+  return [...entries.values()]
+    .sort((a, b) => a.startedAt.getTime() - b.startedAt.getTime())
+    .map(entry => Object.freeze(entry));
+}
+
+function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | 'retrying'): TimelineEntry {
+  const { state, createdAt, updatedAt, ...shared } = snapshot;
+  const { isFailure = false } = step;
+
+  return {
+    ...shared,
+    status: isFailure ? (state === 'done' ? 'failed' : failing) : state,
+    startedAt: createdAt,
+    endedAt: isFailure || state === 'done' ? updatedAt : null,
+    attempts: (step.kind === 'step' ? step.total : 0) + (isFailure || state === 'sent' ? 0 : 1),
+    error: isFailure ? failureOf(step).text : null,
+    needsRedo: isFailure && state === 'done',
+  };
+}
+
+function unstoredEntry(name: string, kind: StepKind, startedAt: Date): TimelineEntry {
+  const empty = { counts: null, deadline: null, total: 0, endedAt: null, attempts: 0, error: null, needsRedo: false };
+  return { name, kind, status: 'failed', startedAt, ...empty };
+}

@@ -1,0 +1,80 @@
+import { dateOf, type Micros } from '../basics/clock.ts';
+import { maxErrorBytes } from '../basics/error-text.ts';
+import { JobsError } from '../basics/errors.ts';
+import { byteLength, cutToBytes } from '../basics/text.ts';
+import type { Checkpoint } from './steps.ts';
+
+/**
+ * A step with its own `maxAttempts` has failed for good. Every later attempt of the job gets the same error, so a
+ * handler can catch it and compensate. If it doesn't, the job fails with the reason `permanent_error`.
+ */
+export class StepFailedError extends JobsError {
+  readonly code = 'STEP_FAILED';
+  /** The name of the step. */
+  readonly step: string;
+  /** How often the step ran. */
+  readonly attempts: number;
+  /** The stored copy of its last error. It has the `name`, `message` and `code` of the original, but not its class. */
+  declare readonly cause: Error & { readonly code?: string | number };
+
+  constructor(step: string, attempts: number, cause: Error) {
+    super(`The step "${step}" failed: ${cause.message}`, { cause });
+    this.step = step;
+    this.attempts = attempts;
+  }
+}
+
+/** The value of a checkpoint with `isFailure`. */
+export interface StepFailure {
+  readonly name: string;
+  readonly message: string;
+  readonly code?: string | number;
+  /** The error with its stack trace and causes. */
+  readonly text: string;
+  /** How many of the step's `maxAttempts` are used. */
+  readonly used: number;
+}
+
+export function failureOf({ value }: Checkpoint): StepFailure {
+  return JSON.parse(value!) as StepFailure;
+}
+
+export function stepFailedError(step: Checkpoint): StepFailedError {
+  const { name, message, code, text } = failureOf(step);
+  const cause = Object.assign(new Error(message), { name, stack: text }, code === undefined ? {} : { code });
+
+  return new StepFailedError(step.name, step.total, cause);
+}
+
+/** A step that has failed its job's attempt. */
+export interface FailedStep {
+  readonly name: string;
+  /** The handler's method, such as `step` or `iterate`. */
+  readonly method: string;
+  readonly startedAt: Micros;
+}
+
+/**
+ * Appends the step to an attempt's error, as a last stack frame. It gets no row, which version 1.0 would take for a
+ * completed step.
+ */
+export function withFailedStep(error: string, { name, method, startedAt }: FailedStep): string {
+  const frame = `\n    at job.${method}(${JSON.stringify(name)}) since ${dateOf(startedAt).toISOString()}`;
+  return cutToBytes(error, maxErrorBytes - byteLength(frame)) + frame;
+}
+
+/** The inverse of `withFailedStep`; null if the error names no step. */
+export function failedStepOf(error: string): (FailedStep & { readonly error: string }) | null {
+  const start = error.lastIndexOf('\n');
+  const [, method, name, time] = /^\n {4}at job\.(\w+)\((".*")\) since (\S+)$/s.exec(error.slice(start)) ?? [];
+  const startedAt = Date.parse(time ?? '') * 1000;
+
+  try {
+    return startedAt >= 0
+      ? { name: JSON.parse(name!) as string, method: method!, startedAt, error: error.slice(0, start) }
+      : null;
+  } catch {
+    // The handler's own text only resembles a frame.
+    return null;
+  }
+}

@@ -1,0 +1,148 @@
+import { classify, throttledUntil } from '../../core/attempts/settlement.ts';
+import type { StepOptions } from '../../core/attempts/step-methods.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
+import { errorText, loggableError, withCauses } from '../../core/basics/error-text.ts';
+import { isJobsError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { cutToBytes, shortened, storable } from '../../core/basics/text.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import { checkedInteger } from '../../core/job/option-checks.ts';
+import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
+import { failureOf, stepFailedError, type StepFailure } from '../../core/job/step-failures.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
+import { openStep } from './checkpoints.ts';
+import { Suspension } from './step-sequence.ts';
+import type { AttemptParts } from './step-transactions.ts';
+
+export interface StepPolicy {
+  readonly maxAttempts: number;
+  readonly backoff: ResolvedRetryPolicy;
+}
+
+/** The errors of a job's 1,000 steps must fit into its 8 MB of values. */
+const maxTextBytes = 4096;
+const maxMessageLength = 1000;
+
+/** Mistakes in the handler and the end of the attempt. Compensating for them would undo a healthy workflow. */
+const attemptErrors = ['STEP', 'ATTEMPT_ABORTED', 'ATTEMPT_SETTLED'];
+
+/**
+ * Implements a step's own `maxAttempts`. Each failure is stored and suspends the job, even the last: the handler then
+ * catches it in a new attempt, whose entities have none of the failed step's changes.
+ */
+export class StepRetries {
+  readonly #parts: AttemptParts;
+  readonly #jobPolicy: ResolvedRetryPolicy | false;
+  /** The final failures that the handler has received since it last called a step. */
+  readonly #unhandled = new Map<unknown, Checkpoint>();
+
+  constructor(parts: AttemptParts, jobPolicy: ResolvedRetryPolicy | false) {
+    this.#parts = parts;
+    this.#jobPolicy = jobPolicy;
+  }
+
+  /** @throws InvalidOptionError */
+  policyOf(options: StepOptions | undefined): StepPolicy | null {
+    if (options === undefined) {
+      return null;
+    }
+
+    const { maxAttempts, retry } = checkKnown(options, ['maxAttempts', 'retry']);
+    const own = retry === undefined ? undefined : checkKnown(retry, ['base', 'factor', 'cap', 'jitter'], 'retry.');
+    const backoff = (own === undefined && this.#jobPolicy) || (resolveRetryPolicy(own) as ResolvedRetryPolicy);
+
+    return { maxAttempts: checkedInteger('maxAttempts', maxAttempts, 1, 1000), backoff };
+  }
+
+  /** Stores a failure of the step's callback. @throws the error, if it is the attempt's and not the step's */
+  async failed(name: string, stored: Checkpoint | undefined, policy: StepPolicy, error: unknown): Promise<Suspension> {
+    const { run, sequence, checkpoints, clock, logger, environment, lazy } = this.#parts;
+    const asked = classify(error, clock.now());
+    const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
+    const isAborted = run.signal.aborted || sequence.hasFailed || environment.hasOpenTransaction?.(lazy.em);
+    if (isAborted || isOfAttempt || asked.kind === 'snoozed' || asked.kind === 'result_invalid') {
+      throw error;
+    }
+
+    const used = (stored === undefined ? 0 : failureOf(stored).used) + 1;
+    const isFinal = used >= policy.maxAttempts || asked.kind === 'permanent';
+    const deadline = isFinal ? null : this.#retryAt(policy, used, asked);
+    const step: Checkpoint = {
+      ...openStep(name, 'step'),
+      isFailure: true,
+      startedAt: sequence.enclosing?.startedAt,
+      state: isFinal ? 'done' : 'open',
+      value: JSON.stringify(describe(error, used)),
+      total: (stored?.total ?? 0) + 1,
+      deadline,
+    };
+    if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+
+    logger.warn(
+      {
+        event: 'step_failed',
+        ...attemptFields(run.attempt),
+        step: name,
+        failures: used,
+        isFinal,
+        error: loggableError(error),
+      },
+      isFinal
+        ? 'a step has failed for good; its handler can catch the error'
+        : 'a step has failed, and will be retried',
+    );
+    return sequence.suspend(new Suspension(deadline ?? run.attempt.scheduledFor, 'interruption'));
+  }
+
+  /** Returns the error that the handler receives for a final failure. */
+  errorOf(step: Checkpoint): Error {
+    const error = stepFailedError(step);
+    this.#unhandled.set(error, step);
+
+    return error;
+  }
+
+  /** The step may be a compensation, after which the failures must stay final. */
+  stepCalled(): void {
+    this.#unhandled.clear();
+  }
+
+  /** If final failures are failing the job, gives their steps new attempts for an operator's retry. */
+  async reopenUnhandled(error: unknown): Promise<void> {
+    const { run, checkpoints, clock } = this.#parts;
+    const isUnhandled = withCauses(error).some(each => this.#unhandled.has(each));
+    if (!isUnhandled || run.isOver || run.signal.aborted || classify(error, clock.now()).kind !== 'permanent') {
+      return;
+    }
+
+    for (const step of this.#unhandled.values()) {
+      await checkpoints.write(
+        { ...step, state: 'open', value: JSON.stringify({ ...failureOf(step), used: 0 }) },
+        'done',
+      );
+    }
+  }
+
+  #retryAt({ backoff }: StepPolicy, used: number, asked: ReturnType<typeof classify>): Micros {
+    const { clock, random } = this.#parts;
+    const context = { now: clock.now(), random: random() };
+
+    return asked.kind === 'throttled'
+      ? throttledUntil(asked, backoff, used, context)
+      : context.now + microsOfMs(retryDelayMs(backoff, used, context.random));
+  }
+}
+
+function describe(error: unknown, used: number): StepFailure {
+  const text = cutToBytes(errorText(error), maxTextBytes);
+  const { name, message, code } = Object(error) as Record<string, unknown>;
+  const short = (value: string) => storable(shortened(value, maxMessageLength));
+
+  return {
+    name: typeof name === 'string' ? short(name) : 'Error',
+    message: short(typeof message === 'string' ? message : text),
+    ...(typeof code === 'string' ? { code: short(code) } : typeof code === 'number' && { code }),
+    text,
+    used,
+  };
+}

@@ -1,0 +1,253 @@
+import { describe, expect, jest, test } from '@jest/globals';
+import { failedStepOf, withFailedStep } from '../../src/core/job/step-failures.ts';
+import { PermanentError, RetryAfterError, StepFailedError } from '../../src/index.ts';
+import { Note } from '../executor/support/note.entity.ts';
+import { forSeeds } from '../support/property.ts';
+import { aDay, errorOf, fail, given, hour, ignore, member, type Flow } from './flow.ts';
+import { forEachStore } from './support.ts';
+
+forEachStore(world => {
+  const soldOut = () => fail(Object.assign(new Error('sold out'), { name: 'StockError', code: 409 }));
+  const timeline = async () =>
+    (await world.jobs.timeline('j')).map(({ name, status, attempts }) => `${name} ${status} ${attempts}`);
+
+  /** Runs each attempt when it is due. @returns the seconds between the attempts */
+  async function runToEnd(handler: Awaited<ReturnType<typeof given>>): Promise<number[]> {
+    const { nextDueAt } = await world.drain(handler);
+    if (nextDueAt === null) return [];
+
+    const ms = nextDueAt.getTime() - world.clock.now() / 1000;
+    world.clock.advance(ms);
+    return [ms / 1000, ...(await runToEnd(handler))];
+  }
+
+  describe.each(['step', 'transactionalStep'] as const)('a `%s` with its own attempts', method => {
+    test("is retried without the job's attempts, and every replay catches the same error", async () => {
+      const [ran, caught]: [string[], unknown[]] = [[], []];
+      const saga = async (job: Flow) => {
+        try {
+          await job[method]('a', async () => (ran.push('a'), soldOut()), { maxAttempts: 3 });
+        } catch (error) {
+          caught.push(error);
+          await job.step('b', () => ran.push('b'));
+        }
+        await job.sleep('nap', '1m');
+      };
+
+      expect(await runToEnd(await given(world, saga, { maxAttempts: 1 }))).toEqual([1, 2, 60]);
+      expect([await world.stateOf('j'), ran]).toEqual(['succeeded', ['a', 'a', 'a', 'b']]);
+      expect(caught).toEqual([expect.any(StepFailedError), caught[0]]);
+      expect(caught[1]).toMatchObject({ step: 'a', attempts: 3, cause: { name: 'StockError', code: 409 } });
+      expect(await timeline()).toEqual(['a failed 3', 'b done 1', 'nap done 1']);
+    });
+
+    test('fails its job if it is not caught, and gets new attempts when the job is retried', async () => {
+      let runs = 0;
+      const handler = await given(world, job =>
+        job[method]('a', async () => (++runs < 4 ? soldOut() : 7), { maxAttempts: 2 }),
+      );
+
+      await runToEnd(handler);
+      expect(await world.jobs.get('j')).toMatchObject({ state: 'failed', failureReason: 'permanent_error' });
+      await world.jobs.resurrect('j');
+      await runToEnd(handler);
+
+      expect(await world.jobs.timeline('j', { payload: true })).toMatchObject([
+        { status: 'done', attempts: 4, valueText: '7', error: null },
+      ]);
+    });
+
+    test('stays failed after a compensation, until it is redone', async () => {
+      let runs = 0;
+      const handler = await given(world, job =>
+        job[method]('a', async () => ++runs === 1 && soldOut(), { maxAttempts: 1 }).catch((error: Error) =>
+          job.step('b', ignore).then(() => fail(error)),
+        ),
+      );
+
+      await runToEnd(handler);
+      await world.jobs.resurrect('j');
+      await runToEnd(handler);
+      expect([runs, (await world.jobs.timeline('j'))[0]!.needsRedo]).toEqual([1, true]);
+      await world.jobs.resurrect('j', { redo: ['a'] });
+      await runToEnd(handler);
+
+      expect([runs, await world.stateOf('j')]).toEqual([2, 'succeeded']);
+    });
+
+    test('does not hang a parallel step that awaits it, nor let that store an early failure', async () => {
+      let value: unknown;
+      await runToEnd(
+        await given(world, async job => {
+          const a = job[method]('a', async () => (job.attempt === 1 ? soldOut() : 7), { maxAttempts: 2 });
+          value = await job.step('b', async () => (await Promise.allSettled([a]))[0].status);
+        }),
+      );
+
+      expect([value, await timeline()]).toEqual(['fulfilled', ['a done 2', 'b done 1']]);
+    });
+  });
+
+  test.each<[string, Error, number[]]>([
+    ['its own backoff', new Error('busy'), [5]],
+    ['a `RetryAfterError`', new RetryAfterError('1m'), [60]],
+    ['a `PermanentError`', new PermanentError('declined'), []],
+  ])("a step's retry follows %s", async (_, error, seconds) => {
+    const options = { maxAttempts: 2, retry: { base: '5s' } } as const;
+
+    expect(await runToEnd(await given(world, job => job.step('a', () => fail(error), options)))).toEqual(seconds);
+  });
+
+  test.each([{}, { maxAttempts: 0 }, { maxAttempts: 1, retries: 1 }, { maxAttempts: 1, retry: { lifetime: 1 } }])(
+    'the step options %j are refused',
+    async options => {
+      expect(await errorOf(world, job => job.step('a', fail, options as never))).toMatchObject({
+        code: 'INVALID_OPTION',
+      });
+    },
+  );
+
+  test('the timeline has the step that failed the job, with its error, start and attempts', async () => {
+    const start = world.clock.now() / 1000;
+    const slow = (job: Flow) =>
+      job.step('a', () => world.clock.advance(hour)).then(() => job.step('b:jörg "x"', soldOut));
+
+    await runToEnd(await given(world, slow, { maxAttempts: 3 }));
+
+    expect(await world.jobs.timeline('j')).toMatchObject([
+      { name: 'a', status: 'done', startedAt: new Date(start), endedAt: new Date(start + hour) },
+      { name: 'b:jörg "x"', status: 'failed', attempts: 3, error: expect.stringMatching(/^StockError: sold out/) },
+    ]);
+  });
+
+  test('a step after a caught error explains why it did not run', async () => {
+    const error = await errorOf(world, job => job.step('a', soldOut).catch(() => job.step('b', ignore)));
+
+    expect(error).toMatchObject({
+      code: 409,
+      message: expect.stringMatching(/^sold out\nThe step "b".*`maxAttempts`/),
+    });
+  });
+
+  test('suffixes that differ only in case, accents or trailing spaces are different steps', async () => {
+    const names = ['a:jörg', 'a:jorg', 'a:Jörg', 'a:jörg ', 'a:🙂\n?'] as const;
+    let values: string[] = [];
+
+    await runToEnd(
+      await given(world, async job => {
+        values = await Promise.all(names.map(name => job.step(name, () => `${name}${job.attempt}`)));
+        await job.sleep('nap', '1s');
+      }),
+    );
+
+    expect(values).toEqual(names.map(name => `${name}1`));
+  });
+
+  test.each(['a:\0', 'a:\ud800', `a:${'x'.repeat(127)}`, 5])(
+    'the invalid name %# fails the job at once, even if it is caught',
+    async name => {
+      expect(await errorOf(world, job => job.step(name as 'a', ignore).catch(ignore))).toMatchObject({
+        code: 'INVALID_OPTION',
+      });
+      expect(await world.stateOf('j')).toBe('failed');
+    },
+  );
+
+  test('`job.maxAttempts` follows the budget that a step has renewed', async () => {
+    const seen: number[] = [];
+    const handle = async (job: Flow) => {
+      seen.push(job.maxAttempts);
+      await job.step('a', () => job.attempt === 1 && fail());
+      seen.push(job.maxAttempts);
+    };
+
+    await runToEnd(await given(world, handle, { maxAttempts: 2 }));
+
+    expect(seen).toEqual([2, 2, 3]);
+  });
+
+  test.each<[string, string[], (job: Flow) => Promise<unknown>]>([
+    ['a value that JSON loses', ['step_value_lost'], job => job.step('a', () => ({ prices: new Map([[1, 2]]) }))],
+    ['a wait for a batch that was never staged', ['batch_not_staged'], job => job.waitForBatch('batch', aDay)],
+    [
+      'a wait for an empty batch',
+      [],
+      job =>
+        job.transactionalStep('a', em => job.stageBatch(em, 'batch', [])).then(() => job.waitForBatch('batch', aDay)),
+    ],
+  ])('%s logs %j', async (_, troubles, handle) => {
+    expect([await errorOf(world, handle), world.log.troubles]).toEqual([undefined, troubles]);
+  });
+
+  test('a wait takes a Date as its timeout', async () => {
+    const timeout = new Date(world.clock.now() / 1000 + hour);
+
+    expect(await runToEnd(await given(world, job => job.waitForSignal('go', { timeout })))).toEqual([3600]);
+  });
+
+  test('a step in a definition without `steps` names that option', async () => {
+    await world.jobs.submit(member.create(1));
+    const { errors } = await world.drain(world.jobs.handler(member, job => (job as unknown as Flow).step('a', ignore)));
+
+    expect(errors).toMatchObject([{ error: { message: expect.stringContaining('no `steps` option') } }]);
+  });
+
+  test.each([false, true])(
+    'a transactional step can await a later step, which is stored (it fails: %s)',
+    async fails => {
+      await errorOf(world, job => {
+        const a: Promise<unknown> = job.transactionalStep('a', async () => (await b, fails && fail()));
+        const b = job.step('b', () => new Promise<void>(resolve => setImmediate(resolve)));
+        return a;
+      });
+
+      expect((await world.history('j')).sort()).toEqual(fails ? ['b done'] : ['a done', 'b done']);
+    },
+  );
+
+  if (world.driver !== null) {
+    test.each(['step', 'transactionalStep'] as const)(
+      "a compensation writes none of a failed `%s`'s changes",
+      async method => {
+        await world.orm.em.fork().insert(Note, { id: 'n', text: '' });
+
+        await runToEnd(
+          await given(world, async job => {
+            const note = await job.em.findOneOrFail(Note, 'n');
+            await job[method]('a', async () => ((note.text += 'a'), soldOut()), { maxAttempts: 1 }).catch(ignore);
+            await job.transactionalStep('b', async () => (note.text += 'b'));
+          }),
+        );
+
+        expect([(await world.orm.em.fork().findOneOrFail(Note, 'n')).text, world.log.troubles]).toEqual([
+          'b',
+          ['step_failed'],
+        ]);
+      },
+    );
+  }
+
+  if (world.driver === 'sqlite') {
+    test('a transaction that holds the only connection for long is logged', async () => {
+      jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance'] });
+      await errorOf(world, job => job.transactionalStep('a', async () => jest.advanceTimersByTime(5000))).finally(() =>
+        jest.useRealTimers(),
+      );
+
+      expect(world.log.troubles).toEqual(['connection_blocked']);
+    });
+  }
+});
+
+test("an attempt's error gives back the step that was appended to it, and no damaged one throws", async () => {
+  const pieces = ['"', '\\', '\n', '\u2028', ') since ', '    at job.step("x")', 'é', 'a'];
+
+  await forSeeds(300, random => {
+    const text = () => random.array(0, 6, () => random.oneOf(pieces)).join('');
+    const step = { name: text(), method: 'step', startedAt: random.integer(0, 2e12) * 1000, error: text() };
+    const stored = withFailedStep(step.error, step);
+
+    expect(failedStepOf(stored)).toEqual(step);
+    expect(() => failedStepOf(random.mutate(stored, pieces))).not.toThrow();
+  });
+});
