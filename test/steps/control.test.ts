@@ -119,7 +119,7 @@ forEachStore(kind => {
       ['an undeclared signal', [review, 'a', 'aproved', ann], 'name', "of review ('approved', 'poked'), got 'aproved'"],
       ['the name of a step', [review, 'a', 'charge'], 'name', 'be one of the `signals`'],
       ['a definition without signals', [label, 'a', 'poked'], 'name', 'of label (none)'],
-      ['an invalid suffix', [review, 'a', 'poked:ü'], 'name', 'printable ASCII'],
+      ['an invalid suffix', [review, 'a', 'poked:\0'], 'name', 'without NUL'],
       ['an unfit value', [review, 'a', 'approved:1', { by: 5 }], 'value', "'approved:1': it must match the schema"],
       ['a missing value', [review, 'a', 'approved'], 'value', 'it must match the schema'],
       ['a value without JSON', [review, 'a', 'poked', new Map()], 'value', 'the value is [object Map]'],
