@@ -28,13 +28,13 @@ import type { Tables } from './sql/tables.ts';
 import {
   addMessage,
   callInTransaction,
+  CommitWatch,
   controlInTransaction,
   stage,
   storeInTransaction,
   transactionParts,
   type CallerDeps,
 } from './staging/stage.ts';
-import { CommitWatch } from './staging/commit-watch.ts';
 import { Continuations } from './store/continuations.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/job-store.ts';

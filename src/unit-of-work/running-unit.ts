@@ -9,7 +9,7 @@ import {
   type SendingDialect,
 } from '../adapter/store/write-messages.ts';
 import { markOpen, type DriverTransaction } from '../adapter/transactions/open-transaction.ts';
-import { assertNoSavepointConflict, recordFinalWrites } from '../adapter/transactions/savepoint-log.ts';
+import { assertNoSavepointConflict, recordFinalWrites } from '../adapter/transactions/pending-calls.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
 import { TransactionRequiredError } from '../core/basics/errors.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';

@@ -11,7 +11,7 @@ import { forgetDeleted, reloadRawValues, unschedule } from '../patches/entity-st
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { markOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
-import { assertNoSavepointConflict, recordFinalWrites } from '../transactions/savepoint-log.ts';
+import { assertNoSavepointConflict, recordFinalWrites } from '../transactions/pending-calls.ts';
 import { changedIn } from './pending-changes.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;

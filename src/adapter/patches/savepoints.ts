@@ -1,6 +1,5 @@
 import { isRolledBack, markRolledBack, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
-import { savepointLogOf, startSavepointLog } from '../transactions/savepoint-log.ts';
-import { pendingCalls, serialize } from '../transactions/pending-calls.ts';
+import { pendingCalls, savepointLogOf, serialize, startSavepointLog } from '../transactions/pending-calls.ts';
 
 const watched = new WeakSet<DriverTransaction>();
 
