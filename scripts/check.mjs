@@ -30,8 +30,8 @@ const steps = {
   examples: [...node, 'scripts/check-example.mjs'],
 };
 
-/** Each of these keeps one core busy and runs no tests, so two run at a time. The slowest come first. */
-const staticSteps = ['typecheck-v6', 'lint', 'typecheck', 'format', 'files'];
+/** Each of these keeps only one core busy, so two run at a time. The slowest come first. */
+const parallelSteps = ['lint', 'typecheck-v6', 'typecheck', 'package', 'browser', 'examples', 'format', 'files'];
 
 const args = process.argv.slice(2);
 const only = args[0]?.startsWith('-') ? undefined : args.shift();
@@ -43,40 +43,46 @@ if (unknown !== undefined) exitWithChoices('A step', Object.keys(steps), unknown
 const counts =
   process.env.TEST_COUNTS ?? path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-counts-')), 'counts');
 
+const env = { ...process.env, REQUIRE_SERVERS: '1', DRIVERS: undefined, TEST_COUNTS: counts };
+const durations = [];
+
 if (only !== undefined) {
   runStep(only, args);
 } else {
-  const waiting = staticSteps.filter(step => !except.includes(step)).values();
-  await Promise.all([runStaticSteps(waiting), runStaticSteps(waiting)]);
-  for (const step of Object.keys(steps).filter(step => ![...staticSteps, ...except].includes(step))) runStep(step);
+  const waiting = parallelSteps.filter(step => !except.includes(step)).values();
+  await Promise.all([runInTurn(waiting), runInTurn(waiting)]);
+  for (const step of Object.keys(steps).filter(step => ![...parallelSteps, ...except].includes(step))) runStep(step);
 }
 
 const [passed, failed] = total();
 if (!process.env.TEST_COUNTS) fs.rmSync(path.dirname(counts), { recursive: true });
 
+console.log(`\n${[...durations, durationOf('total', 0)].join('\n')}`);
 console.log(`\n${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1;
 
 function runStep(step, stepArgs = []) {
   console.log(`\n== ${step}`);
-  const before = total();
+  const [before, start] = [total(), performance.now()];
   const [command, ...commandArgs] = steps[step];
   const { status } = spawnSync(command, [...commandArgs, ...stepArgs], {
     cwd: root,
     stdio: 'inherit',
-    env: { ...process.env, REQUIRE_SERVERS: '1', DRIVERS: undefined, TEST_COUNTS: counts },
+    env,
   });
   const after = total();
+  durations.push(durationOf(step, start, status));
 
   if (status !== 0 && after[1] === before[1]) add(0, 1);
   if (status === 0 && after[0] === before[0]) add(1, 0);
 }
 
 /** Prints the output of each step when it ends, so that two steps don't mix their lines. */
-async function runStaticSteps(waiting) {
+async function runInTurn(waiting) {
   for (const step of waiting) {
     const [command, ...commandArgs] = steps[step];
-    const child = spawn(command, commandArgs, { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
+    const start = performance.now();
+    const child = spawn(command, commandArgs, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
     const output = [];
     for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => output.push(chunk));
     const [status] = await once(child, 'close').catch(error => {
@@ -85,9 +91,15 @@ async function runStaticSteps(waiting) {
     });
 
     console.log(`\n== ${step}\n${Buffer.concat(output)}`.trimEnd());
+    durations.push(durationOf(step, start, status));
     if (status === 0) add(1, 0);
     else add(0, 1);
   }
+}
+
+function durationOf(step, start, status = 0) {
+  const seconds = String(Math.round((performance.now() - start) / 1000));
+  return `${step.padEnd(14)}${seconds.padStart(5)} s${status === 0 ? '' : '  failed'}`;
 }
 
 function add(passed, failed) {

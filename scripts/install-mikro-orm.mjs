@@ -9,11 +9,13 @@ export function installMikroOrm(version) {
     const { status } = spawnSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
       cwd: folder,
       stdio: 'inherit',
+      // Without a prebuilt binary, optimizing SQLite takes minutes longer than it saves in the tests.
+      env: { CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max', ...process.env },
     });
     if (status !== 0) process.exit(status ?? 1);
   }
 
-  // Both installations of MikroORM 6 use the same `sqlite3`, which takes minutes to compile.
+  // Both installations of MikroORM 6 use the same `sqlite3`, which may have to be compiled.
   const binary = 'node_modules/sqlite3/build/Release/node_sqlite3.node';
   if (version === '6.6.0' && !fs.existsSync(path.join(folder, binary))) {
     installMikroOrm('6');
