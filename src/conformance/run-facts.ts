@@ -2,6 +2,7 @@ import { AssertionError } from 'node:assert/strict';
 import { inspect } from 'node:util';
 import { timerMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import { isObject } from '../core/basics/known-options.ts';
 import type { Fact } from './fact.ts';
 import { facts as allFacts } from './facts.ts';
 import type { Ability, Harness } from './harness.ts';
@@ -153,10 +154,6 @@ function textOfAssertion({ message, generatedMessage, operator, actual, expected
 
 function isAssertionError(why: unknown): why is AssertionError {
   return (why as { code?: unknown } | null | undefined)?.code === 'ERR_ASSERTION';
-}
-
-function isObject(value: unknown): boolean {
-  return typeof value === 'object' && value !== null;
 }
 
 function formatValue(value: unknown): string {

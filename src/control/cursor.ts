@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
+import { isObject } from '../core/basics/known-options.ts';
 import { isStorable, sha256 } from '../core/basics/text.ts';
 import type { JobFilter, JobOrder, ListPosition, SearchPosition } from '../core/contracts/job-queries.ts';
 
@@ -67,10 +68,6 @@ function searchHash(order: JobOrder, filter: JobFilter): string {
     .map(([field, value]: [string, unknown]) => JSON.stringify([field, isObject(value) ? sorted(value) : value]));
 
   return sha256([order, ...conditions.sort()].join()).slice(0, 16);
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null;
 }
 
 /** Normalizes an array or a metadata object, so that the order of its entries doesn't affect the hash. */

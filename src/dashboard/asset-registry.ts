@@ -14,7 +14,7 @@ const assets: Readonly<Record<string, Asset>> = {
   'icon.svg': asset('image/svg+xml', icon),
 };
 
-export type AssetName = 'client.js' | 'styles.css' | 'icon.svg';
+type AssetName = 'client.js' | 'styles.css' | 'icon.svg';
 
 export function assetLink(name: AssetName): string {
   return `?asset=${name}&v=${assets[name]!.version}`;

@@ -1,4 +1,5 @@
 import { ContextIdFactory, ModuleRef, type ContextId, type ModulesContainer } from '@nestjs/core';
+import { isObject } from '../core/basics/known-options.ts';
 import { decoratedMethods, type MethodMetadata } from './decorators.ts';
 
 type NestModule = ModulesContainer extends Map<string, infer M> ? M : never;
@@ -68,10 +69,6 @@ function instanceFor(request: object, module: NestModule, wrapper: Wrapper): Pro
 
 function callOn(instance: unknown, name: string | symbol, args: readonly unknown[]): unknown {
   return (instance as Record<string | symbol, (...args: readonly unknown[]) => unknown>)[name]!(...args);
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null;
 }
 
 /**

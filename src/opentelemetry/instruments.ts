@@ -2,7 +2,7 @@ import { metrics, type Counter, type Histogram, type Meter, type MeterProvider }
 import { durationBuckets, metricNames } from './conventions.ts';
 import { observeGauges } from './gauges.ts';
 
-export interface Instruments {
+interface Instruments {
   readonly operationDuration: Histogram;
   readonly sentMessages: Counter;
   readonly consumedMessages: Counter;

@@ -4,7 +4,7 @@ import { beginSpan, endSpan, errorClassOf, errorSummary, withSpan, type SpanErro
 import { instruments } from './instruments.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
 
-export interface Sending {
+interface Sending {
   readonly name: 'stage' | 'submit' | 'send';
   readonly kind: SpanKind;
   /** One entry per job or message: the job's name, or the message's destination (its name if it has none). */

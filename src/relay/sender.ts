@@ -7,6 +7,7 @@ import { slicesOf } from '../core/basics/slices.ts';
 import { cutToBytes, sha256, storable } from '../core/basics/text.ts';
 import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import { retryDelayMs } from '../core/job/retry-policy.ts';
+import { withTimeout } from '../core/loops/waiting.ts';
 import { contentOf } from '../core/messages/message.ts';
 import { rejectsOnlyInOutage, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
 import {
@@ -149,20 +150,10 @@ export class Sender {
 
   async #publish(messages: readonly OutgoingMessage[]): Promise<readonly PublishAnswer[]> {
     const { transport, timeoutMs } = this.#options;
-    const late = new AbortController();
-    const isLate = new Promise<never>((_, reject) => {
-      late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
-    });
-    const timer = setTimeout(() => {
-      late.abort(new Error(`The transport did not respond within ${timeoutMs} ms (the relay's \`timeout\`).`));
-    }, timeoutMs);
+    const message = `The transport did not respond within ${timeoutMs} ms (the relay's \`timeout\`).`;
+    const answers = await withTimeout(timeoutMs, message, late => callOf(() => transport.publish(messages, late)));
 
-    try {
-      const answers = await Promise.race([callOf(() => transport.publish(messages, late.signal)), isLate]);
-      return checkedAnswers(answers, messages);
-    } finally {
-      clearTimeout(timer);
-    }
+    return checkedAnswers(answers, messages);
   }
 }
 

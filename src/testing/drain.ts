@@ -159,7 +159,7 @@ function checkedLimit(limit: number): number {
 const pageSize = 1000;
 
 /** For each key with due jobs of these definitions, why the oldest of them can't start. */
-export async function heldBackKeys(
+async function heldBackKeys(
   stores: TestStores,
   definitions: readonly LimitedDefinition[],
   clock: Clock,

@@ -9,7 +9,7 @@ import type { HandlerList } from '../executor/attempts/handler-list.ts';
 import { RunningAttempts } from '../executor/attempts/running-attempt.ts';
 import type { DrainError, Ending } from './drain-result.ts';
 
-export interface AttemptEnd {
+interface AttemptEnd {
   readonly ending: Ending;
   /** The error of a failed attempt, even if the job will be retried. */
   readonly error: DrainError | null;

@@ -34,7 +34,7 @@ export interface ConsumerOptions<Delivery> {
   readonly key?: (delivery: Delivery) => string | null;
 }
 
-export interface ResolvedConsumerOptions<Delivery> extends Required<ConsumerOptions<Delivery>> {
+interface ResolvedConsumerOptions<Delivery> extends Required<ConsumerOptions<Delivery>> {
   readonly isConcurrencyExplicit: boolean;
 }
 

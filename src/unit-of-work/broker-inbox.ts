@@ -19,7 +19,7 @@ export type TryResult =
   | { readonly outcome: 'invalid'; readonly reply: 'reject'; readonly error: unknown }
   | { readonly outcome: 'refused' | 'unavailable'; readonly reply: 'requeue'; readonly error: unknown };
 
-export interface BrokerInboxOptions extends Pick<BrokerCall, 'stopping' | 'concurrency'> {
+interface BrokerInboxOptions extends Pick<BrokerCall, 'stopping' | 'concurrency'> {
   readonly consumer: string;
 }
 

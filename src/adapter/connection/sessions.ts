@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ConnectionTimeoutError, SchemaMissingError, TransactionEndedError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { QueryTooSlowError } from '../../core/contracts/operator-actions.ts';
+import { Backoff } from '../../core/loops/waiting.ts';
 import { freeLostConnections, mayBeOldServer } from '../patches/free-lost-connections.ts';
 import { guardOf } from '../patches/guard-transactions.ts';
 import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
@@ -86,7 +87,7 @@ export class OwnSession implements Session {
       typeof command === 'function' ? !command.canAutocommit : needsTransaction,
     );
 
-  readonly atomically = <T,>(work: (run: Run) => Promise<T>): Promise<T> => {
+  readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => {
     return this.#withRetry(async onAcquired =>
       this.#connections.transaction(work, await this.#connections.setup(), onAcquired),
     );
@@ -201,7 +202,7 @@ export class TransactionSession implements Session {
 
   readonly read: Run = this.write;
 
-  readonly atomically = <T,>(work: (run: Run) => Promise<T>): Promise<T> => work(this.write);
+  readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => work(this.write);
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
     return new TransactionSession(em, this.#prepared, tables);
@@ -292,6 +293,7 @@ const maxDelayMs = 200;
  * @param random returns a number from 0 to 1, as jitter that keeps competing transactions from colliding again
  */
 async function retryTransient<T>(work: () => Promise<T>, random: () => number): Promise<T> {
+  const backoff = new Backoff(2 * baseDelayMs, maxDelayMs);
   for (let attempt = 1; ; attempt++) {
     try {
       return await work();
@@ -301,7 +303,7 @@ async function retryTransient<T>(work: () => Promise<T>, random: () => number): 
       }
     }
 
-    await sleep(random() * Math.min(maxDelayMs, baseDelayMs * 2 ** attempt));
+    await sleep(random() * backoff.next());
   }
 }
 
@@ -374,7 +376,7 @@ export function withStatementTimeout(session: Session, dialect: SqlDialect, oper
     return session;
   }
 
-  const together = <T,>(work: (within: Session) => Promise<T>): Promise<T> => {
+  const together = <T>(work: (within: Session) => Promise<T>): Promise<T> => {
     return session
       .atomically(async run => {
         await run(timeouts.statement!);

@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime } from '../../core/basics/clock.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 import { beforeClose } from '../patches/before-close.ts';
 import { isPlainOptions } from '../patches/native-client.ts';
 import type { Row, Statement } from '../sql/statement.ts';
@@ -73,9 +74,7 @@ class SideConnection {
     const opened = this.#open();
     const read = opened.last.then(() => this.#send(opened.connection, statement)).catch(() => null);
     opened.last = read;
-    let timer: NodeJS.Timeout | undefined;
-    const rows = await Promise.race([read, new Promise<null>(end => (timer = setTimeout(end, timeoutMs, null)))]);
-    clearTimeout(timer);
+    const rows = (await settlesWithin(read, timeoutMs)) ? await read : null;
     if (rows === null) {
       void this.#discard(opened);
     }

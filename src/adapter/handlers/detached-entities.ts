@@ -5,7 +5,7 @@ import { collectionsOf, isLoaded, isStored, rowKeyOf, snapshotOf, targetsOf } fr
 import { changedColumns, differences, isChanged } from './pending-changes.ts';
 
 /** The entities that one step or page has loaded or created. */
-export interface Batch {
+interface Batch {
   readonly step: string;
   readonly isPage: boolean;
   readonly entities: readonly object[];

@@ -23,7 +23,7 @@ export interface ClientPool {
   readonly settings: () => Promise<ClientSettings>;
 }
 
-export interface ClientSettings {
+interface ClientSettings {
   /** May be non-enumerable, so a spread doesn't copy it. */
   readonly password?: unknown;
   readonly ssl?: unknown;

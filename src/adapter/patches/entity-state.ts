@@ -24,7 +24,7 @@ import {
  * Makes the next flush ignore the current values of these properties, or of all. This is the library's only write to a
  * private field of an entity: `em.merge()` would reset the whole snapshot, and move all related entities to its `em`.
  */
-export function markAsWritten(em: EntityManager, entity: object, names?: readonly string[]): void {
+function markAsWritten(em: EntityManager, entity: object, names?: readonly string[]): void {
   const current = em.getComparator().prepareEntity(entity) as Values;
   const written = names && { ...snapshotOf(entity), ...Object.fromEntries(names.map(name => [name, current[name]])) };
 

@@ -11,7 +11,7 @@ const consequences = {
 
 type Patch = keyof typeof consequences;
 
-export interface MissingPatch {
+interface MissingPatch {
   readonly patch: Patch;
   readonly problem: string;
   readonly remedy: string;

@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import { withTimeout } from '../../core/loops/waiting.ts';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { nativeClientOf } from './native-client.ts';
 
@@ -148,11 +149,9 @@ async function connect(em: EntityManager, sample: ThreadClient): Promise<ThreadC
 }
 
 function send(control: ThreadClient, sql: string, timeoutMs: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error("The server didn't answer.")), timeoutMs);
-    control.query(sql, (error: Error | null) => {
-      clearTimeout(timer);
-      return error ? reject(error) : resolve();
-    });
+  return withTimeout(timeoutMs, "The server didn't answer.", () => {
+    return new Promise((resolve, reject) =>
+      control.query(sql, (error: Error | null) => (error ? reject(error) : resolve())),
+    );
   });
 }

@@ -9,7 +9,12 @@ const key = ['scope_hash', 'job_id', 'ordinal'];
 const outcome = 'token executor_id state progress progress_message failure_reason error result_ref'.split(' ');
 const columns = [...key, ...outcome, 'started_at', 'ended_at'];
 
-function upsert(t: Tables, rows: Statement, further: readonly string[] = []): Statement {
+/**
+ * Upserts attempt rows. A running attempt may have no row (because of `keep`, or because version 0.2.0 of this library
+ * started it), and a new one may collide with the row of an earlier job with the same key that was deleted by SQL.
+ * While an attempt runs, the job's row holds its token, executor, number and start time.
+ */
+export function recordAttempts(t: Tables, rows: Statement, further: readonly string[] = []): Statement {
   return t.syntax.upsert({
     table: t.attempt,
     key,
@@ -35,16 +40,7 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
     from ${jobs} and (j.keep is null or j.attempt_count > 1)
     `;
 
-  return upsert(t, rows, ['limit_key']);
-}
-
-/**
- * Upserts attempt rows. A running attempt may have no row (because of `keep`, or because version 0.2.0 of this library
- * started it), and a new one may collide with the row of an earlier job with the same key that was deleted by SQL.
- * While an attempt runs, the job's row holds its token, executor, number and start time.
- */
-export function recordAttempts(t: Tables, attempts: Statement): Statement {
-  return upsert(t, attempts);
+  return recordAttempts(t, rows, ['limit_key']);
 }
 
 const runningColumns = new Raw(

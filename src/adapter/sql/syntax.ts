@@ -65,7 +65,7 @@ export interface Insert {
   readonly maySkipOthers?: boolean;
 }
 
-export interface Upsert {
+interface Upsert {
   readonly table: Raw;
   readonly key: readonly string[];
   readonly columns: readonly string[];
@@ -77,9 +77,9 @@ export interface Upsert {
   readonly merge?: (stored: ColumnOf, given: ColumnOf) => Statement;
 }
 
-export type ColumnOf = (name: string) => Raw;
+type ColumnOf = (name: string) => Raw;
 
-export interface InsertOrUpdate extends Pick<Update, 'table' | 'set' | 'where'> {
+interface InsertOrUpdate extends Pick<Update, 'table' | 'set' | 'where'> {
   /** The name of the stored row in `where`. */
   readonly alias: string;
   /** The row's primary key, by column. */
@@ -103,7 +103,7 @@ export interface Update {
   readonly returning?: Statement | Raw;
 }
 
-export interface Deletion {
+interface Deletion {
   readonly table: Raw;
   /** The columns of the primary key. */
   readonly key: readonly string[];

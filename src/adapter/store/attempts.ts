@@ -1,4 +1,4 @@
-import type { Clock, Micros } from '../../core/basics/clock.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
@@ -15,7 +15,6 @@ import { resultIn } from '../../core/contracts/store.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/stores/attempt-status.ts';
-import type { Hints } from '../../core/stores/notification-channel.ts';
 import {
   isOwner,
   noAttemptsLeftError,
@@ -27,9 +26,8 @@ import {
 import type { JobRecord, Transition } from '../../core/transitions/transition.ts';
 import { attemptStatuses } from '../sql/attempts.ts';
 import { isDataException, isRowRejected, withoutData } from '../sql/database-errors.ts';
-import type { AttemptRow, SqlDialect } from '../sql/dialect.ts';
+import type { AttemptRow } from '../sql/dialect.ts';
 import { attemptKey, attemptRefKey, attemptRowKey, hashedKey } from '../sql/job-row.ts';
-import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';
 import type { Continuations } from './continuations.ts';
 import type { StoreDeps } from './store-deps.ts';
@@ -49,26 +47,12 @@ const succeeded: SettleAnswer = Object.freeze({ answer: 'settled', state: 'succe
  * requires that the job still has the attempt's fencing token.
  */
 export class AttemptWriter {
-  readonly #session: Session;
-  readonly #dialect: SqlDialect;
-  readonly #clock: Clock;
-  readonly #hints: Hints;
-  readonly #logger: Logger;
-  readonly #held: StoreDeps['held'];
+  readonly #deps: StoreDeps;
   readonly #continuations: Continuations;
   readonly #failureJobs: FailureJobs;
 
-  constructor(
-    { session, dialect, clock, hints, logger, held }: StoreDeps,
-    continuations: Continuations,
-    failureJobs: FailureJobs,
-  ) {
-    this.#session = session;
-    this.#dialect = dialect;
-    this.#clock = clock;
-    this.#hints = hints;
-    this.#logger = logger;
-    this.#held = held;
+  constructor(deps: StoreDeps, continuations: Continuations, failureJobs: FailureJobs) {
+    this.#deps = deps;
     this.#continuations = continuations;
     this.#failureJobs = failureJobs;
   }
@@ -93,8 +77,8 @@ export class AttemptWriter {
     try {
       return await this.#settle(settlements);
     } catch (error) {
-      if (!this.#session.isTransaction) {
-        this.#held.doubt(settlements);
+      if (!this.#deps.session.isTransaction) {
+        this.#deps.held.doubt(settlements);
       }
       throw settleError(settlements, error);
     }
@@ -123,9 +107,13 @@ export class AttemptWriter {
    */
   async #settleSuccesses(settlements: readonly Settlement[]): Promise<readonly string[]> {
     let settled: readonly string[] = [];
-    for (const attempts of this.#held.successesAmong(settlements)) {
-      const now = this.#clock.now();
-      const { tokens, parents, dedupeHashes } = await this.#dialect.settleSuccesses(this.#session, attempts, now);
+    for (const attempts of this.#deps.held.successesAmong(settlements)) {
+      const now = this.#deps.clock.now();
+      const { tokens, parents, dedupeHashes } = await this.#deps.dialect.settleSuccesses(
+        this.#deps.session,
+        attempts,
+        now,
+      );
       settled = settled.concat(tokens);
       await this.#continuations.afterRelease(dedupeHashes);
       const awaited = settlements.filter(hasTokenOf(parents));
@@ -165,7 +153,7 @@ export class AttemptWriter {
       .filter(({ item, result }) => result === 'succeeded' && this.#rowsToKeep(item) === 'nothing')
       .map(({ item }) => hashedKey(item));
     if (keys.length > 0) {
-      await this.#dialect.deleteFinished(this.#session, {
+      await this.#deps.dialect.deleteFinished(this.#deps.session, {
         of: 'keys',
         keys,
         states: ['succeeded'],
@@ -182,12 +170,12 @@ export class AttemptWriter {
   #wasSettledWithoutTrace(settlement: Settlement, { attempt, job }: AttemptFate): boolean {
     const keep = this.#rowsToKeep(settlement);
     const isLeft = keep === 'nothing' ? job === null : job?.state === 'succeeded' && job.attemptCount === 1;
-    return keep !== 'everything' && attempt === null && isLeft && this.#held.isInDoubt(settlement);
+    return keep !== 'everything' && attempt === null && isLeft && this.#deps.held.isInDoubt(settlement);
   }
 
   #rowsToKeep(settlement: Settlement): Keep {
     return settlement.outcome === 'succeeded' && settlement.resultRef === null && resultIn(settlement) === null
-      ? this.#held.rowsToKeep(settlement)
+      ? this.#deps.held.rowsToKeep(settlement)
       : 'everything';
   }
 
@@ -204,9 +192,9 @@ export class AttemptWriter {
 
   async recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]> {
     // An open transaction can't continue after an error.
-    return this.#session.isTransaction
+    return this.#deps.session.isTransaction
       ? this.#recover(attempts, how)
-      : withRefusedSkipped(attempts, some => this.#recover(some, how), this.#logger);
+      : withRefusedSkipped(attempts, some => this.#recover(some, how), this.#deps.logger);
   }
 
   async #recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]> {
@@ -214,7 +202,7 @@ export class AttemptWriter {
       const decisions = await this.#end(once, (job, _, now) => recover(job, how, now));
       // Notify all executors: jobs of a dead process free capacity under a concurrency limit without a `room`.
       if (writtenRows(decisions).some(({ state }) => state === 'queued')) {
-        this.#hints.send({ kind: 'due' });
+        this.#deps.hints.send({ kind: 'due' });
       }
       return this.#answersFor(once, decisions, whyNotEnded);
     });
@@ -226,7 +214,7 @@ export class AttemptWriter {
     transition: AttemptTransition<A, R>,
     onConflict?: 'wait',
   ): Promise<ReadonlyArray<Decision<A, R | null>>> {
-    const began = this.#clock.now();
+    const began = this.#deps.clock.now();
     const decisions = await this.#applyFenced(attempts, transition, onConflict);
     await this.#continuations.afterChange(this.#continuations.afterWait(writtenRows(decisions), began));
 
@@ -239,7 +227,7 @@ export class AttemptWriter {
     transition: AttemptTransition<A, R>,
     onConflict: 'wait briefly' | 'wait' = 'wait briefly',
   ): Promise<ReadonlyArray<Decision<A, R | null>>> {
-    const deps = { session: this.#session, dialect: this.#dialect, clock: this.#clock };
+    const deps = { session: this.#deps.session, dialect: this.#deps.dialect, clock: this.#deps.clock };
     const { decisions } = await applyTransitions<A, R | null>(deps, attempts, {
       decide: (job, { now }, attempt) => (isOwner(job, attempt) ? transition(job, attempt, now) : { result: null }),
       onConflict,
@@ -265,14 +253,14 @@ export class AttemptWriter {
   }
 
   #forgetEnded(attempts: readonly AttemptRef[]): void {
-    if (this.#held.remove(attempts)) {
-      this.#hints.send({ kind: 'room' });
+    if (this.#deps.held.remove(attempts)) {
+      this.#deps.hints.send({ kind: 'room' });
     }
   }
 
   async #readStatuses(attempts: readonly AttemptRef[]): Promise<(attempt: AttemptRef) => AttemptFate> {
     return statusByAttempt(
-      attempts.length === 0 ? [] : await this.#session.read(attemptStatuses(this.#session.tables, attempts)),
+      attempts.length === 0 ? [] : await this.#deps.session.read(attemptStatuses(this.#deps.session.tables, attempts)),
     );
   }
 }

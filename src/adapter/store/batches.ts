@@ -27,7 +27,7 @@ import { applyTransitions, writtenRows } from './transitions.ts';
 
 const membersPerInsert = 1000;
 
-/** Stores the members of a batch as its dependencies, so that every way in which a job ends already looks for them. */
+/** Stores batch members as dependencies, so dependency resolution also detects the end of a batch. */
 export class MikroOrmBatchStore implements BatchStore {
   readonly #deps: Pick<TransitionDeps, 'session' | 'dialect'>;
 

@@ -8,7 +8,7 @@ import { attemptKey, toAttempt } from '../sql/job-row.ts';
 import type { Row } from '../sql/statement.ts';
 
 /** An attempt that an executor of this process has started. */
-export interface HeldAttempt {
+interface HeldAttempt {
   readonly attempt: Attempt;
   readonly executorId: string;
   /** The database's row id of the job when the attempt started, by which its success is later written. */

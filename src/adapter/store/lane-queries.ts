@@ -1,4 +1,4 @@
-import { dateOf, type Clock, type Micros } from '../../core/basics/clock.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import {
@@ -44,21 +44,17 @@ const most = 10_000;
  * lanes, not of jobs.
  */
 export class MikroOrmLaneQueries implements LaneQueries {
-  readonly #session: Session;
-  readonly #dialect: SqlDialect;
-  readonly #clock: Clock;
+  readonly #deps: Pick<StoreDeps, 'session' | 'clock' | 'dialect'>;
 
-  constructor({ session, dialect, clock }: Pick<StoreDeps, 'session' | 'clock' | 'dialect'>) {
-    this.#session = session;
-    this.#dialect = dialect;
-    this.#clock = clock;
+  constructor(deps: Pick<StoreDeps, 'session' | 'clock' | 'dialect'>) {
+    this.#deps = deps;
   }
 
   async lanes(...[isAsked = () => true, late]: Parameters<Required<LaneQueries>['lanes']>): Promise<LaneList> {
-    return readTogether(this.#session, async session => {
+    return readTogether(this.#deps.session, async session => {
       const reads = abortable(session, late);
-      const found = await findLanes(reads, this.#dialect);
-      const count = this.#countAt(this.#clock.now());
+      const found = await findLanes(reads, this.#deps.dialect);
+      const count = this.#countAt(this.#deps.clock.now());
       const lanes = lanesOf(await countTogether(reads, found.filter(isAsked), count, { most }));
 
       return Object.freeze({ lanes: Object.freeze(lanes), isMore: found.length === maxLanes });
@@ -66,10 +62,10 @@ export class MikroOrmLaneQueries implements LaneQueries {
   }
 
   async backlog(late?: AbortSignal): Promise<Backlog[]> {
-    return readTogether(this.#session, async session => {
+    return readTogether(this.#deps.session, async session => {
       const reads = abortable(session, late);
-      const found = await findLanes(reads, this.#dialect);
-      const now = this.#clock.now();
+      const found = await findLanes(reads, this.#deps.dialect);
+      const now = this.#deps.clock.now();
 
       return found.length === maxLanes
         ? wholeBacklog(reads, now)
@@ -78,13 +74,13 @@ export class MikroOrmLaneQueries implements LaneQueries {
   }
 
   async countOrphans(upTo: number): Promise<number> {
-    const { read, tables } = this.#session;
+    const { read, tables } = this.#deps.session;
     return (await read(orphanedJobs(tables, upTo))).length;
   }
 
   async countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount> {
-    const { search } = this.#dialect;
-    const { read, tables } = this.#session;
+    const { search } = this.#deps.dialect;
+    const { read, tables } = this.#deps.session;
     if (filter.scope !== undefined && filter.batchOf !== undefined) {
       // The size of a batch bounds this count.
       const all = (await read(countJobs(tables, filter, search))).reduce((sum, row) => sum + Number(row.count), 0);
@@ -93,23 +89,23 @@ export class MikroOrmLaneQueries implements LaneQueries {
 
     const looks = { matching: matching(tables, filter, search), atOnce: search.examinedPerStatement };
     const count = await boundedCount(filter, upTo, (range, left) => {
-      return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#session, range, looks, left);
+      return range.hasLanes ? this.#countQueued(filter, left) : countRange(this.#deps.session, range, looks, left);
     });
     return Object.freeze(count);
   }
 
   async countByState(filter: StateCountFilter): Promise<StateCounts> {
-    return readTogether(this.#session, async session => {
-      return Object.freeze(await new StateCounter(session, this.#dialect, filter, this.#clock.now()).count());
+    return readTogether(this.#deps.session, async session => {
+      return Object.freeze(await new StateCounter(session, this.#deps.dialect, filter, this.#deps.clock.now()).count());
     });
   }
 
   async countBefore(
     ...[key, isCounted, upTo]: Parameters<Required<LaneQueries>['countBefore']>
   ): Promise<BoundedCount> {
-    return readTogether(this.#session, async session => {
+    return readTogether(this.#deps.session, async session => {
       const { read, tables } = session;
-      const now = this.#clock.now();
+      const now = this.#deps.clock.now();
       const [row] = await read(positionOfJob(tables, ...hashedKey(key)));
       if (row === undefined) {
         return { count: 0, isMore: false };
@@ -120,16 +116,21 @@ export class MikroOrmLaneQueries implements LaneQueries {
         nextRunAt: Number(row.next_run_at),
         createdAt: Number(row.created_at),
       };
-      const found = await findLanes(session, this.#dialect);
+      const found = await findLanes(session, this.#deps.dialect);
       const lanes = found.filter(lane => lane.priority >= place.priority && isCounted(lane));
 
       const statement: LaneCount['statement'] = (some, limit) => countLanesBefore(tables, some, place, now, limit);
-      return sumTogether(session, lanes, { statement, entriesAtOnce: this.#dialect.search.countedPerStatement }, upTo);
+      return sumTogether(
+        session,
+        lanes,
+        { statement, entriesAtOnce: this.#deps.dialect.search.countedPerStatement },
+        upTo,
+      );
     });
   }
 
   async awaitedParents(key: JobKey): Promise<AwaitedParent[]> {
-    const { read, tables } = this.#session;
+    const { read, tables } = this.#deps.session;
     const rows = await read(awaitedParents(tables, ...hashedKey(key)));
 
     return rows
@@ -138,19 +139,19 @@ export class MikroOrmLaneQueries implements LaneQueries {
   }
 
   async #countQueued({ queues, names }: JobFilter, upTo: number): Promise<BoundedCount> {
-    const found = await findLanes(this.#session, this.#dialect);
+    const found = await findLanes(this.#deps.session, this.#deps.dialect);
     const lanes = found.filter(
       ({ queue, name }) => (queues?.includes(queue) ?? true) && (names?.includes(name) ?? true),
     );
-    const { count, isMore } = await sumTogether(this.#session, lanes, this.#countAt(this.#clock.now()), upTo);
+    const { count, isMore } = await sumTogether(this.#deps.session, lanes, this.#countAt(this.#deps.clock.now()), upTo);
 
     return { count, isMore: isMore || found.length === maxLanes };
   }
 
   #countAt(now: Micros): LaneCount {
     return {
-      statement: (lanes, limit) => countLanes(this.#session.tables, lanes, now, limit),
-      entriesAtOnce: this.#dialect.search.countedPerStatement,
+      statement: (lanes, limit) => countLanes(this.#deps.session.tables, lanes, now, limit),
+      entriesAtOnce: this.#deps.dialect.search.countedPerStatement,
     };
   }
 }

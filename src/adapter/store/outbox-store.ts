@@ -29,16 +29,20 @@ import type { Row } from '../sql/statement.ts';
 /** How long claims resume from `#cursor` before they scan from the beginning again. */
 const cursorTtl: Micros = 1_000_000;
 
+interface OutboxDeps {
+  readonly session: Session;
+  readonly dialect: SqlDialect;
+  readonly schema: Pick<SchemaCheck, 'beforeStart'>;
+  readonly clock: Clock;
+  readonly hints: Hints;
+}
+
 /**
  * The outbox store of one relay (`jobs.relay()`), which claims outgoing messages and publishes them. It keeps a claim
  * cursor, so each relay needs its own instance.
  */
 export class MikroOrmOutboxStore implements OutboxStore {
-  readonly #session: Session;
-  readonly #dialect: SqlDialect;
-  readonly #schema: Pick<SchemaCheck, 'beforeStart'>;
-  readonly #clock: Clock;
-  readonly #hints: Hints;
+  readonly #deps: OutboxDeps;
   /**
    * The claim cursor: messages due before this time have been claimed. While a long transaction keeps an old snapshot
    * open, the index keeps the dead entries of sent messages, and a claim from the beginning would scan them all.
@@ -49,34 +53,24 @@ export class MikroOrmOutboxStore implements OutboxStore {
   #lastKey = '';
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
-  constructor(deps: {
-    readonly session: Session;
-    readonly dialect: SqlDialect;
-    readonly schema: Pick<SchemaCheck, 'beforeStart'>;
-    readonly clock: Clock;
-    readonly hints: Hints;
-  }) {
-    this.#session = deps.session;
-    this.#dialect = deps.dialect;
-    this.#schema = deps.schema;
-    this.#clock = deps.clock;
-    this.#hints = deps.hints;
+  constructor(deps: OutboxDeps) {
+    this.#deps = deps;
   }
 
   check(): Promise<void> {
-    return this.#schema.beforeStart(this.#session, 'relay');
+    return this.#deps.schema.beforeStart(this.#deps.session, 'relay');
   }
 
   async isAnyDue(): Promise<boolean> {
-    const { tables, read } = this.#session;
-    const [row] = await read(anyDue(tables, this.#clock.now()));
+    const { tables, read } = this.#deps.session;
+    const [row] = await read(anyDue(tables, this.#deps.clock.now()));
 
     return Boolean(row!.isAnyDue);
   }
 
   async claim(request: MessageClaimRequest, onRefused?: OnRowRefused): Promise<ClaimedMessages> {
     const { isOrdered, limit, leaseMs, except = [] } = request;
-    const now = this.#clock.now();
+    const now = this.#deps.clock.now();
     const spread = microsOfMs(leaseMs);
     const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
@@ -93,19 +87,20 @@ export class MikroOrmOutboxStore implements OutboxStore {
     outcomes: readonly MessageOutcome[],
     onRefused?: OnRowRefused,
   ): Promise<ReadonlySet<string>> {
-    const now = this.#clock.now();
+    const now = this.#deps.clock.now();
     const rows = outcomes.map(outcome => outcomeRow(outcome, now));
     // Reset the cursor if a message becomes due again at or before it.
     if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#cursor)) {
       this.#cursor = 0;
     }
 
-    const write = (some: readonly MessageOutcomeRow[]) => this.#dialect.settleMessages(this.#session, token, some);
+    const write = (some: readonly MessageOutcomeRow[]) =>
+      this.#deps.dialect.settleMessages(this.#deps.session, token, some);
     return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id as string));
   }
 
   async prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number> {
-    const { tables, read, write } = this.#session;
+    const { tables, read, write } = this.#deps.session;
     const skipped = this.#refused.prune.ids;
     const deleted =
       skipped.size > 0 ? null : await unlessRefused(write(deleteFinishedMessages(tables, finishedBefore, limit)));
@@ -126,14 +121,14 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   async neverClaimed(before: Micros): Promise<{ readonly count: number; readonly since: Micros } | null> {
-    const { tables, read } = this.#session;
+    const { tables, read } = this.#deps.session;
     const [row] = await read(neverClaimed(tables, before));
 
     return Number(row!.count) === 0 ? null : { count: Number(row!.count), since: Number(row!.since) };
   }
 
   subscribe(listener: HintListener): () => Promise<void> {
-    return this.#hints.subscribe(listener);
+    return this.#deps.hints.subscribe(listener);
   }
 
   /**
@@ -147,8 +142,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
       return rows;
     }
 
-    const { tables, read } = this.#session;
-    const due = await read(this.#dialect.dueMessageIds(tables, mark.now, limit + skipped.size));
+    const { tables, read } = this.#deps.session;
+    const due = await read(this.#deps.dialect.dueMessageIds(tables, mark.now, limit + skipped.size));
     return this.#claimById(without(due, skipped).slice(0, limit), claim);
   }
 
@@ -181,11 +176,11 @@ export class MikroOrmOutboxStore implements OutboxStore {
    */
   async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
     const { mark, limit, skipped } = claim;
-    const { tables, read } = this.#session;
+    const { tables, read } = this.#deps.session;
     let hasBegunAnew = this.#lastKey === '';
 
     for (;;) {
-      const keys = await read(this.#dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
+      const keys = await read(this.#deps.dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
       const due = keys.filter(({ isDue }) => Boolean(isDue));
       const isLast = keys.length < limit;
       this.#lastKey = isLast ? '' : (keys.at(-1)!.key as string);
@@ -205,7 +200,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   #claimRows(claim: MessageClaim): Promise<Row[]> {
-    return this.#dialect.claimMessages(this.#session, claim);
+    return this.#deps.dialect.claimMessages(this.#deps.session, claim);
   }
 }
 

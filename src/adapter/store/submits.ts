@@ -3,7 +3,7 @@ import { compareTexts } from '../../core/basics/text.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
-import { flushMicrotasks, nextTurn } from '../../core/loops/waiting.ts';
+import { flushMicrotasks, nextTurn, settlesWithin } from '../../core/loops/waiting.ts';
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { isOrdered } from '../../core/stores/insert-rules.ts';
 import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
@@ -135,7 +135,7 @@ class SubmitBatcher {
     for (;;) {
       const groups = [...chunksOf(this.#due)];
       this.#due = [];
-      await within(patienceMs, Promise.all(groups.map(group => this.#send(group))));
+      await settlesWithin(Promise.all(groups.map(group => this.#send(group))), patienceMs);
       if (this.#due.length === 0) {
         break;
       }
@@ -181,17 +181,6 @@ class SubmitBatcher {
       answer.reject(error);
     }
   }
-}
-
-/** Resolves when `work` does, or after `ms`. */
-function within(ms: number, work: Promise<unknown>): Promise<void> {
-  return new Promise(resolve => {
-    const timer = setTimeout(resolve, ms);
-    void work.then(() => {
-      clearTimeout(timer);
-      resolve();
-    });
-  });
 }
 
 function withResolvers(): PromiseWithResolvers {

@@ -1,5 +1,5 @@
 /** A command-line option. Options with the same name must be parsed the same way in all commands. */
-export interface Option {
+interface Option {
   readonly summary: string;
   /** The placeholder for the option's value in `--help`. An option without one is a boolean flag. */
   readonly value?: string;

@@ -23,7 +23,7 @@ export interface Connected {
   readonly close: () => Promise<void>;
 }
 
-export interface ConnectOptions extends OrmSelector {
+interface ConnectOptions extends OrmSelector {
   /** Whether to open a read-only connection, for a command that changes nothing. */
   readonly isReadOnly: boolean;
   readonly logger: Logger;

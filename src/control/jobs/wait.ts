@@ -9,6 +9,7 @@ import type { AnyResultDefinition } from '../../core/job/definition.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
+import { Backoff } from '../../core/loops/waiting.ts';
 import { snapshotOf } from './typed-job.ts';
 
 /** The job didn't finish within the `timeout` of `wait()`. */
@@ -86,15 +87,14 @@ export async function waitForResult(
 /** Returns a function that waits longer with each call, and throws `WaitTimeoutError` once `timeout` has passed. */
 function pauses(key: JobKey, timeout: Duration): (state: JobState | null) => Promise<void> {
   const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
-  let pauseMs = firstPauseMs;
+  const backoff = new Backoff(firstPauseMs, longestPauseMs);
 
   return async state => {
     if (signal.aborted) {
       throw new WaitTimeoutError(key, state);
     }
 
-    await delay(pauseMs, undefined, { signal }).catch(() => {});
-    pauseMs = Math.min(pauseMs * 2, longestPauseMs);
+    await delay(backoff.next(), undefined, { signal }).catch(() => {});
   };
 }
 

@@ -4,6 +4,7 @@ import { errorText, withCauses } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import { withTimeout } from '../../core/loops/waiting.ts';
 import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
 import type { Problem } from './problems.ts';
 import type { QueueLag } from './queue-lag.ts';
@@ -90,7 +91,13 @@ export async function healthOf(stores: ControlStores, clock: Clock, options: Hea
   const now = clock.now();
 
   try {
-    return rendered(await within(timeoutMs, late => assess(stores, limits, clock, late)), limits, now);
+    return rendered(
+      await withTimeout(timeoutMs, `The database did not respond within ${timeoutMs} ms.`, late =>
+        assess(stores, limits, clock, late),
+      ),
+      limits,
+      now,
+    );
   } catch (error) {
     // A driver's error begins with the whole statement; the reason is in its cause.
     return error instanceof SchemaMissingError
@@ -176,19 +183,4 @@ function down(storage: HealthCheck, schema: HealthCheck): Health {
       messages: { ...unknown, lagMs: 0 },
     },
   };
-}
-
-/** @throws if `work` takes longer than `ms`; its signal is then aborted, and it is no longer awaited */
-async function within<T>(ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> {
-  const late = new AbortController();
-  const isLate = new Promise<never>((_, reject) => {
-    late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
-  });
-  const timer = setTimeout(() => late.abort(new Error(`The database did not respond within ${ms} ms.`)), ms);
-
-  try {
-    return await Promise.race([work(late.signal), isLate]);
-  } finally {
-    clearTimeout(timer);
-  }
 }

@@ -110,3 +110,7 @@ export class SettableClock implements Clock {
     this.#stoppedAt = null;
   }
 }
+
+export function soonest(times: ReadonlyArray<Micros | null>): Micros | null {
+  return times.reduce((first, time) => (first === null || (time !== null && time < first) ? time : first), null);
+}

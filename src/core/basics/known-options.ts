@@ -224,3 +224,7 @@ function prefixed(prefix: string, table: Advice): Advice {
   const standsAlone = (advice: string) => advice === unneeded || advice.startsWith("Use the definition's");
   return table.map(([names, advice]) => [names, standsAlone(advice) ? advice : `${prefix} ${advice}`]);
 }
+
+export function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}

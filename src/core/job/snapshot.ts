@@ -123,7 +123,7 @@ export interface JobDetails extends JobSnapshot {
 
 /** The dependency graph of a job: its direct and indirect parents and children. */
 export interface JobFamily {
-  /** The job itself, then the others, by the number of dependencies between them and the job. */
+  /** The job, then related jobs by distance in the dependency graph. */
   readonly jobs: readonly JobSnapshot[];
   /** The dependencies between these jobs. */
   readonly edges: readonly JobEdge[];

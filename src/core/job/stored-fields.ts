@@ -1,7 +1,7 @@
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { storedRetryPolicy, type ResolvedRetryPolicy } from './retry-policy.ts';
 
-export interface StoredFields {
+interface StoredFields {
   /** Null if the job has no metadata, or it is unreadable. */
   readonly metadata: Readonly<Record<string, string>> | null;
   /** Null if the retry policy of the job's definition applies, or the stored one is unreadable. */

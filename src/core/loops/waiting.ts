@@ -24,15 +24,30 @@ export function sleep(ms: number | null, signal: AbortSignal, onWake?: (wake: ()
 }
 
 /** Returns whether the promise settles within `ms`. Leaves no timer behind. */
-export async function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
-  const settled = new AbortController();
-  const watched = promise.then(
-    () => settled.abort(),
-    () => settled.abort(),
-  );
+export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise(resolve => {
+    const timer = setTimeout(resolve, Math.min(ms, longestTimerMs), false);
+    const settled = () => {
+      clearTimeout(timer);
+      resolve(true);
+    };
+    promise.then(settled, settled);
+  });
+}
 
-  await Promise.race([watched, sleep(ms, settled.signal)]);
-  return settled.signal.aborted;
+/** @throws an error with `message` if `work` takes longer than `ms`; its signal is then aborted, and it is no longer awaited */
+export async function withTimeout<T>(ms: number, message: string, work: (late: AbortSignal) => Promise<T>): Promise<T> {
+  const late = new AbortController();
+  const isLate = new Promise<never>((_, reject) => {
+    late.signal.addEventListener('abort', () => reject(late.signal.reason as Error));
+  });
+  const timer = setTimeout(() => late.abort(new Error(message)), ms);
+
+  try {
+    return await Promise.race([work(late.signal), isLate]);
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 // Captured at load time, so that fake timers in an application's tests don't block this library's calls.

@@ -3,7 +3,7 @@ import type { DueLanes, DueLaterHint, Hint, HintListener, NotifiedLane, StoreHin
 import { consoleLogger, type Logger } from '../basics/logger.ts';
 
 /** Sends wake-up notifications to other processes, and listens for theirs (PostgreSQL's LISTEN/NOTIFY). */
-export interface RemoteNotifier {
+interface RemoteNotifier {
   send(hint: Hint): void;
   listen(): void;
   stop(): Promise<void>;

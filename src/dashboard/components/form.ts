@@ -1,7 +1,7 @@
 import type { Access, ActionName } from '../access/access.ts';
 import { html, type Content, type Html } from '../html.ts';
 
-export interface ActionForm {
+interface ActionForm {
   readonly access: Access;
   /** Omit it if the form's submit buttons supply the action. */
   readonly action?: ActionName;
@@ -20,7 +20,7 @@ export function actionForm({ access, action, fields = {}, content, className }: 
   </form>`;
 }
 
-export interface ButtonForm extends Omit<ActionForm, 'content' | 'action'> {
+interface ButtonForm extends Omit<ActionForm, 'content' | 'action'> {
   readonly action: ActionName;
   readonly label: string;
   readonly kind?: 'primary' | 'danger' | 'plain';

@@ -10,7 +10,7 @@ export interface MenuEntry {
   readonly isCurrent: boolean;
 }
 
-export interface Frame {
+interface Frame {
   readonly context: Context;
   readonly view: View;
   readonly menu: readonly MenuEntry[];

@@ -5,7 +5,7 @@ import type { ListFilter } from './list-filter.ts';
 import type { Context } from '../pages/page.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 
-export interface JobView {
+interface JobView {
   readonly label: string;
   /** A sentence shown below the tabs, if `label` alone doesn't say which jobs the view lists. */
   readonly about?: string;

@@ -1,6 +1,6 @@
 import type { Admin, JobFilter, StateCounts } from '../../index.ts';
 
-export type CountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names'>;
+type CountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names'>;
 
 interface CacheEntry {
   readonly at: number;

@@ -27,7 +27,7 @@ interface Ended {
   readonly endedAt: Micros;
 }
 
-export interface AttemptStatisticsParts {
+interface AttemptStatisticsParts {
   readonly store: StatisticsQueries;
   /** The ID under which the counters are stored. */
   readonly executorId: () => string;

@@ -25,7 +25,7 @@ import { UnservedWarning } from './unserved-warning.ts';
 /** Added to the wait for another executor's lease to expire, because timers may fire early. */
 const lapseSlackMs = 50;
 
-export interface BackgroundTasksParts {
+interface BackgroundTasksParts {
   readonly store: JobStore & Partial<JobQueries & MergingStore>;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;

@@ -4,7 +4,7 @@ import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-quer
 import type { Problems } from '../../core/events/problems.ts';
 import { ClockJumpGuard } from '../../core/loops/clock-jump-guard.ts';
 
-export interface ClockCheckParts {
+interface ClockCheckParts {
   readonly store: Partial<Pick<JobQueries, 'executors'>>;
   readonly clock: Clock;
   readonly logger: Logger;

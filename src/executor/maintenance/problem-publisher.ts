@@ -3,7 +3,7 @@ import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth, Problems, type MessagingProblems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
-export interface ProblemPublisherParts {
+interface ProblemPublisherParts {
   readonly store: Pick<JobStore, 'updateExecutor'>;
   readonly executorId: () => string;
   /** The metadata that the executor registered with. */

@@ -1,4 +1,4 @@
-import type { Clock, Micros } from '../../core/basics/clock.ts';
+import { soonest, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import type { FireAnswer, Firing, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
@@ -298,12 +298,6 @@ async function answersTo(
 
 function emitFired({ events }: FiringParts, { key, occurrences }: Firing, { created }: FireAnswer): void {
   events.emit({ event: 'recurring_fired', ...key, created, skipped: occurrences.length - created });
-}
-
-function soonest(times: ReadonlyArray<Micros | null>): Micros | null {
-  const known = times.filter(time => time !== null);
-
-  return known.length === 0 ? null : Math.min(...known);
 }
 
 const batch = 100;

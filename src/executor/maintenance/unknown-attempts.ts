@@ -12,7 +12,7 @@ import { recover, release } from './recovery.ts';
 /** How many fencing tokens of attempts whose handlers have begun are remembered. They take under 1 MB. */
 const maxRemembered = 10_000;
 
-export interface UnknownAttemptsParts {
+interface UnknownAttemptsParts {
   readonly store: Pick<JobStore, 'running' | 'release' | 'recover'> & Partial<Pick<JobQueries, 'attempts'>>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isLost'>;
   /** Whether the attempt's handler is running, or its outcome is still to be written. */

@@ -14,7 +14,7 @@ import { openStep } from './checkpoints.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
-export interface StepPolicy {
+interface StepPolicy {
   readonly maxAttempts: number;
   readonly backoff: ResolvedRetryPolicy;
 }

@@ -6,11 +6,11 @@ import type { Connection } from '../lazy-connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 
 /** A channel on a connection of its own. */
-export interface OpenChannel<C extends Channel> extends Connection {
+interface OpenChannel<C extends Channel> extends Connection {
   readonly channel: C;
 }
 
-export type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
+type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
 
 const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;

@@ -10,7 +10,7 @@ import type { Tables } from '../tables.ts';
 
 /** The statements for limits per key whose SQL differs between databases. */
 export interface KeyStatements {
-  /** Returns the rows that `scanKeys` in `scan-keys.ts` describes. */
+  /** Returns the rows that `scanKeys` in `keyed.ts` describes. */
   readonly scanKeys: (tables: Tables, scan: KeyScan) => Command;
   /** Reads up to `jobs` due jobs of each lane. Returns the rows that `sweptKeys` describes. */
   readonly sweepLanes: (tables: Tables, lanes: readonly SweptLane[], jobs: number, now: Micros) => Statement;
@@ -35,7 +35,7 @@ export interface KeyStatements {
   readonly keyStates: (tables: Tables, keys: readonly string[], startedUntil: Micros) => Command;
   /** The `started_at` for each `question` and `limit_key`. It is null or missing if there is no such start. */
   readonly nthNewestStarts: (tables: Tables, questions: readonly StartQuestion[]) => Statement;
-  /** Returns the rows that `dueKeys` in `find-keys.ts` describes. */
+  /** Returns the rows that `dueKeys` in `limit-keys.ts` describes. */
   readonly dueKeys: (tables: Tables, lanes: readonly LaneKey[], now: Micros, limit: number) => Command;
   /** The `count`, up to `upTo`, of the earlier due jobs with the lane and key of a queued job. */
   readonly countBeforeInKey: (tables: Tables, scopeHash: string, id: string, now: Micros, upTo: number) => Command;
@@ -93,9 +93,9 @@ export interface SweptLane {
   readonly from: LanePosition | undefined;
 }
 
-export type Types<Column extends string> = Readonly<Record<Column, ColumnType | 'boolean'>>;
+type Types<Column extends string> = Readonly<Record<Column, ColumnType | 'boolean'>>;
 
-export interface JobRange {
+interface JobRange {
   readonly where: Statement;
   readonly orderBy: Statement;
   readonly limit: number;

@@ -68,7 +68,7 @@ function claimToken(): Statement {
 }
 
 /**
- * Locks up to `limit` due jobs of the given lanes (a lane is one queue, name, version and priority) with SKIP LOCKED,
+ * Locks up to `limit` due jobs of the given lanes with SKIP LOCKED,
  * and selects their `ctid`. Rows are locked as they are fetched, so only those that the claim takes are locked. It
  * returns fewer only if the lanes have no other unlocked due job.
  *

@@ -1,4 +1,4 @@
-import type { Clock, Micros } from '../../../core/basics/clock.ts';
+import { soonest, type Micros } from '../../../core/basics/clock.ts';
 import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { NotifiedLane, StoreHint } from '../../../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
@@ -11,8 +11,7 @@ import type {
 import { nextTurn } from '../../../core/loops/waiting.ts';
 import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import { unstartableJobs } from '../../sql/claims/poll.ts';
-import type { JobKeyRow, SqlDialect } from '../../sql/dialect.ts';
-import type { Session } from '../../sql/session.ts';
+import type { JobKeyRow } from '../../sql/dialect.ts';
 import { prepared } from '../../sql/statement.ts';
 import type { Continuations } from '../continuations.ts';
 import {
@@ -33,7 +32,6 @@ import {
   type PolledLane,
 } from './lanes.ts';
 import { KeyedClaims } from './keyed-claims.ts';
-import { soonest } from './key-finder.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, FailureJobs, isWritten, writtenRows } from '../transitions.ts';
 import { LaneClaims, LimitedQueues, type Claimed } from './lane-claims.ts';
@@ -54,9 +52,6 @@ const sparePriorities = 50;
  * don't pay for that. Neither do definitions without `limit` pay for limits per key (`KeyedClaims`).
  */
 export class DueJobs {
-  readonly #session: Session;
-  readonly #dialect: SqlDialect;
-  readonly #clock: Clock;
   readonly #deps: StoreDeps;
   readonly #lanes: LaneClaims;
   readonly #limits = new DefinedLimits();
@@ -67,13 +62,9 @@ export class DueJobs {
   readonly #queueCaches = new Map<string, QueueLaneCache>();
 
   constructor(deps: StoreDeps, continuations: Continuations) {
-    const { session, dialect, clock } = deps;
-    this.#session = session;
-    this.#dialect = dialect;
-    this.#clock = clock;
     this.#deps = deps;
     this.#lanes = new LaneClaims(deps);
-    this.#limited = new LimitedQueues(session);
+    this.#limited = new LimitedQueues(deps.session);
     this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
 
@@ -174,21 +165,21 @@ export class DueJobs {
     depth = request.limit + sparePriorities,
   ): Promise<PollAnswer> {
     const { executorId, limit, definitions, queues } = request;
-    const statement = this.#dialect.pollLanes(this.#session.tables, { definitions, queues, depth, now });
+    const statement = this.#deps.dialect.pollLanes(this.#deps.session.tables, { definitions, queues, depth, now });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
     // pay an extra statement per poll to discard them.
     const isBusy = this.#laneCaches.has(executorId) || this.#keyed.get(executorId)?.isBusy(now);
     this.#laneCaches.delete(executorId);
-    const seen = (await this.#session.read(isBusy ? prepared(statement) : statement))
+    const seen = (await this.#deps.session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
       .filter(lane => !lane.isPaused);
     this.#limited.polled(seen);
     const blocked = seen.filter(lane => lane.isBlocked);
     if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
-      return this.#pollAndClaim(request, this.#clock.now(), depth);
+      return this.#pollAndClaim(request, this.#deps.clock.now(), depth);
     }
 
-    const until = cacheExpiry(now, this.#clock.now());
+    const until = cacheExpiry(now, this.#deps.clock.now());
     const lanes = seen.filter(hasCapacity);
     const limitedDueAt = earliest(seen.filter(lane => !hasCapacity(lane)));
     const isHeldBack = limitedDueAt !== null && limitedDueAt <= now;
@@ -207,7 +198,7 @@ export class DueJobs {
       cache.polled(queues!, seen, now, until);
       const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimDue(one, due, now, false));
       if (answer === null) {
-        return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
+        return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
       }
       return answer.attempts.length > 0 ? { ...answer, ...limits } : this.#nothingStarted(request, lanes, now, limits);
     }
@@ -215,7 +206,7 @@ export class DueJobs {
     const { attempts, last } = await this.#claimDue(request, due, now, false);
     if (attempts.length === 0 && due.some(lane => lane.isCutoff)) {
       // Other callers hold or took all that the poll query listed, but it left out lower priorities.
-      return this.#pollAndClaim(request, this.#clock.now(), 8 * depth);
+      return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
     }
     if (attempts.length === limit && (last === null || isCacheable(due))) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
@@ -257,13 +248,13 @@ export class DueJobs {
     const keyed = this.#keyedClaimsOf(request);
     const { isExhaustive, ...bounded } = request;
     if (isExhaustive && request.limit > 0 && (await keyed.search(request, lanes, now))) {
-      return this.#pollAndClaim(bounded, this.#clock.now());
+      return this.#pollAndClaim(bounded, this.#deps.clock.now());
     }
 
     const waits = keyed.waitsOf(request, lanes, now);
     const limitedDueAt = soonest([waits.limitedDueAt ?? null, limits.limitedDueAt ?? null]);
     // The executor takes a past due time for a locked job, and its backoff would leave a rate's next starts unused.
-    const hasBecomeDue = waits.nextDueAt !== null && waits.nextDueAt > now && waits.nextDueAt <= this.#clock.now();
+    const hasBecomeDue = waits.nextDueAt !== null && waits.nextDueAt > now && waits.nextDueAt <= this.#deps.clock.now();
     return {
       attempts: [],
       ...waits,

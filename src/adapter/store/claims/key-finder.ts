@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/clock.ts';
+import { soonest, type Micros } from '../../../core/basics/clock.ts';
 import { byArrival } from '../../../core/stores/limit-keys.ts';
 import type { KeyedLane, KeyScan, ProposedKey } from '../../sql/claims/key-statements.ts';
 import { maxEndJobs, maxSweptJobs } from '../../sql/claims/keyed.ts';
@@ -447,10 +447,6 @@ export class LaneKeys {
     const keys = this.needsKeys(now) ? rows.filter(row => row.limit_key !== null) : [];
     this.#unread = keys.sort(byDueAt).map(row => row.limit_key as string);
   }
-}
-
-export function soonest(times: ReadonlyArray<Micros | null>): Micros | null {
-  return times.reduce((first, time) => (first === null || (time !== null && time < first) ? time : first), null);
 }
 
 function toDueKey(row: Row, lane: KeyedLane, now: Micros): DueKey {

@@ -1,4 +1,4 @@
-import type { Micros } from '../../../core/basics/clock.ts';
+import { soonest, type Micros } from '../../../core/basics/clock.ts';
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { TurnOrders, TurnsRequest } from '../../../core/contracts/limits.ts';
@@ -11,7 +11,7 @@ import { byClaimOrder } from '../../sql/job-row.ts';
 import { sessionWithin } from '../../sql/session.ts';
 import type { Row } from '../../sql/statement.ts';
 import { earliest, maxLanes, type DefinedLimits, type PolledLane } from './lanes.ts';
-import { KeyFinder, soonest, sweepInterval, type LaneKeys } from './key-finder.ts';
+import { KeyFinder, sweepInterval, type LaneKeys } from './key-finder.ts';
 import { withIdleTimeout, type StoreDeps } from '../store-deps.ts';
 import { freeCapacities, type LaneClaims } from './lane-claims.ts';
 

@@ -30,14 +30,10 @@ export interface Claimed {
 
 /** Claims the jobs of given lanes by priority and due time, regardless of limit keys. */
 export class LaneClaims {
-  readonly #session: Session;
-  readonly #dialect: SqlDialect;
-  readonly #held: StoreDeps['held'];
+  readonly #deps: StoreDeps;
 
-  constructor({ session, dialect, held }: StoreDeps) {
-    this.#session = session;
-    this.#dialect = dialect;
-    this.#held = held;
+  constructor(deps: StoreDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -75,12 +71,12 @@ export class LaneClaims {
     const claim = { ...start, lanes, executorId, limit, maxSuspicion, now };
     const rows =
       capped.size > 0
-        ? await claimWithinLimits(this.#session, this.#dialect, claim)
-        : (await this.#dialect.claimJobs(this.#session, claim)).sort(byClaimOrder);
+        ? await claimWithinLimits(this.#deps.session, this.#deps.dialect, claim)
+        : (await this.#deps.dialect.claimJobs(this.#deps.session, claim)).sort(byClaimOrder);
     const last = rows.at(-1);
 
     return {
-      attempts: rows.map(row => this.#held.start(row, { executorId, now }, capped.has(row.queue as string))),
+      attempts: rows.map(row => this.#deps.held.start(row, { executorId, now }, capped.has(row.queue as string))),
       last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
     };
   }

@@ -18,7 +18,7 @@ export interface StepList {
 }
 
 /** Links and forms identify a step by its number, counted from 1, because its name may contain a secret. */
-export interface NumberedStep extends StepSnapshot {
+interface NumberedStep extends StepSnapshot {
   readonly number: number;
 }
 
