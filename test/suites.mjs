@@ -42,7 +42,7 @@ const rest = [
   'test/conformance/random-sequences.test.ts',
   'test/executor/crash-isolation.test.ts',
   'test/executor/hung-handlers.test.ts',
-  'test/executor/lease-keeper.test.ts',
+  'test/executor/lease.test.ts',
   'test/executor/problems.test.ts',
   'test/executor/signals.test.ts',
   'test/executor/stop-budgets.test.ts',

@@ -1,5 +1,12 @@
 import { expect, test } from '@jest/globals';
-import { CreationClock, systemClock } from '../../src/core/basics/clock.ts';
+import {
+  CreationClock,
+  systemClock,
+  dateOf,
+  latestInstant,
+  microsOf,
+  microsOfMs,
+} from '../../src/core/basics/clock.ts';
 
 const second = 1_000_000;
 
@@ -65,4 +72,25 @@ test('creation times never run more than a second ahead of the wall time', () =>
   }
 
   expect(farthest).toBe(second);
+});
+
+test('every accepted timestamp is a safe integer of microseconds', () => {
+  expect(Number.isSafeInteger(latestInstant)).toBe(true);
+  expect(dateOf(latestInstant)).toEqual(new Date('2255-01-01T00:00:00Z'));
+});
+
+test('a Date survives the round trip', () => {
+  const instant = new Date('2026-11-30T12:34:56.789Z');
+
+  expect(microsOf(instant)).toBe(1_796_042_096_789_000);
+  expect(dateOf(microsOf(instant))).toEqual(instant);
+});
+
+test('a timestamp is rounded down to the millisecond in a Date', () => {
+  expect(dateOf(1_999)).toEqual(new Date(1));
+});
+
+test('milliseconds become whole microseconds', () => {
+  expect(microsOfMs(1.0006)).toBe(1001);
+  expect(microsOfMs(0.1 + 0.2)).toBe(300);
 });

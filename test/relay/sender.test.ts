@@ -3,9 +3,10 @@ import { PermanentError } from '../../src/index.ts';
 import type { StoredMessage } from '../../src/core/contracts/messages.ts';
 import { freezeMessage } from '../../src/core/messages/message.ts';
 import { resolveRelayOptions } from '../../src/relay/relay-options.ts';
-import { Sender } from '../../src/relay/sender.ts';
+import { Sender, groupsOf } from '../../src/relay/sender.ts';
 import { ManualClock } from '../executor/support/manual-clock.ts';
 import { aMessage } from './world.ts';
+import { randomNumbers } from '../support/random.ts';
 
 /** Sends messages one at a time, and returns which rejections were treated as an outage. */
 async function sendEach(...messages: Array<{ readonly id: string; readonly failureCount?: number; error?: Error }>) {
@@ -66,4 +67,37 @@ test('in an outage, only a permanent error is a failure, however often a message
   const refused = { id: 'refused', error: new PermanentError('no') };
 
   expect(await sendEach({ id: 'a', error }, often, refused, { id: 'b', error })).toEqual(['often', 'b']);
+});
+
+const messages = (count: number, failureCount: number) => Array.from({ length: count }, () => ({ failureCount }));
+const random = randomNumbers(3);
+
+test('messages that never failed are batched together, and batches shrink as failures grow', () => {
+  const given = [...messages(3, 9), ...messages(200, 1), ...messages(297, 0)];
+
+  expect(groupsOf(given, 500, random).map(({ length }) => length)).toEqual([297, 83, 83, 34, 1, 1, 1]);
+});
+
+test('each message is in one group', () => {
+  const given = [...messages(120, 1), ...messages(120, 2), ...messages(20, 3)];
+  const grouped = groupsOf(given, 500, random).flat();
+
+  expect(new Set(grouped)).toEqual(new Set(given));
+  expect(grouped).toHaveLength(given.length);
+});
+
+test('a message that always kills its process is isolated before it and the others have failed ten times', () => {
+  const poison = { failureCount: 0 };
+  let waiting = [...messages(499, 0), poison];
+
+  for (let crashes = 0; crashes < 8; crashes++) {
+    const groups = groupsOf(waiting, 500, random);
+    const fatal = groups.findIndex(group => group.includes(poison));
+    // Messages sent earlier are done; all others in the batch fail with it.
+    waiting = groups.slice(fatal).flat();
+    waiting.forEach(message => message.failureCount++);
+  }
+
+  expect(poison.failureCount).toBe(8);
+  expect(waiting.length).toBeLessThan(20);
 });

@@ -1,10 +1,13 @@
 import { expect, test } from '@jest/globals';
-import { hintsOf, payloadOf } from '../../src/adapter/notifications/notifications.ts';
+import { hintsOf, payloadOf, Notifications } from '../../src/adapter/notifications/notifications.ts';
 import { latestInstant } from '../../src/core/basics/clock.ts';
 import type { Hint, NotifiedLane } from '../../src/core/contracts/claims.ts';
 import { checkedName, checkedPriority } from '../../src/core/job/option-checks.ts';
 import { dueLanesOf } from '../../src/core/stores/claim-rules.ts';
 import { forSeeds, type Random } from '../support/property.ts';
+import { runnerOf } from '../../src/adapter/sql/statement.ts';
+import { nextTurn } from '../../src/core/loops/waiting.ts';
+import { Log } from '../executor/support/log.ts';
 
 const lane = { queue: 'mails', name: 'mail.send', version: '1', priority: 0, count: 1, since: 10, until: 20 };
 const cancel: Hint = { kind: 'cancel', key: { scope: '', id: 'a' } };
@@ -119,4 +122,53 @@ function aLane(random: Random, maxLength = 60): NotifiedLane {
   const since = random.integer(0, latestInstant - 1000);
 
   return { ...lane, queue: text(), name: text(), count: random.integer(1, 5000), since, until: since + 1000 };
+}
+
+test('a process that keeps committing sends one notification per ten milliseconds', async () => {
+  const { notifications, sent } = recorded();
+
+  const began = performance.now();
+  while (sent.length < 20) {
+    notifications.send({ kind: 'due' });
+    await nextTurn();
+  }
+
+  // The first pause is shorter, and timers may fire a millisecond early.
+  expect(performance.now() - began).toBeGreaterThan(18 * 9);
+});
+
+test('a process whose limited jobs keep ending sends one notification per 50 milliseconds', async () => {
+  const { notifications, sent } = recorded();
+
+  const began = performance.now();
+  while (sent.length < 6) {
+    notifications.send({ kind: 'room' });
+    await nextTurn();
+  }
+
+  expect(performance.now() - began).toBeGreaterThan(5 * 45);
+});
+
+test('room that is freed just after a notification is announced by the next', async () => {
+  const { notifications, sent } = recorded();
+
+  notifications.send({ kind: 'room' });
+  notifications.send({ kind: 'room' });
+  while (sent.length < 2) await nextTurn();
+
+  expect(sent.map(payload => JSON.parse(payload).room)).toEqual([true, true]);
+});
+
+function recorded() {
+  const sent: string[] = [];
+  const notifications = new Notifications({
+    run: () => runnerOf(async statement => (sent.push(String(statement.params[1])), [])),
+    connect: async () => null,
+    sender: 'here',
+    onHint: () => {},
+    table: async () => 'public.durable_job',
+    logger: new Log(),
+  });
+
+  return { notifications, sent };
 }
