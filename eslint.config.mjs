@@ -1,6 +1,9 @@
 import { defineConfig, globalIgnores } from 'eslint/config';
 import tseslint from 'typescript-eslint';
 
+/** Their dependencies aren't installed here, so they are linted without types. */
+const applications = ['test/hosts/**/*.ts', 'examples/nestjs-shop/**/*.ts'];
+
 export default defineConfig(
   globalIgnores([
     'dist/',
@@ -8,13 +11,13 @@ export default defineConfig(
     'api-docs/',
     '**/.data/',
     'test/compat/',
-    'test/hosts/',
-    'examples/nestjs-shop/',
+    'test/hosts/released-*/', // frozen
+    'examples/nestjs-shop/dist/',
     '**/*.d.ts',
   ]),
   { linterOptions: { reportUnusedDisableDirectives: 'error' } },
   {
-    files: ['**/*.{js,mjs}'],
+    files: ['**/*.{js,mjs}', ...applications],
     extends: [tseslint.configs.recommended],
     rules: {
       '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', ignoreRestSiblings: true }],
@@ -24,6 +27,7 @@ export default defineConfig(
   },
   {
     files: ['**/*.ts'],
+    ignores: applications,
     extends: [tseslint.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
     rules: {
@@ -92,6 +96,7 @@ export default defineConfig(
       'no-console': 'off',
     },
   },
+  { files: ['test/hosts/mikro6/*.js'], rules: { '@typescript-eslint/no-require-imports': 'off' } }, // CommonJS
   { files: ['test/types/**/*.ts'], rules: { '@typescript-eslint/no-explicit-any': 'off' } },
   { files: ['examples/**/*.ts', 'bench/**/*.ts'], rules: { 'no-console': 'off' } },
 );
