@@ -72,6 +72,14 @@ const onOneDatabase = [
   'test/conformance/mikro-orm.test.ts',
 ];
 
+/** The files in those folders that use no database, so that `rest` has nothing to repeat. */
+const withoutDatabase = [
+  'test/adapter/notifications.test.ts',
+  'test/control/control.test.ts',
+  'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run).test.ts',
+  'test/steps/definition.test.ts',
+];
+
 /** What runs on MikroORM at all: `npm test -- --suite v6-all`. */
 const ofMikroOrm = [
   'test/adapter/',
@@ -192,16 +200,21 @@ const suites = {
   rest: {
     ...everything,
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
-    testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, except: rest },
+    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, ...withoutDatabase.map(file => `<rootDir>/${file}`)],
+    testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, repeated: onOneDatabase, except: rest },
   },
   oldest: {
     ...everything,
     testMatch: oldest.map(matcherOf),
-    testEnvironmentOptions: { databases: 'sqlite', of: ['test/adapter/handler-context', 'test/steps/replay'] },
+    testEnvironmentOptions: {
+      databases: 'sqlite',
+      of: ['test/adapter/handler-context', 'test/steps/replay'],
+      repeated: onOneDatabase,
+    },
   },
   mysql7: onServers(onMysql[7]),
   mysql6: onServers(onMysql[6]),
-  ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf) },
+  ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf), testEnvironmentOptions: { repeated: onOneDatabase } },
   ofMikroOrm: {
     ...everything,
     testMatch: ofMikroOrm.map(matcherOf),
@@ -224,7 +237,7 @@ function onServers(servers) {
   return {
     ...everything,
     testMatch: Object.values(servers).flat().map(matcherOf),
-    testEnvironmentOptions: { servers },
+    testEnvironmentOptions: { servers, repeated: onOneDatabase },
   };
 }
 

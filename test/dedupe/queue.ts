@@ -1,4 +1,4 @@
-import { beforeEach, describe } from '@jest/globals';
+import { beforeEach } from '@jest/globals';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
 import type { CrashAnswer, MergingStore } from '../../src/core/contracts/store.ts';
 import type { JobsEvent } from '../../src/core/events/events.ts';
@@ -11,6 +11,7 @@ import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { testJobs, type TestKit } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { anExecutor, useJobs } from '../support/builders.ts';
+import { describeInMemory } from '../support/describe-with.ts';
 import { forEachDriver, type TestOrm } from '../support/orm.ts';
 
 export const reindex = defineJob<{ rev: number }>()({ name: 'page.reindex', onInterrupt: 'requeue' });
@@ -97,7 +98,7 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
 
 /** Defines the tests once for the memory store and once for each database. Each test gets an empty queue. */
 export function forEachStore(define: (queue: () => Queue) => void): void {
-  describe('in memory', () => {
+  describeInMemory(() => {
     let queue: Queue;
     beforeEach(async () => void (queue = await Queue.of(logger => new MemoryJobs({ logger }))));
     define(() => queue);

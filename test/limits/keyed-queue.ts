@@ -1,4 +1,4 @@
-import { beforeEach, describe } from '@jest/globals';
+import { beforeEach } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { succeeded } from '../../src/conformance/builders.ts';
 import type { Attempt, Settlement } from '../../src/core/contracts/attempt.ts';
@@ -11,6 +11,7 @@ import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { Log } from '../executor/support/log.ts';
 import { anExecutor, ManualClock, useJobs } from '../support/builders.ts';
+import { describeInMemory } from '../support/describe-with.ts';
 import { forEachDriver } from '../support/orm.ts';
 
 export interface Keyed {
@@ -124,7 +125,7 @@ export function idsOf({ attempts }: PollAnswer): string[] {
 
 /** Defines the tests once for the memory store and once for each database. Each test gets an empty queue. */
 export function forEachStore(define: (queue: KeyedQueue) => void): void {
-  describe('in memory', () => {
+  describeInMemory(() => {
     defineWith(define, async clock => new MemoryJobs({ clock, logger: new Log() }) as unknown as Jobs);
   });
 

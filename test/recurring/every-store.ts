@@ -1,10 +1,11 @@
-import { afterEach, beforeEach, describe } from '@jest/globals';
+import { afterEach, beforeEach } from '@jest/globals';
 import type { RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { useSeveral } from '../processes/support/several.ts';
 import { ManualClock } from '../support/builders.ts';
+import { describeInMemory } from '../support/describe-with.ts';
 import { forEachDriver } from '../support/orm.ts';
 
 /** An empty application for each test. Its clock stands at midnight UTC, on 1 January 2030. */
@@ -18,7 +19,7 @@ export interface Application {
 
 /** Defines the tests for the memory store and for each database. */
 export function forEachStore(define: (app: Application) => void): void {
-  describe('memory', () => {
+  describeInMemory(() => {
     define(useApplication(() => {
       const [clock, log] = [new ManualClock(), new Log()];
       return { clock, log, jobs: new MemoryJobs({ clock, logger: log }) as unknown as Jobs };

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach } from '@jest/globals';
 import type { EntitySchema } from '@mikro-orm/core';
 import type { RegisteredHandler } from '../../src/core/attempts/handler.ts';
 import { storesSteps, type StepStore } from '../../src/core/contracts/step-store.ts';
@@ -16,6 +16,7 @@ import { testJobs, type DrainResult } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { Note, noteSchema } from '../executor/support/note.entity.ts';
 import { ManualClock } from '../support/builders.ts';
+import { describeInMemory } from '../support/describe-with.ts';
 import { createOrm, dropOrm, forEachDriver, type CreateOptions, type Driver, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
@@ -109,7 +110,7 @@ export function forEachStore(define: (world: StepWorld) => void): void {
 }
 
 export function inMemory(define: (world: StepWorld) => void): void {
-  describe('in memory', () => defineOn(new StepWorld(null), define));
+  describeInMemory(() => defineOn(new StepWorld(null), define));
 }
 
 export function forEachDatabase(

@@ -15,3 +15,8 @@ export function describeWith(program: string, isInstalled: boolean): (title: str
   // eslint-disable-next-line no-restricted-syntax -- Not every machine can have it.
   return describe.skip;
 }
+
+/** `describe` for the memory store's variant of shared tests. Suites that repeat a file for a database leave it out. */
+export function describeInMemory(define: () => void): void {
+  if (!process.env.TEST_IS_REPEATED) describe('in memory', define);
+}

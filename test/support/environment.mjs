@@ -25,6 +25,7 @@ for (const method of ['run', 'enterWith']) {
 /**
  * Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only.
  * A file under the paths of some of the `servers` runs on those, if `DRIVERS` has any of them.
+ * Another suite runs the files in `repeated`, but not in `except`, on the memory store too; see `describeInMemory`.
  */
 export default class extends TestEnvironment {
   constructor({ projectConfig, globalConfig }, context) {
@@ -38,10 +39,14 @@ export default class extends TestEnvironment {
       vm.createContext = createContext;
     }
 
-    const { databases, of = [], except = [], servers = {} } = projectConfig.testEnvironmentOptions;
+    const { databases, of = [], except = [], servers = {}, repeated = [] } = projectConfig.testEnvironmentOptions;
     const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
     if (isIn(of) && !isIn(except)) {
       this.global.process.env.DRIVERS ??= databases;
+    }
+
+    if (isIn(repeated) && !isIn(except)) {
+      this.global.process.env.TEST_IS_REPEATED = '1';
     }
 
     const chosen = process.env.DRIVERS?.split(',').filter(driver => isIn(servers[driver] ?? [])) ?? [];

@@ -1,8 +1,9 @@
-import { afterEach, beforeEach, describe, jest } from '@jest/globals';
+import { afterEach, beforeEach, jest } from '@jest/globals';
 import type { ExecutorOptions } from '../../../src/core/attempts/executor-options.ts';
 import type { Executor } from '../../../src/executor/executor.ts';
 import type { Jobs } from '../../../src/jobs.ts';
 import { MemoryJobs } from '../../../src/memory/memory-jobs.ts';
+import { describeInMemory } from '../../support/describe-with.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { Log } from './log.ts';
 import { ManualClock } from './manual-clock.ts';
@@ -23,7 +24,7 @@ export interface App {
 
 /** Declares the same tests for the memory store and for each database. */
 export function forEachStore(declare: (app: App) => void): void {
-  describe('memory', () => {
+  describeInMemory(() => {
     declareWith(declare, async clock => {
       const log = new Log();
       return { jobs: new MemoryJobs({ clock, logger: log }) as unknown as Jobs, log, close: async () => {} };
