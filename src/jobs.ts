@@ -31,6 +31,7 @@ import { MessagingProblems } from './core/events/problems.ts';
 import type { AnyDefinition } from './core/job/definition.ts';
 import type { StageResult } from './core/job/snapshot.ts';
 import { acceptedBy, oneOrSeveral, Tracing, type Submission } from './core/job/submission.ts';
+import { enqueueWithSuccessors } from './core/job/successors.ts';
 import { sleep } from './core/loops/waiting.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
 import { measured, type JobsTelemetry } from './core/telemetry/telemetry.ts';
@@ -177,7 +178,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   stage(em: EntityManager, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return this.#adapter.inTransactionOf(em, () => {
       const store = (submissions: readonly Submission[]) => {
-        return this.#adapter.stage(em, this.#tracing.applied(submissions));
+        return enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#adapter.stage(em, each));
       };
       return oneOrSeveral(given, this.#accepted, measured(this.#telemetry, 'stage', store));
     });
@@ -197,7 +198,7 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     const store = (submissions: readonly Submission[]) => {
       this.#refuseTransaction('submit()', 'Use `stage(em, …)` inside a transaction.');
-      return this.#adapter.submit(this.#tracing.applied(submissions));
+      return enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#adapter.submit(each));
     };
     return oneOrSeveral(given, this.#accepted, measured(this.#telemetry, 'submit', store));
   }

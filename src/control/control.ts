@@ -19,9 +19,10 @@ import type { JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { waitForEnd, waitForResult } from './jobs/wait.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { WithStores } from './with-stores.ts';
+import { workflowControlOf, type WorkflowControl } from './workflows.ts';
 
 /** The methods for single jobs of a scope. `jobs` itself has them for the scope `''`. */
-export interface JobsById extends SingleJobs {
+export interface JobsById extends WorkflowControl, SingleJobs {
   /**
    * Explains why a job isn't running: a `reason`, its details, and a `text` with the fix. It also works for jobs that
    * aren't waiting or don't exist.
@@ -110,6 +111,7 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
 
   return Object.freeze({
     ...control,
+    ...workflowControlOf(control, withStores),
     recurring: recurringControlOf(control.scope, withStores, clock),
     list: (filter: Omit<JobFilter, 'scope'> = {}, page: PageOptions = {}) => {
       return withStores('list()', async ({ jobs }) => listPage(jobs, inScope(filter), page));

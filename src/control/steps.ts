@@ -121,7 +121,7 @@ function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boo
     state,
     counts,
     deadline: deadline === null ? null : dateOf(deadline),
-    total: kind === 'step' ? 0 : total,
+    total: kind === 'step' || kind === 'signal' ? 0 : total,
     createdAt: dateOf(step.createdAt),
     updatedAt: dateOf(step.updatedAt),
     ...(withValue && { valueText }),
@@ -129,7 +129,12 @@ function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boo
 }
 
 /** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if it would exceed a limit of the job */
-async function sendSignal(store: StepStore, events: EventEmitter, key: JobKey, signal: Signal): Promise<SignalAnswer> {
+export async function sendSignal(
+  store: StepStore,
+  events: EventEmitter,
+  key: JobKey,
+  signal: Signal,
+): Promise<SignalAnswer> {
   const answer = await store.signal(key, signal);
   if (answer === 'too_many') {
     throw tooManySignals(key, signal);
@@ -145,7 +150,7 @@ async function sendSignal(store: StepStore, events: EventEmitter, key: JobKey, s
 }
 
 /** @throws InvalidOptionError unless the definition declares the signal, and the value matches its schema */
-function checkedSignal(definition: AnyDefinition, name: string, value: unknown = null): Signal {
+export function checkedSignal(definition: AnyDefinition, name: string, value: unknown = null): Signal {
   checkDefinition(definition);
   const listed = listedName(checkedStepName('name', name));
   const signals = hasSteps(definition) ? definition.signals : {};
@@ -154,11 +159,11 @@ function checkedSignal(definition: AnyDefinition, name: string, value: unknown =
     throw new InvalidOptionError('name', `be one of the \`signals\` of ${definition.name} (${declared})`, name);
   }
 
-  return { definition: definition.name, name, value: valueText(name, value, signals[listed]!) };
+  return { definition: definition.name, name, value: signalValueText(name, value, signals[listed]!) };
 }
 
 /** The error omits the value, which may be personal data. */
-function valueText(name: string, value: unknown, schema: ResultOption): string {
+export function signalValueText(name: string, value: unknown, schema: ResultOption): string {
   try {
     return validatedText(value, schema);
   } catch (error) {

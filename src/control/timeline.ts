@@ -5,10 +5,10 @@ import { failedStepOf, failureOf } from '../core/job/step-failures.ts';
 import type { StepKind, StepSnapshot, StoredStep } from '../core/job/steps.ts';
 
 /** One step of a job with its outcome, as `jobs.timeline()` returns it. */
-export interface TimelineEntry extends Omit<StepSnapshot, 'state' | 'createdAt' | 'updatedAt'> {
+export interface TimelineEntry extends StepSnapshot {
   /**
    * `open`, `sent` and `done` are those of a `StepSnapshot`. `retrying`: the step has failed, and will run again.
-   * `failed`: it has ended its job, or used its own `maxAttempts`.
+   * `failed`: it has ended its job, or used its own `maxAttempts`; if its `state` is `done`, only `redo` runs it again.
    */
   readonly status: 'open' | 'sent' | 'done' | 'retrying' | 'failed';
   /** When it first began. */
@@ -19,8 +19,8 @@ export interface TimelineEntry extends Omit<StepSnapshot, 'state' | 'createdAt' 
   readonly attempts: number;
   /** The last error with its stack trace, if it is `retrying` or `failed`. */
   readonly error: string | null;
-  /** Whether its failure is stored, so that a retry of the job runs it again only with `redo`. */
-  readonly needsRedo: boolean;
+  /** False for a step that only a failed attempt names. `steps()` doesn't list it, and a retry runs it without `redo`. */
+  readonly isStored: boolean;
 }
 
 const kinds = new Map<string, StepKind>([
@@ -66,21 +66,30 @@ export function timelineOf(
 }
 
 function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | 'retrying'): TimelineEntry {
-  const { state, createdAt, updatedAt, ...shared } = snapshot;
+  const { state, createdAt, updatedAt } = snapshot;
   const { isFailure = false } = step;
 
   return {
-    ...shared,
+    ...snapshot,
     status: isFailure ? (state === 'done' ? 'failed' : failing) : state,
     startedAt: createdAt,
     endedAt: isFailure || state === 'done' ? updatedAt : null,
     attempts: (step.kind === 'step' ? step.total : 0) + (isFailure || state === 'sent' ? 0 : 1),
     error: isFailure ? failureOf(step).text : null,
-    needsRedo: isFailure && state === 'done',
+    isStored: true,
   };
 }
 
 function unstoredEntry(name: string, kind: StepKind, startedAt: Date): TimelineEntry {
-  const empty = { counts: null, deadline: null, total: 0, endedAt: null, attempts: 0, error: null, needsRedo: false };
-  return { name, kind, status: 'failed', startedAt, ...empty };
+  const empty = { counts: null, deadline: null, total: 0, endedAt: null, attempts: 0, error: null, isStored: false };
+  return {
+    name,
+    kind,
+    state: 'open',
+    status: 'failed',
+    createdAt: startedAt,
+    updatedAt: startedAt,
+    startedAt,
+    ...empty,
+  };
 }

@@ -48,6 +48,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
         return result;
       },
       beginCompleting: async () => {},
+      releaseConnections: async () => false,
       end: () => false,
     };
   }

@@ -18,6 +18,7 @@ import { limitControlOf, type LimitControl } from '../control/limits/limit-contr
 import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
 import type { WithStores } from '../control/with-stores.ts';
 import type { RecurringControl } from '../control/recurring.ts';
+import { enqueueWithSuccessors } from '../core/job/successors.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
@@ -149,7 +150,10 @@ export class MemoryJobs extends WithoutScope {
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return oneOrSeveral(given, this.#accepted, async submissions => {
       const emit = (inserted: readonly StageResult[]) => emitStaged(this.#executorHost.events, createdOf(inserted));
-      return this.#sharedKeys.check(submissions, await this.#jobs.submit(this.#tracing.applied(submissions), emit));
+      return this.#sharedKeys.check(
+        submissions,
+        await enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#jobs.submit(each, emit)),
+      );
     });
   }
 

@@ -4,6 +4,7 @@ import { compareTexts } from '../core/basics/text.ts';
 import type {
   DefinedLimit,
   DueKey,
+  KeyBacklog,
   KeyChange,
   KeySearch,
   KeyState,
@@ -82,6 +83,13 @@ export class MemoryLimitKeyStore implements LimitKeyStore {
         last: last === undefined ? null : { name, version, at: last.endedAt ?? last.startedAt },
       };
     });
+  }
+
+  async backlog(key: string, limit: number): Promise<KeyBacklog> {
+    const { jobs } = this.#database;
+    const { length } = [...jobs.inState('queued'), ...jobs.inState('awaiting')].filter(job => job.limitKey === key);
+
+    return { count: Math.min(length, limit), isMore: length > limit };
   }
 
   async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {

@@ -7,6 +7,7 @@ import {
   batchCountsOf,
   exceededLimit,
   signalRefusal,
+  uncheckedSignal,
   type BatchCounts,
   type Checkpoint,
   type SignalAnswer,
@@ -14,6 +15,7 @@ import {
   type StepUsage,
   type StoredStep,
 } from '../core/job/steps.ts';
+import { signalNote } from '../core/stores/audit-note.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { wakeJob } from './operations/continuations.ts';
@@ -83,7 +85,10 @@ export class MemoryStepStore implements StepStore {
     this.#update(attempt, () => ({ nextRunAt: deadline }));
   }
 
-  async signal(key: JobKey, { definition, name, value }: Signal): Promise<SignalAnswer | SignalLimit> {
+  async signal(
+    key: JobKey,
+    { definition, name, value, isUnchecked, actor }: Signal,
+  ): Promise<SignalAnswer | SignalLimit> {
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
     const refusal =
@@ -95,7 +100,16 @@ export class MemoryStepStore implements StepStore {
 
     this.#database.atomically(() => {
       const deadline = wait?.deadline ?? null;
-      this.#put(key, { name, kind: 'signal', state: 'sent', value, deadline, total: 0, batchId: null });
+      this.#put(key, {
+        name,
+        kind: 'signal',
+        state: 'sent',
+        value,
+        deadline,
+        total: isUnchecked ? uncheckedSignal : 0,
+        batchId: null,
+      });
+      this.#database.audit.note({ actor }, signalNote(key, name), this.#clock.now());
       if (wait !== undefined) {
         wakeJob(this.#database, key, this.#clock.now());
       }
@@ -169,6 +183,10 @@ class MemoryBatchStore implements BatchStore {
       total,
       ids.map(id => [jobs.get({ scope, id })?.state ?? 'cancelled', 1]),
     );
+  }
+
+  async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
+    return ids.filter(id => this.#database.steps.of({ scope, id }).some(({ kind }) => kind === 'batch'));
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {

@@ -22,12 +22,12 @@ export function discoverMethods(modules: ModulesContainer): DiscoveredMethod[] {
   const seen = new Set<unknown>();
 
   return [...modules.values()].flatMap(module =>
-    [...module.providers.values(), ...module.controllers.values()]
-      .filter(wrapper => !wrapper.isAlias && !(isObject(wrapper.instance) && seen.has(wrapper.instance)))
-      .flatMap(wrapper => {
-        seen.add(wrapper.instance);
-        return methodsOf(module, wrapper as Wrapper);
-      }),
+    [...module.providers.values(), ...module.controllers.values()].flatMap(wrapper => {
+      if (wrapper.isAlias || (isObject(wrapper.instance) && seen.has(wrapper.instance))) return [];
+
+      seen.add(wrapper.instance);
+      return methodsOf(module, wrapper as Wrapper);
+    }),
   );
 }
 

@@ -31,7 +31,7 @@ export const layers: readonly Layer[] = [
   room('core/basics', ['core/input'], ['node:crypto', 'node:util']),
   room('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   room('core/messages', ['core/basics'], []),
-  room('core/job', ['core/input', 'core/basics'], ['node:util', 'uuid']),
+  room('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   room('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
   room('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),

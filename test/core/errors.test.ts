@@ -12,10 +12,10 @@ import {
   JobsError,
 } from '../../src/core/basics/errors.ts';
 import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
-import * as unsupportedDatabase from '../../src/core/basics/errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
+import * as stepFailures from '../../src/core/job/step-failures.ts';
 import * as stepError from '../../src/core/job/steps.ts';
 import * as result from '../../src/core/job/result.ts';
 import * as wait from '../../src/control/jobs/wait.ts';
@@ -29,10 +29,10 @@ const modules = {
   ...abortReason,
   ...controlErrors,
   ...coreErrors,
-  ...unsupportedDatabase,
   ...handlerErrors,
   ...result,
   ...stepError,
+  ...stepFailures,
   ...message,
   ...middleware,
   ...readOnlyEntity,
@@ -66,7 +66,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.EntitiesNotRegisteredError(['DurableJob']), 'ENTITIES_NOT_REGISTERED', /DurableJob: add `\.\.\.jobEntities` .* to `entities`/],
   [new coreErrors.SchemaMissingError({ cause }), 'SCHEMA_MISSING', /npx mikro-orm migration:create.*migration:up/],
   [new coreErrors.UnsupportedDriverError('MsSqlDriver'), 'UNSUPPORTED_DRIVER', /PostgreSQL, MySQL, MariaDB and SQLite .* not MsSqlDriver/],
-  [new unsupportedDatabase.UnsupportedDatabaseError('autocommit', '`autocommit = 0`', 'Set it to 1.'), 'UNSUPPORTED_DATABASE', /support `autocommit = 0`. Set it to 1/],
+  [new coreErrors.UnsupportedDatabaseError('autocommit', '`autocommit = 0`', 'Set it to 1.'), 'UNSUPPORTED_DATABASE', /support `autocommit = 0`. Set it to 1/],
   [new coreErrors.ExecutorStalledError({ cause }), 'EXECUTOR_STALLED', /runUntilIdle\(\)` stopped.* for a minute/],
   [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) timed out waiting for a connection.*`stage\(\)`.* can be retried/],
   [new coreErrors.InsertRefusedError(key), 'INSERT_REFUSED', /"order-1" in scope "acme"\. .* a trigger or rule/],
@@ -84,6 +84,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new middleware.MiddlewareError('`next()` was called twice'), 'MIDDLEWARE', /`next\(\)` was called twice/],
   [new readOnlyEntity.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is read-only/],
   [new result.NoResultError(key, 'failed', 'its state is failed'), 'NO_RESULT', /"order-1" in scope "acme" has no result: its state is failed/],
+  [new stepFailures.StepFailedError('charge', 3, cause), 'STEP_FAILED', /^The step "charge" failed: /],
   [new stepError.StepError('charge', 'List it in `steps`.'), 'STEP', /^List it in `steps`\.$/],
   [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /requires the package amqplib.* npm install amqplib/],

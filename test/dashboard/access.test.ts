@@ -37,10 +37,12 @@ const addresses: Readonly<Record<PageName, Fields>> = {
 };
 
 /** The permission that each action needs. It duplicates the rules, so that changing them fails this test. */
-const needs: Readonly<Record<ActionName, { readonly permission: Permission; readonly form?: Fields }>> = {
+const needs: Readonly<Record<ActionName, { readonly permission: Permission | 'signal'; readonly form?: Fields }>> = {
   retry: { permission: 'retry' },
   'run-now': { permission: 'retry' },
   cancel: { permission: 'cancel' },
+  'cancel-workflow': { permission: 'cancel' },
+  signal: { permission: 'signal' },
   'mark-succeeded': { permission: 'markSucceeded' },
   purge: { permission: 'purge', form: { confirmed: 'yes' } },
   repair: { permission: 'repair', form: { queue: 'other', priority: '1' } },
@@ -103,16 +105,22 @@ describe.each(actionNames)('the action %s', action => {
     ).toBe(403);
     expect(await rowsOf()).toEqual(before);
 
-    expect(await statusFor({ actor: 'ann', may: [permission], scopes: scopeAccess === 'all' ? 'all' : ['acme'] })).toBe(
-      303,
-    );
+    expect(
+      await statusFor({
+        actor: 'ann',
+        ...(permission === 'signal' ? { may: 'read', maySignal: true } : { may: [permission] }),
+        scopes: scopeAccess === 'all' ? 'all' : ['acme'],
+      }),
+    ).toBe(303);
   });
 
   test('changes nothing in other scopes', async () => {
     await failJob(on, aSubmission({ scope: 'acme', id: 'order-1' }));
     const before = await rowsOf();
 
-    expect(await statusFor({ actor: 'eve', may: 'act', scopes: ['globex'] })).toBe(scopeAccess === 'all' ? 403 : 404);
+    expect(await statusFor({ actor: 'eve', may: 'act', maySignal: true, scopes: ['globex'] })).toBe(
+      scopeAccess === 'all' ? 403 : 404,
+    );
     expect(await rowsOf()).toEqual(before);
   });
 });

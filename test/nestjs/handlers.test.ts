@@ -270,7 +270,13 @@ test('a method keeps its definitions when it is replaced, inherited, or has seve
   };
   class Cards extends Base {}
 
-  const module = await shop.compile({ providers: [Cards, { provide: 'cards', useExisting: Cards }] });
+  const module = await shop.compile({
+    providers: [
+      Cards,
+      { provide: 'cards', useExisting: Cards },
+      { provide: 'port', useFactory: (it: Cards) => it, inject: [Cards] },
+    ],
+  });
   const jobs = module.get(Jobs);
   await jobs.submit([charge.create({ orderId: '' }, { priority: 1 }), old.create({ orderId: '' })]);
   await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true });

@@ -68,7 +68,7 @@ forEachStore(world => {
       await runToEnd(handler);
       await world.jobs.resurrect('j');
       await runToEnd(handler);
-      expect([runs, (await world.jobs.timeline('j'))[0]!.needsRedo]).toEqual([1, true]);
+      expect([runs, (await world.jobs.timeline('j'))[0]!.state]).toEqual([1, 'done']);
       await world.jobs.resurrect('j', { redo: ['a'] });
       await runToEnd(handler);
 

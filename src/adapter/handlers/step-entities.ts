@@ -3,6 +3,7 @@ import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
 import { listedName, StepError } from '../../core/job/steps.ts';
 import { discardChanges, evict, forgetDeleted, unschedule } from '../patches/entity-state.ts';
+import { HeldConnections } from '../patches/held-connections.ts';
 import {
   collectionsOf,
   deletedBy,
@@ -55,6 +56,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   readonly #em: Em;
   readonly #transact: Transact<Em>;
   readonly #detached: DetachedEntities;
+  readonly #connections: HeldConnections;
   readonly #names = new Set<string>();
   #attached = new Set<object>();
   /** The collections that steps have loaded whole into managed entities. */
@@ -73,6 +75,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   constructor(em: Em, transact: Transact<Em>) {
     this.#em = em;
     this.#transact = transact;
+    this.#connections = new HeldConnections(em);
     this.#detached = new DetachedEntities(em);
 
     const atStart = new WeakMap<EntityManager, PendingChanges>();
@@ -163,6 +166,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     this.#enter(transaction, false);
     this.#recall();
     await this.#refreshAttached(transaction);
+  }
+
+  releaseConnections(): Promise<boolean> {
+    return this.#connections.release();
   }
 
   end(): boolean {

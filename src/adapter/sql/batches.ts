@@ -172,3 +172,11 @@ function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: 
     limit ${t.syntax.limit(limit)}
   `;
 }
+
+/** Selects the `job_id` of those of the jobs that have a batch. */
+export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
+  return sql`
+    select distinct job_id from ${t.step} ${t.syntax.useIndex('primary')}
+    where scope_hash = ${scopeHash} and job_id in (${list(ids)}) and kind = 'batch'
+  `;
+}

@@ -5,6 +5,8 @@ import { scanKeys, sweepLanes } from './claims/keyed.ts';
 import type { LaneKey } from './dialect.ts';
 import { hasState } from './conditions.ts';
 import { list, Raw, sql, values, type Statement } from './statement.ts';
+import { ofSuspendedHolder } from './steps.ts';
+import { joined } from './syntax.ts';
 import type { Tables } from './tables.ts';
 
 /** The statements that PostgreSQL and SQLite share. They need partial indexes, and correlated subqueries that seek. */
@@ -301,5 +303,30 @@ function newestOfLimitKeys(t: Tables, keys: readonly string[]): Statement {
       limit 1
     ) as created_at
     from wanted
+  `;
+}
+
+/** The suspended workflows that hold these keys if they are ordered. */
+export function suspendedHolders(t: Tables, keys: readonly string[]): Statement {
+  const ofHolder = (column: string) =>
+    sql`${ofSuspendedHolder(t, sql`asked.limit_key`, sql`j.${new Raw(column)}`)} as ${new Raw(column)}`;
+
+  return sql`
+    with asked(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
+    select asked.limit_key, ${joined(['scope', 'id', 'queue', 'name', 'version', 'state', 'next_run_at'].map(ofHolder), ', ')}
+    from asked where ${ofSuspendedHolder(t, sql`asked.limit_key`, sql`1`)} = 1
+  `;
+}
+
+/** Counts the queued and awaiting jobs among the first `limit` unfinished ones of a key, and how many it has read. */
+export function keyBacklog(t: Tables, key: string, limit: number): Statement {
+  return sql`
+    select count(*) as examined, count(case when state in ('queued', 'awaiting') then 1 end) as waiting
+    from (
+      select j.state from ${t.job} j ${t.syntax.useIndex('durable_job_key_order')}
+      where j.limit_key >= ${key} and j.limit_key <= ${key} and (j.finished_at is null or j.state = 'interrupted')
+        ${t.syntax.indexPrefix(`j.state in ('queued', 'awaiting')`)}
+      limit ${t.syntax.limit(limit)}
+    ) first_jobs
   `;
 }

@@ -19,7 +19,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
         select j.scope_hash, j.id, j.state
         from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
         where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
-          ${prunable.condition ?? sql``}
+          ${prunable.from === undefined ? sql`` : sql`and j.finished_at >= ${prunable.from}`} ${prunable.condition ?? sql``}
         order by j.finished_at
         limit ${prunable.limit}
       `;

@@ -1,4 +1,6 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import type { Signal } from '../../core/contracts/step-store.ts';
+import { uncheckedSignal } from '../../core/job/steps.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
 import { Raw, sql, type Command, type Statement } from './statement.ts';
@@ -53,12 +55,12 @@ export function insertSignal(t: Tables, step: StepKey, value: string, now: Micro
 }
 
 /** Stores a signal in the job's open wait. The wait's timeout competes for the same row. */
-export function deliverSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+export function deliverSignal(t: Tables, step: StepKey, { value, isUnchecked }: Signal, now: Micros): Command {
   return t.syntax.update({
     table: t.step,
     alias: 's',
     key: stepKeyColumns,
-    set: sql`state = 'sent', value = ${value}, updated_at = ${now}`,
+    set: sql`state = 'sent', value = ${value}, total = ${isUnchecked ? uncheckedSignal : 0}, updated_at = ${now}`,
     where: sql`${hasStepKey(step)} and (s.state = 'open') is true`,
   });
 }

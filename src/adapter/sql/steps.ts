@@ -218,3 +218,30 @@ export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): St
     order by p.scope_hash, p.job_id, p.job_created_at
   `;
 }
+
+/**
+ * A value of the workflow `j` that holds an ordered key between two attempts; null if there is none. That is the job of
+ * the key's newest attempt, if it has stored steps. An operator's retry clears `failure_reason`, and so gives up the key.
+ */
+export function ofSuspendedHolder(t: Tables, key: Statement, value: Statement): Statement {
+  const byKey = t.syntax.useIndex('durable_job_attempt_key');
+
+  return sql`(
+    select max((
+      select case
+        when j.attempt_count = a.ordinal and j.limit_key = a.limit_key and j.state in ('queued', 'interrupted')
+          and (a.state = 'snoozed' or j.failure_reason is not null)
+          and (
+            select 1 from ${t.step} s
+            where s.scope_hash = j.scope_hash and s.job_id = j.id and s.job_created_at = j.created_at and s.state <> 'sent'
+            limit 1
+          ) = 1
+        then ${value} end
+      from ${t.job} j where j.scope_hash = a.scope_hash and j.id = a.job_id
+    ))
+    from ${t.attempt} a ${byKey}
+    where a.limit_key = ${key} and a.started_at = (
+      select n.started_at from ${t.attempt} n ${byKey} where n.limit_key = ${key} order by n.started_at desc limit 1
+    )
+  )`;
+}

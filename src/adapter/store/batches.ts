@@ -14,6 +14,7 @@ import {
   batchesWithIds,
   countMembers,
   insertMembers,
+  ownersAmong,
   pendingMember,
   type BatchKey,
   type ProbedBatch,
@@ -66,6 +67,13 @@ export class MikroOrmBatchStore implements BatchStore {
       total,
       rows.map(({ state, count }) => [state as JobState, Number(count)]),
     );
+  }
+
+  async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
+    const { read, tables } = this.#deps.session;
+    const rows = ids.length === 0 ? [] : await read(ownersAmong(tables, scopeHash(scope), ids));
+
+    return rows.map(row => row.job_id as string);
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {

@@ -4,6 +4,7 @@ import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type {
   DefinedLimit,
   DueKey,
+  KeyBacklog,
   KeyChange,
   KeySearch,
   KeySettings,
@@ -19,10 +20,18 @@ import { definedLimits } from '../../core/stores/executor-metadata.ts';
 import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
 import type { KeyStatements } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
-import { changeKey, findKeys, interruptedKeys, limitMetadata } from '../sql/limit-keys.ts';
+import {
+  changeKey,
+  findKeys,
+  interruptedKeys,
+  keyBacklog,
+  limitMetadata,
+  suspendedHolders,
+} from '../sql/limit-keys.ts';
 import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';
 import { AuditTrail } from './audit-trail.ts';
+import { readIfMigrated } from './batches.ts';
 import { findLanes } from './lane-queries.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -69,10 +78,33 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const { clock } = this.#deps;
     const rows = await read(this.#sql.keyStates(tables, keys, clock.now() + microsOfMs(maxSkewMs)));
     const byKey = new Map(rows.map(row => [row.limit_key, toKeyState(row)]));
+    const idle = [...byKey.values()].filter(
+      ({ first, last, running }) => first !== null && last !== null && running === 0,
+    );
+    const holders =
+      idle.length === 0
+        ? []
+        : await readIfMigrated(
+            this.#deps,
+            suspendedHolders(
+              tables,
+              idle.map(({ key }) => key),
+            ),
+          );
+    for (const { limit_key: key, next_run_at: dueAt, ...job } of holders) {
+      byKey.set(key, { ...byKey.get(key)!, first: { ...job, nextRunAt: Number(dueAt) } as KeyState['first'] });
+    }
     // SQLite is synchronous, and the caller may have more batches.
     await nextTurn();
 
     return keys.map(key => byKey.get(key)!);
+  }
+
+  async backlog(key: string, limit: number): Promise<KeyBacklog> {
+    const { read, tables } = this.#reads;
+    const [row] = await read(keyBacklog(tables, key, limit + 1));
+
+    return { count: Math.min(Number(row!.waiting), limit), isMore: Number(row!.examined) > limit };
   }
 
   async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {

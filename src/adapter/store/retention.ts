@@ -69,7 +69,7 @@ export class FinishedJobs {
     const condition = conditionOf(this.#session.tables, by.onlyIf, this.#dialect);
     const prunable: Prunable = { of: 'keys', keys: keys.map(hashedKey), states, condition };
 
-    return by.actor ? this.#delete(prunable, each => this.#deleteAudited(each, keys, by)) : this.#delete(prunable);
+    return (await this.#delete(prunable, by.actor ? each => this.#deleteAudited(each, keys, by) : undefined)).length;
   }
 
   #deleteAudited(prunable: Prunable, keys: readonly JobKey[], by: DoneBy): Promise<JobStateRow[]> {
@@ -93,7 +93,7 @@ export class FinishedJobs {
   async #delete(
     prunable: Prunable,
     deleteRows = (each: Prunable) => this.#dialect.deleteFinished(this.#session, each),
-  ): Promise<number> {
+  ): Promise<JobStateRow[]> {
     const deleted = await deleteRows(prunable).catch((error: unknown) => {
       if (this.#session.isTransaction || !(error instanceof SchemaMissingError || isPermissionDenied(error))) {
         throw error;
@@ -102,7 +102,7 @@ export class FinishedJobs {
     });
     await this.#continuations.afterDeletion(deleted);
 
-    return deleted.length;
+    return deleted;
   }
 }
 
@@ -117,11 +117,13 @@ const maxRefusals = 100;
  */
 class ExpiredJobs {
   readonly #session: Session;
-  readonly #delete: (prunable: Prunable) => Promise<number>;
+  readonly #delete: (prunable: Prunable) => Promise<JobStateRow[]>;
   /** Per job state, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
   readonly #positions = new Map<FinishedState, ExpiredRow>();
+  /** Where the last batch ended, if it was full. Each batch would otherwise read all spared jobs before it again. */
+  #resume: { readonly state: FinishedState; readonly from: Micros } | null = null;
 
-  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<number>) {
+  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<JobStateRow[]>) {
     this.#session = session;
     this.#delete = deleteJobs;
   }
@@ -135,7 +137,12 @@ class ExpiredJobs {
     const refusals: unknown[] = [];
     let deleted = 0;
 
-    for (const state of finishedStates) {
+    // The last batch of a backlog goes on from the start, for the jobs that were locked or spared until now.
+    const ranges: Array<{ state: FinishedState; from?: Micros }> = finishedStates.map(state => ({ state }));
+    if (this.#resume !== null) ranges.unshift(this.#resume);
+    this.#resume = null;
+
+    for (const { state, from } of ranges) {
       const before = finishedBefore[state];
       if (before === null || deleted >= limit) {
         continue;
@@ -143,7 +150,11 @@ class ExpiredJobs {
 
       const page = { state, before, limit: limit - deleted, condition };
       try {
-        deleted += await this.#delete({ of: 'state', ...page });
+        const rows = await this.#delete({ of: 'state', ...page, from });
+        deleted += rows.length;
+        if (deleted >= limit && refusals.length === 0) {
+          this.#resume = { state, from: rows.reduce((last, row) => Math.max(last, Number(row.finished_at)), 0) };
+        }
         this.#positions.delete(state);
       } catch (error) {
         if (!isRowRejected(error)) {

@@ -17,6 +17,7 @@ import {
   type StepUsage,
   type StoredStep,
 } from '../../core/job/steps.ts';
+import { signalNote } from '../../core/stores/audit-note.ts';
 import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { isDataException, withoutData } from '../sql/database-errors.ts';
@@ -34,6 +35,7 @@ import {
 import { sql, type Row, type Run, type Statement } from '../sql/statement.ts';
 import { armJob, isStepOf, readSteps, renewBudget, toStoredStep } from '../sql/steps.ts';
 import type { Tables } from '../sql/tables.ts';
+import { AuditTrail } from './audit-trail.ts';
 import { MikroOrmBatchStore } from './batches.ts';
 import { withIdleTimeout, type StoreDeps } from './store-deps.ts';
 
@@ -129,6 +131,9 @@ async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise
     const reader = new RecipientReader(run, session.tables, dialect);
     for (let tries = 0; tries < maxTries; tries++) {
       const outcome = await trySignal(deps, run, reader, key, signal);
+      if (outcome?.answer === 'sent' && signal.actor) {
+        await new AuditTrail(deps).note(run, signal, [signalNote(key, signal.name)]);
+      }
       if (outcome !== null) {
         return outcome;
       }
@@ -186,7 +191,7 @@ async function trySignal(
   }
 
   const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead))) as WokenJob[];
-  const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal.value, now))).length > 0;
+  const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
 }
 

@@ -64,7 +64,7 @@ function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean)
 }
 
 /** Applies a change to each job that is given by id, and prints each result. */
-async function changeByIds(
+export async function changeByIds(
   invocation: Invocation,
   change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor'>,
   askConfirmation: () => Promise<void>,

@@ -13,6 +13,7 @@ export const dashboard: Command = {
   summary: 'Serves a private dashboard on localhost. On a shared database, it is read-only without --act.',
   options: {
     act: { summary: 'Allows changes on a shared database.' },
+    signals: { summary: 'Also allows sending signals, if changes are allowed.' },
     port: { value: 'N', summary: `The port to listen on. Default: ${defaultPort}, or the next free port.` },
   },
   examples: ['dashboard', 'dashboard --act --database shop'],
@@ -27,7 +28,12 @@ export const dashboard: Command = {
     // Imported lazily, so that other commands don't load the dashboard.
     const { createDashboard } = await import('../../dashboard/index.ts');
     const pages = createDashboard({ jobs, title: textOf(databaseLabel(invocation)) });
-    const access = { actor: terminal.actor, may: mayAct ? 'act' : 'read', scopes: 'all' } as const;
+    const access = {
+      actor: terminal.actor,
+      may: mayAct ? 'act' : 'read',
+      maySignal: mayAct && values.has('signals'),
+      scopes: 'all',
+    } as const;
     const path = `/${randomBytes(18).toString('base64url')}/`;
     const server = await listen(portsOf(invocation), path, (request, response) =>
       pages.node(request, response, access),

@@ -11,6 +11,7 @@ import { recurringCommands } from './recurring.ts';
 import { show } from './show.ts';
 import { status } from './status.ts';
 import { tail } from './tail.ts';
+import { workflowCommands } from './workflows.ts';
 
 /** All commands, in the order of `--help`. */
 export const commands: readonly Command[] = [
@@ -20,6 +21,7 @@ export const commands: readonly Command[] = [
   show,
   ...changes.map(commandFor),
   reschedule,
+  ...workflowCommands,
   ...queueCommands,
   ...limitCommands,
   ...recurringCommands,

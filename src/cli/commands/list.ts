@@ -14,13 +14,20 @@ const defaultLimit = 50;
 export const list: Command = {
   name: 'list',
   summary: 'Lists jobs, newest first.',
-  options: { ...filterOptions, ...groupOption },
+  options: {
+    ...filterOptions,
+    ...groupOption,
+    'waiting-for-signal': { summary: 'Only jobs that are waiting for a signal.' },
+  },
   examples: ['list --state failed --since 1d', 'list --queue billing --metadata orderId=77 --limit 200'],
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation, 'To find a job, use `find`.');
     const { values, jobs, terminal } = invocation;
-    const filter = await withGroup(invocation, await withBatch(invocation, jobFilterOf(values, terminal.now())));
+    const given = values.has('waiting-for-signal')
+      ? { ...jobFilterOf(values, terminal.now(), ['queued']), waitsForSignal: true }
+      : jobFilterOf(values, terminal.now());
+    const filter = await withGroup(invocation, await withBatch(invocation, given));
     const order = areAllFinished(filter.states) ? 'ended' : 'created';
     const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
 

@@ -1,4 +1,4 @@
-import { stepsOf } from '../../dashboard/queries/job.ts';
+import { stepsOf, suspensionNote } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
 import { redactedResult, StepRedactor } from '../../dashboard/redaction/values.ts';
 import { redacted, withoutSecrets, type Redacted } from '../../dashboard/redaction/secrets.ts';
@@ -8,7 +8,7 @@ import type {
   JobDetails,
   JobFamily,
   JobSnapshot,
-  StepSnapshot,
+  TimelineEntry,
   WhyWaiting,
 } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
@@ -50,8 +50,15 @@ export const show: Command = {
         ...step,
         name: redactor.name(step.name),
         valueText: redactor.value(step),
+        error: step.error && redactor.text(step.error),
       }));
-      stdout.json({ ...report, ...(steps.length > 0 && { steps: maskedSteps }) });
+      const stored = maskedSteps.filter(({ isStored }) => isStored);
+      const unstored = maskedSteps.filter(({ isStored }) => !isStored);
+      stdout.json({
+        ...report,
+        ...(stored.length > 0 && { steps: stored }),
+        ...(unstored.length > 0 && { failedSteps: unstored }),
+      });
     } else {
       printReport(invocation, report, steps, redactor);
     }
@@ -105,6 +112,7 @@ function masked(
       ...attempt,
       error: mask(attempt.error),
       errorMessage: mask(attempt.errorMessage),
+      progressMessage: attempt.progressMessage && mask(attempt.progressMessage),
     })),
     why: 'key' in why ? withKey(why, mask(why.key) ?? '') : why,
   };
@@ -129,7 +137,7 @@ const maxIndentedLength = 4_000_000;
 function printReport(
   invocation: Invocation,
   { job, why, attempts, family, audit }: JobReport,
-  steps: readonly StepSnapshot[],
+  steps: readonly TimelineEntry[],
   redactor: StepRedactor,
 ): void {
   const { stdout, terminal } = invocation;
@@ -145,6 +153,8 @@ function printReport(
     `  ${nameOf(job)} in queue ${job.queue}`,
   );
   stdout.line(withCommandNames(why.text));
+  const note = steps.length > 0 && suspensionNote(job, attempts);
+  if (note) stdout.line(redactor.text(note));
   printFailure(invocation, job);
   if (job.lastError !== null) {
     heading('ERROR');
@@ -235,6 +245,7 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `resurrect()`', 'use `resurrect`'],
   ['call `markSucceeded()`', 'use `mark-succeeded`'],
   ['call `retry()`', 'use `retry`'],
+  ['call `signal()`', 'use `signal`'],
   ['To count them, call `steps()`; to list them, use the filter `batchOf`.', 'To list them, use `list --batch-of`.'],
   ['`runNow()`', '`run-now`'],
   ['`markSucceeded()`', '`mark-succeeded`'],

@@ -1,29 +1,35 @@
-import { kindText, stepProgressText, stepStateText } from '../../dashboard/components/job/step-labels.ts';
-import { maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job.ts';
+import {
+  kindText,
+  stepDurationMs,
+  stepProgressText,
+  stepStateText,
+} from '../../dashboard/components/job/step-labels.ts';
+import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job.ts';
 import type { StepRedactor } from '../../dashboard/redaction/values.ts';
-import type { JobKey, StepSnapshot } from '../../index.ts';
-import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
+import { formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled, truncateTo } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
 /** Prints a job's newest steps, oldest first, with the start of each value. */
 export function printSteps(
   { stdout, terminal }: Invocation,
-  owner: JobKey,
-  steps: readonly StepSnapshot[],
+  owner: JobSnapshot,
+  steps: readonly TimelineEntry[],
   redactor: StepRedactor,
 ): void {
   const now = terminal.now();
   const shown = steps.slice(-stepsPerPage);
 
   stdout.table(
-    ['STEP', 'KIND', 'STATE', 'CREATED', 'UPDATED', 'DEADLINE', 'VALUE'].map(title => ({ title })),
+    ['STEP', 'KIND', 'STATE', 'STARTED', 'DURATION', 'ATTEMPTS', 'DEADLINE', 'VALUE'].map(title => ({ title })),
     shown.map(step => [
       redactor.name(step.name),
       kindText(step),
       stepStateText(step),
-      formatTime(step.createdAt, now),
-      step.updatedAt > step.createdAt ? formatTime(step.updatedAt, now) : '',
+      formatTime(step.startedAt, now),
+      step.endedAt === null ? '' : formatDuration(stepDurationMs(step)!),
+      step.attempts > 0 ? formatNumber(step.attempts) : '',
       formatTime(step.deadline, now),
       [stepProgressText(step), step.counts === null && previewOf(step, redactor)].filter(Boolean).join(': '),
     ]),
@@ -32,6 +38,18 @@ export function printSteps(
     const text = `These are the last ${shown.length} of ${formatNumber(steps.length)} steps. --json prints all of them.`;
     stdout.line(styled('dim', text));
   }
+  for (const { name, error, state } of shown.filter(step => step.error !== null)) {
+    stdout.line(
+      styled(
+        'dim',
+        `ERROR OF STEP ${redactor.name(name)}${state === 'done' ? ' (stored: only --redo runs it again)' : ''}`,
+      ),
+    );
+    stdout.text(redactor.text(error!).split('\n', 1)[0]!, '  ');
+  }
+  if (failedBatchOf(owner, steps) !== undefined) {
+    stdout.line(`Before you resurrect this job, retry its failed members: resurrect ${batchArgs(owner)}`);
+  }
   if (steps.some(({ kind }) => kind === 'batch')) {
     stdout.line(styled('dim', `To list the batch members, run: list ${batchArgs(owner)}`));
   }
@@ -39,7 +57,7 @@ export function printSteps(
 
 const maxPreviewWidth = 80;
 
-function previewOf(step: StepSnapshot, redactor: StepRedactor): string {
+function previewOf(step: TimelineEntry, redactor: StepRedactor): string {
   return (step.valueText?.length ?? 0) > maxListedValueLength
     ? '(large: use --json)'
     : truncateTo(redactor.value(step) ?? '', maxPreviewWidth);

@@ -14,7 +14,7 @@ import {
 import { failureReasons, jobStates } from '../../core/job/states.ts';
 
 export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
-  'states', 'queues', 'names', 'reasons', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed',
+  'states', 'queues', 'names', 'reasons', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed', 'waitsForSignal',
   ...searchConditions,
 ]; // prettier-ignore
 const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
@@ -33,8 +33,10 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
       checkedInstant(instant, filter[instant]);
     }
   }
-  if (filter.hasFailed !== undefined && typeof filter.hasFailed !== 'boolean') {
-    throw new InvalidOptionError('hasFailed', 'be true or false', filter.hasFailed);
+  for (const flag of ['hasFailed', 'waitsForSignal'] as const) {
+    if (filter[flag] !== undefined && typeof filter[flag] !== 'boolean') {
+      throw new InvalidOptionError(flag, 'be true or false', filter[flag]);
+    }
   }
   if (filter.recurringId !== undefined) {
     checkedText('recurringId', filter.recurringId);

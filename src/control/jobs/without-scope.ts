@@ -15,6 +15,8 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   signal: true,
   steps: true,
   timeline: true,
+  sendSignal: true,
+  cancelWorkflow: true,
   whyWaiting: true,
   family: true,
   wait: true,

@@ -37,8 +37,12 @@ export interface LimitControl {
     readonly after?: string;
     /** 1 to 1,000. @default 100, or all of `keys` */
     readonly limit?: number;
+    /** Also counts each key's waiting jobs, with one more statement per key. @default false */
+    readonly backlog?: boolean;
   }): Promise<LimitKeyStatus[]>;
 }
+
+const maxBacklog = 1000;
 
 export function limitControlOf(withStores: WithStores, clock: Clock): LimitControl {
   const change = (operation: string, key: string, changeOf: () => KeyChange, options?: ActorOption) => {
@@ -56,7 +60,15 @@ export function limitControlOf(withStores: WithStores, clock: Clock): LimitContr
     resume: (key, options) => change('resume', key, () => ({ isPaused: false }), options),
     list: (options = {}) => {
       return withStores('limits.list()', async ({ limits }) => {
-        const { keys, after, limit = keys ? maxListed : 100 } = checkKnown(options, ['keys', 'after', 'limit']);
+        const {
+          keys,
+          after,
+          limit = keys ? maxListed : 100,
+          backlog = false,
+        } = checkKnown(options, ['keys', 'after', 'limit', 'backlog']);
+        if (typeof backlog !== 'boolean') {
+          throw new InvalidOptionError('backlog', 'be true or false', backlog);
+        }
         const page = {
           after: after === undefined ? '' : checkedLimitKey('after', after),
           limit: checkedInteger('limit', limit, 1, maxListed),
@@ -64,7 +76,12 @@ export function limitControlOf(withStores: WithStores, clock: Clock): LimitContr
         const asked = keys === undefined ? undefined : checkedKeys(keys);
         const reader = await KeyReader.open(limits, clock);
 
-        return (await (asked === undefined ? reader.notable(page) : reader.given(asked, page))).map(statusOf);
+        const statuses = (await (asked === undefined ? reader.notable(page) : reader.given(asked, page))).map(statusOf);
+        for (const [index, status] of backlog ? statuses.entries() : []) {
+          statuses[index] = Object.freeze({ ...status, backlog: await limits.backlog(status.key, maxBacklog) });
+        }
+
+        return statuses;
       });
     },
   });

@@ -8,6 +8,7 @@ export const auditActions = [
   'mark_succeeded',
   'run_now',
   'repair',
+  'signal',
   'purge',
   'pause_queue',
   'resume_queue',

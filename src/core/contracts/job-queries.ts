@@ -130,6 +130,8 @@ export interface JobFilter {
   readonly dueAfter?: Date;
   /** Whether `failureCount` is above 0. Among queued jobs, true selects the retries. */
   readonly hasFailed?: boolean;
+  /** Whether the job is suspended in `job.waitForSignal()`. Combine it with `states: ['queued']`, which has an index. */
+  readonly waitsForSignal?: boolean;
   /** Up to 1,000 ids. */
   readonly ids?: readonly string[];
   /** A prefix of the id. */

@@ -27,6 +27,8 @@ export interface EnforcesLimits {
 /** A limit key with its settings and its load. */
 export interface LimitKeyStatus {
   readonly key: string;
+  /** Its queued and awaiting jobs, counted up to 1,000. Present only if asked for with `list({ backlog: true })`. */
+  readonly backlog?: { readonly count: number; readonly isMore: boolean };
   /** Whether starting its jobs is suspended. Running jobs continue. */
   readonly isPaused: boolean;
   /** The limits that apply: the override, otherwise those of the definitions that active executors handle. */
@@ -54,6 +56,9 @@ export interface LimitKeyStore {
   findKeys(search: KeySearch): Promise<string[]>;
   /** Returns one state for each key, in the same order. */
   states(keys: readonly string[]): Promise<KeyState[]>;
+
+  /** Counts the key's queued and awaiting jobs, and reads at most about `limit` jobs. */
+  backlog(key: string, limit: number): Promise<KeyBacklog>;
   /** For each question, by key: the time of the `n`-th newest start in the range, if there is one. */
   nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>>;
   /** The keys with due jobs in the lanes of these definitions. A sample if there are hundreds, oldest jobs first. */
@@ -95,7 +100,7 @@ export interface KeyState {
   readonly key: string;
   readonly settings: KeySettings;
   readonly running: number;
-  /** Its oldest unfinished or interrupted job, which holds the key if that is ordered. */
+  /** The job that holds the key if that is ordered: a suspended workflow, or else its oldest unfinished or interrupted job. */
   readonly first: (JobKey & LaneName & { readonly state: JobState; readonly nextRunAt: Micros }) | null;
   /**
    * The definition of its newest attempt, and when that ended or, if it is running, started. Starts more than
@@ -121,3 +126,5 @@ export interface DueKey extends LaneName {
   readonly key: string | null;
   readonly firstDueAt: Micros;
 }
+
+export type KeyBacklog = NonNullable<LimitKeyStatus['backlog']>;

@@ -30,6 +30,8 @@ export interface StepEntities<Em> {
   transaction<T>(transaction: StepTransaction<Em, T>): Promise<T>;
   /** Call in the transaction of `job.transactional()`, before its callback. */
   beginCompleting(transaction: Em): Promise<void>;
+  /** Ends the streams and transactions of a suspended handler. @returns whether it rolled one back */
+  releaseConnections(): Promise<boolean>;
   /**
    * @returns whether an entity that has left the identity map has unflushed changes
    * @throws PermanentError if a stored step or page has lost a change

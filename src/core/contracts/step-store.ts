@@ -2,6 +2,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StepState, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
+import type { JobQueries } from './job-queries.ts';
 
 /** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */
 export interface StepStore {
@@ -46,6 +47,10 @@ export interface Signal {
   readonly name: string;
   /** A JSON string. */
   readonly value: string;
+  /** Whether the sender didn't have the signal's schema. */
+  readonly isUnchecked?: boolean;
+  /** Who to record in the audit trail. */
+  readonly actor?: string;
 }
 
 /** The members of batches. When the last one ends, the store makes the owner due, if it waits for the batch. */
@@ -61,6 +66,8 @@ export interface BatchStore {
   findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined>;
   /** Members that retention has deleted count as succeeded. */
   count(scope: string, batch: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts>;
+  /** Those of the jobs that have a batch. */
+  ownersAmong(scope: string, ids: readonly string[]): Promise<string[]>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
 }
 
@@ -85,7 +92,8 @@ export interface StoresSteps {
   readonly steps: StepStore;
 }
 
-export function storesSteps(store: object): store is StoresSteps {
+/** Only the built-in stores do, and they answer the operators' queries too. */
+export function storesSteps(store: object): store is StoresSteps & JobQueries {
   return typeof (store as Partial<StoresSteps>).steps?.checkpoint === 'function';
 }
 

@@ -2,7 +2,7 @@ import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { cutToBytes, isStorable, sha256 } from '../basics/text.ts';
-import { maxConcurrency, maxPeriodMs, maxStarts } from '../input/parse-limit.ts';
+import { formatRate, maxConcurrency, maxPeriodMs, maxStarts, parseRate } from '../input/parse-limit.ts';
 import { isMergeable } from './dedupe.ts';
 import { asOption, checkedInteger, checkedName, type Keep } from './option-checks.ts';
 import { checkAgainstSchema } from './payload.ts';
@@ -34,6 +34,8 @@ export interface RateLimit {
 export interface Limit {
   readonly concurrency: number | null;
   readonly rate: { readonly max: number; readonly perMs: number } | null;
+  /** @internal Set in the claims of an executor with steps, in which a suspended workflow keeps its ordered key. */
+  readonly readsSteps?: boolean;
   readonly ordered: boolean;
 }
 
@@ -111,6 +113,14 @@ export function checkedConcurrency(option: string, concurrency: number): number 
 
 /** @throws InvalidOptionError unless `max` is an integer from 1 to 100,000, and `per` is from 1 ms to a day */
 export function checkedRate(option: string, rate: RateLimit): NonNullable<Limit['rate']> {
+  const typed = typeof rate === 'string' ? parseRate(rate) : null;
+  if (typed !== null) {
+    throw new InvalidOptionError(
+      option,
+      `be written as { max: ${typed.max}, per: '${formatRate(typed).split('/')[1]}' }`,
+      rate,
+    );
+  }
   checkKnown(rate, ['max', 'per'], `${option}.`);
   const max = checkedInteger(`${option}.max`, rate.max, 1, maxStarts);
   const perMs = durationMs(rate.per, `${option}.per`);

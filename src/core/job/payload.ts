@@ -26,8 +26,8 @@ export function payloadTextWithoutEntities(value: unknown): string {
 }
 
 /** Like `jsonText`, but also rejects entities, and a value that is too large for a payload. */
-export function jsonTextWithoutEntities(value: unknown): string {
-  return jsonText(value, maxPayloadBytes, refuseEntityOr(refuseChanged)) ?? refuseOversize();
+export function jsonTextWithoutEntities(value: unknown, extraBytes = 0): string {
+  return jsonText(value, maxPayloadBytes + extraBytes, refuseEntityOr(refuseChanged)) ?? refuseOversize();
 }
 
 /**
@@ -203,7 +203,7 @@ function refuseChanged(holder: unknown, key: string, value: unknown, path: JsonP
   }
 }
 
-function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath): void {
+export function refuseLost(holder: unknown, key: string, value: unknown, path: JsonPath): void {
   if (Array.isArray(holder) && ['undefined', 'function', 'symbol'].includes(typeof value)) {
     throw new InvalidSubmissionError(
       'payload',

@@ -70,6 +70,9 @@ export interface StoredStep extends Checkpoint {
   readonly updatedAt: Micros;
 }
 
+/** The `total` of a signal whose sender didn't have its schema. */
+export const uncheckedSignal = 1;
+
 /** Every attempt reads all steps of its job, so their number and size are bounded. */
 export const maxSteps = 1000;
 export const maxStepValueBytes = 8_000_000;

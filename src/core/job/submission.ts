@@ -240,11 +240,15 @@ export function hasGeneratedId(submission: Submission): boolean {
   return (submission as unknown as Record<symbol, unknown>)[generatedId] === true;
 }
 
-/** Returns a copy of the submission with this trace context. */
-function withTrace(submission: Submission, trace: TraceContext): Submission {
+/** Returns a copy of the submission with another value in one field. */
+export function withField<Field extends keyof Submission>(
+  submission: Submission,
+  field: Field,
+  value: Submission[Field],
+): Submission {
   const properties = Object.getOwnPropertyDescriptors(submission);
   return Object.freeze(
-    Object.create(Object.prototype, { ...properties, trace: { value: trace, enumerable: true } }) as Submission,
+    Object.create(Object.prototype, { ...properties, [field]: { value, enumerable: true } }) as Submission,
   );
 }
 
@@ -335,7 +339,7 @@ export class Tracing {
 
     return trace === null
       ? submissions
-      : submissions.map(submission => (submission.trace === null ? withTrace(submission, trace) : submission));
+      : submissions.map(submission => (submission.trace === null ? withField(submission, 'trace', trace) : submission));
   }
 
   /** Like `applied`, for the options of an outgoing message, which carries baggage even outside a trace. */

@@ -1,7 +1,9 @@
+import type { JobKey } from '../basics/job-key.ts';
 import { timedId } from '../basics/timed-id.ts';
 import { dateOf, type Micros } from '../basics/clock.ts';
 import type { AuditAction, AuditEntry, BulkCall, DoneBy } from '../contracts/audit-queries.ts';
 import type { Resurrection } from '../contracts/operator-actions.ts';
+import { listedName } from '../job/steps.ts';
 
 /** The part of an audit entry that describes an action on one target. */
 export type AuditNote = Pick<AuditEntry, 'action' | 'scope' | 'target' | 'answer' | 'details'>;
@@ -39,4 +41,9 @@ export function entryOf(actor: string, callId: string | null, note: AuditNote, a
 /** Builds the audit note of a bulk call. Each job that the call changes gets its own note. */
 export function noteOfCall({ action, scope, details }: BulkCall): AuditNote {
   return { action, scope, target: null, answer: null, details };
+}
+
+/** The value and the name's suffix may be personal data, so they aren't recorded. */
+export function signalNote(job: JobKey, name: string): AuditNote {
+  return noteOf('signal', job, 'sent', { signal: listedName(name) });
 }

@@ -5,10 +5,12 @@ export interface DashboardAccess {
   /** The user's name, up to 255 characters. It is recorded in the audit log with every change. */
   readonly actor: string;
   /**
-   * `'read'` is read-only, `'act'` allows every action, and an array allows reading plus the listed actions. `repair`
+   * `'read'` is read-only, `'act'` allows every action but signals, and an array allows reading plus the listed actions. `repair`
    * covers editing a job's payload, queue and priority; `retry` also covers "Run now", and `queues` limit keys.
    */
   readonly may: 'read' | 'act' | readonly Permission[];
+  /** Whether the user may send signals. No value of `may` grants that, because a signal can be an approval. @default false */
+  readonly maySignal?: boolean;
   /**
    * The scopes (such as tenants) whose jobs the user can access. Queues, limit keys, executors and messages have no
    * scope, so they require `'all'`.
@@ -23,13 +25,14 @@ export class Access {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
   readonly formFields: ReadonlyArray<readonly [string, string]>;
-  readonly #permissions: readonly Permission[];
+  readonly #permissions: ReadonlyArray<Permission | 'signal'>;
 
-  constructor({ actor, may, scopes, formFields = {} }: DashboardAccess) {
+  constructor({ actor, may, maySignal, scopes, formFields = {} }: DashboardAccess) {
     this.actor = actor;
     this.scopes = scopes;
     this.formFields = Object.entries(formFields);
-    this.#permissions = may === 'act' ? permissions : may === 'read' ? [] : may;
+    const granted = may === 'act' ? permissions : may === 'read' ? [] : may;
+    this.#permissions = maySignal ? [...granted, 'signal'] : granted;
   }
 
   mayOpen(page: PageName): boolean {
@@ -69,13 +72,18 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   }
   checkActor(access.actor);
   checkMay(access.may);
+  if (access.maySignal !== undefined && typeof access.maySignal !== 'boolean') {
+    throw new InvalidOptionError('access.maySignal', 'be true or false', access.maySignal);
+  }
   checkScopes(access.scopes);
   checkFormFields(access.formFields);
 
   return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access);
 }
 
-const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields'] satisfies Array<keyof DashboardAccess>;
+const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields', 'maySignal'] satisfies Array<
+  keyof DashboardAccess
+>;
 
 function checkActor(actor: unknown): void {
   if (typeof actor !== 'string' || actor.trim() === '' || actor.length > 255) {
@@ -131,6 +139,8 @@ export const actionRules = {
   retry: { permission: 'retry', scopeAccess: 'scopes' },
   'run-now': { permission: 'retry', scopeAccess: 'scopes' },
   cancel: { permission: 'cancel', scopeAccess: 'scopes' },
+  'cancel-workflow': { permission: 'cancel', scopeAccess: 'scopes' },
+  signal: { permission: 'signal', scopeAccess: 'scopes' },
   'mark-succeeded': { permission: 'markSucceeded', scopeAccess: 'scopes' },
   purge: { permission: 'purge', scopeAccess: 'scopes' },
   repair: { permission: 'repair', scopeAccess: 'scopes' },
@@ -150,7 +160,9 @@ export const actionRules = {
   'run-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'pause-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'resume-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
-} as const satisfies Readonly<Record<string, { readonly permission: Permission; readonly scopeAccess: ScopeAccess }>>;
+} as const satisfies Readonly<
+  Record<string, { readonly permission: Permission | 'signal'; readonly scopeAccess: ScopeAccess }>
+>;
 
 type ScopeAccess = 'scopes' | 'all';
 export type PageName = keyof typeof pageRules;

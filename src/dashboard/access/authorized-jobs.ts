@@ -152,6 +152,7 @@ export const jobAuditActions: readonly AuditAction[] = [
   'mark_succeeded',
   'run_now',
   'repair',
+  'signal',
 ];
 
 /** The limit for counting the jobs of a dead-letter group (failed jobs with the same kind of error). */

@@ -7,11 +7,14 @@ import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
 import { pauseRecurring, resumeRecurring, runRecurring } from './recurring.ts';
 import { repair } from './repair.ts';
 import { cancel, markSucceeded, purge, retry, runNow } from './job.ts';
+import { cancelWorkflow, signal } from './workflow.ts';
 
 export const actions: Readonly<Record<ActionName, Action>> = {
   retry,
   'run-now': runNow,
   cancel,
+  'cancel-workflow': cancelWorkflow,
+  signal,
   'mark-succeeded': markSucceeded,
   purge,
   repair,

@@ -58,7 +58,7 @@ async function stepsToRedo(jobs: Control, id: string, form: URLSearchParams): Pr
 
   return [...new Set(form.getAll('redo'))].map(number => {
     const step = steps[Number(number) - 1];
-    if (step === undefined) {
+    if (!step?.isStored) {
       throw invalidValue('step', number, 'Select the steps on the job’s page again.');
     }
     return step.name;

@@ -14,7 +14,9 @@ export function stateTabs(query: URLSearchParams, current: JobViewName, counts: 
     // Only the count is live: auto-refresh skips a region that has the focus.
     return html`<a href="${href}" ${name === current && html`aria-current="page"`}
       >${jobViews[name].label}
-      <span class="count" data-live="count ${name}">${counts !== null && countText(countIn(name, counts))}</span></a
+      <span class="count" data-live="count ${name}"
+        >${counts !== null && name !== 'signals' && countText(countIn(name, counts))}</span
+      ></a
     >`;
   });
 
@@ -24,7 +26,7 @@ export function stateTabs(query: URLSearchParams, current: JobViewName, counts: 
 /** The overview's counts, each a link to its tab. */
 export function stateTiles(counts: StateCounts): Html {
   const tiles = viewNames
-    .filter(name => name !== 'all')
+    .filter(name => name !== 'all' && name !== 'signals')
     .map(name => {
       return html`<a href="${linkTo({ page: 'jobs', view: name })}"
         ><span class="quiet">${jobViews[name].label}</span>
@@ -35,7 +37,8 @@ export function stateTiles(counts: StateCounts): Html {
   return html`<nav class="tiles card" aria-label="Jobs by state">${tiles}</nav>`;
 }
 
-function countIn(view: JobViewName, counts: StateCounts): BoundedCount {
+/** Counting the jobs that wait for a signal would read the steps of all scheduled jobs. */
+function countIn(view: Exclude<JobViewName, 'signals'>, counts: StateCounts): BoundedCount {
   if (view !== 'all') {
     return counts[view === 'waiting' ? 'queued' : view];
   }

@@ -1,7 +1,7 @@
 import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content } from '../html.ts';
-import { areSlowToCount, jobKeyFromUrl, stepsOf } from '../queries/job.ts';
+import { areSlowToCount, jobKeyFromUrl, stepsOf, suspensionNote } from '../queries/job.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
@@ -17,7 +17,7 @@ import {
   resultCard,
 } from '../components/job/job-cards.ts';
 import { progressOf } from '../components/job/job-summary.ts';
-import { stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
+import { stepAdvice, stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
 import { age } from '../components/time.ts';
 import { stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
@@ -37,6 +37,7 @@ export const jobPage: Page = {
     const result = redactedResult(job, payload, options.redact);
     const redactText = createRedactor(options, payload.hidden.values());
     const renderRedacted = (text: string) => untrustedText(redactText(text));
+    const note = allSteps.length > 0 && suspensionNote(job, attempts);
     const steps = stepListOf(query, allSteps, new StepRedactor(job, payload, options.redact));
 
     return {
@@ -51,6 +52,7 @@ export const jobPage: Page = {
           <section class="card" data-live="state" aria-label="State">
             <p class="now">${stateBadge(state)} <span class="quiet">${timestampText(job, now)}</span></p>
             <p>${waitExplanation(why, steps, now) ?? stateExplanation(why, job, family, context, redactText)}</p>
+            ${stepAdvice(job, steps)} ${note && html`<p>${renderRedacted(note)}</p>`}
             ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>

@@ -38,7 +38,9 @@ function lookupForm(key: string): Html {
 
 async function listOf(context: Context): Promise<Html> {
   const after = context.query.get('after') ?? '';
-  const found = await context.authorized.limits().list({ limit: pageSize + 1, ...(after !== '' && { after }) });
+  const found = await context.authorized
+    .limits()
+    .list({ limit: pageSize + 1, backlog: true, ...(after !== '' && { after }) });
   if (found.length === 0) {
     return after === '' ? emptyState : pastLastPage;
   }
@@ -51,7 +53,7 @@ async function listOf(context: Context): Promise<Html> {
 /** Spaces around a pasted key are usually a mistake, but they can be part of it, so both keys are shown. */
 async function lookUp(context: Context, key: string): Promise<Html> {
   const keys = [...new Set([key, key.trim() || key])];
-  return tableOf(context, await context.authorized.limits().list({ keys }));
+  return tableOf(context, await context.authorized.limits().list({ keys, backlog: true }));
 }
 
 function tableOf({ access, now }: Context, rows: readonly LimitKeyStatus[]): Html {
@@ -67,6 +69,7 @@ function tableOf({ access, now }: Context, rows: readonly LimitKeyStatus[]): Htm
     columns: [
       { label: 'Key', kind: 'main', cell: ({ key }) => limitKey(key, access) },
       { label: 'Running', kind: 'number', cell: runningOf },
+      { label: 'Waiting', kind: 'number', cell: ({ backlog }) => backlog && numberText(backlog.count, backlog.isMore) },
       { label: 'Rate limit', kind: 'number', cell: ({ limit }) => limit.rate && formatRate(limit.rate) },
       { label: 'State', kind: 'wide', cell: row => stateOf(row, now) },
       ...(access.mayDo('limit-key') ? [buttons] : []),

@@ -12,7 +12,7 @@ interface JobView {
   /** Undefined: all states. */
   readonly states?: readonly JobState[];
   /** Restricts the view to jobs that aren't due yet, and that have or haven't failed. */
-  readonly later?: { readonly hasFailed: boolean };
+  readonly later?: Pick<ListFilter, 'hasFailed' | 'waitsForSignal'>;
   readonly order: JobOrder;
 }
 
@@ -38,6 +38,13 @@ export const jobViews = {
     later: { hasFailed: true },
     order: 'due',
     about: 'Queued jobs that have failed, and whose next attempt isn’t due yet.',
+  },
+  signals: {
+    label: 'Signals',
+    states: ['queued'],
+    later: { waitsForSignal: true },
+    order: 'due',
+    about: 'Scheduled jobs that are waiting for a signal, by their deadline.',
   },
   running: { label: 'Running', states: ['running'], order: 'created' },
   awaiting: {

@@ -1,10 +1,11 @@
 import {
   SchemaMissingError,
+  type AttemptSnapshot,
   type Control,
   type JobFamily,
   type JobKey,
   type JobSnapshot,
-  type StepSnapshot,
+  type TimelineEntry,
   type WhyWaiting,
 } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
@@ -32,9 +33,9 @@ const permissionDenied = '42501';
  * A job's steps, oldest first, with their values. None if their table is missing or the database role may not read it,
  * because an application without steps needs neither.
  */
-export async function stepsOf(jobs: Pick<Control, 'steps'>, id: string): Promise<readonly StepSnapshot[]> {
+export async function stepsOf(jobs: Pick<Control, 'timeline'>, id: string): Promise<readonly TimelineEntry[]> {
   try {
-    return await jobs.steps(id, { payload: true });
+    return await jobs.timeline(id, { payload: true });
   } catch (error) {
     if (error instanceof SchemaMissingError || (error as { code?: unknown }).code === permissionDenied) {
       return [];
@@ -44,17 +45,29 @@ export async function stepsOf(jobs: Pick<Control, 'steps'>, id: string): Promise
 }
 
 /** The sleep, signal or batch that a suspended job waits for. */
-export function awaitedStep(why: WhyWaiting | null, steps: readonly StepSnapshot[]): StepSnapshot | undefined {
+export function awaitedStep(why: WhyWaiting | null, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
   return why?.reason === 'due_later' ? steps.find(({ name }) => name === why.step?.name) : undefined;
 }
 
 /** The number of unfinished or interrupted members in all batches of a job. */
-export function pendingMembers(steps: readonly StepSnapshot[]): number {
+export function pendingMembers(steps: readonly TimelineEntry[]): number {
   return steps.reduce((sum, { counts }) => sum + (counts?.pending ?? 0), 0);
 }
 
 /** Whether reading the steps is expensive. Each read counts the members of every batch, in a statement of its own. */
-export function areSlowToCount(steps: readonly StepSnapshot[]): boolean {
+export function areSlowToCount(steps: readonly TimelineEntry[]): boolean {
   const batches = steps.filter(({ kind }) => kind === 'batch');
   return batches.length > 50 || batches.reduce((sum, { total }) => sum + total, 0) > 5000;
+}
+
+/** What the last attempt of a waiting workflow has left for operators, such as why it rejected a signal. */
+export function suspensionNote({ state }: JobSnapshot, attempts: readonly AttemptSnapshot[]): string | null {
+  const last = attempts.at(-1);
+  return state === 'queued' && last?.state === 'snoozed' ? last.progressMessage : null;
+}
+
+/** The batch whose failed members have probably failed the job. Retrying the job counts them again. */
+export function failedBatchOf({ state }: JobSnapshot, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
+  const last = steps.findLast(step => step.state === 'done');
+  return state === 'failed' && last?.counts?.failed ? last : undefined;
 }

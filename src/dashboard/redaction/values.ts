@@ -77,6 +77,11 @@ export class StepRedactor {
     return name.replace(/(?<=:).*/s, suffix => this.#redactText(suffix));
   }
 
+  /** Redacts an error or a note, which may quote the payload. */
+  text(text: string): string {
+    return this.#redactText(text);
+  }
+
   /** The value as JSON, redacted like a result, or null if there is none. The step's name counts as the value's key. */
   value({ name, valueText = null }: StepSnapshot): string | null {
     if (valueText === null) {

@@ -11,11 +11,13 @@ import { runsSteps, type Stage } from '../../core/contracts/step-environment.ts'
 import { storesSteps } from '../../core/contracts/step-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import type { Problems } from '../../core/events/problems.ts';
 import { hasResult, type AnyDefinition } from '../../core/job/definition.ts';
 import { hasSteps } from '../../core/job/steps.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { StepParts } from '../steps/step-parts.ts';
+import { UnknownWorkflows } from '../steps/unknown-workflows.ts';
 import type { Ended } from './settler.ts';
 import {
   checkResultsAreStored,
@@ -100,7 +102,8 @@ export class AttemptRunner<Em> {
       refuseUnreadable(attempt);
       payload = handler.definition.parse(attempt.payload) as never;
     } catch (error) {
-      return { kind: 'payload_invalid', error };
+      const invalid = { kind: 'payload_invalid', error } as const;
+      return steps !== null && attempt.attempt > 1 ? steps.waitIfBegun(error).then(() => invalid, threw) : invalid;
     }
 
     const work = async (lazy: LazyEm<Em>) => {
@@ -279,7 +282,8 @@ function threw(error: unknown): Ending {
 }
 
 /** `StepParts` as any host provides them, also one with a custom store. */
-interface HostStepParts<Em> extends Omit<StepParts, 'store' | 'environment' | 'stage'> {
+interface HostStepParts<Em> extends Omit<StepParts, 'store' | 'environment' | 'stage' | 'unknownWorkflows'> {
+  readonly problems?: Problems;
   readonly store: JobStore;
   readonly environment: ExecutorEnvironment<Em>;
   readonly stage?: Stage;
@@ -300,7 +304,8 @@ function stepPartsOf<Em>(parts: HostStepParts<Em>): StepParts | null {
     });
   }
 
-  return { store, environment, stage, clock, random, events, logger, telemetry, stopping };
+  const unknownWorkflows = new UnknownWorkflows(parts);
+  return { store, environment, stage, clock, random, events, logger, telemetry, stopping, unknownWorkflows };
 }
 
 /** Warns if a handler has returned or is suspended with changes in its EntityManager that are never written. */

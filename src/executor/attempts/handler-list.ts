@@ -43,7 +43,7 @@ export class HandlerList<Em> {
       ...definitionsMetadata(all.map(({ definition }) => definition)),
       ...(this.schedules.length > 0 && { schedules: this.schedules.map(({ id }) => id) }),
     };
-    this.definitions = all.map(({ definition }) => limitedDefinitionOf(definition));
+    this.definitions = all.map(({ definition }) => limitedDefinitionOf(definition, this.hasSteps));
   }
 
   /** @throws InvalidOptionError if a definition has `onFailure` and the store would ignore it */
@@ -97,7 +97,8 @@ export class HandlerList<Em> {
   }
 }
 
-function limitedDefinitionOf(definition: Definition): LimitedDefinition {
-  const limit = limitOf(definition);
+function limitedDefinitionOf(definition: Definition, readsSteps: boolean): LimitedDefinition {
+  const defined = limitOf(definition);
+  const limit = defined?.ordered && readsSteps ? { ...defined, readsSteps } : defined;
   return { name: definition.name, version: definition.version, ...(limit && { limit }) };
 }

@@ -15,6 +15,7 @@ import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { checkedResultDefinition, hasResult, type AnyDefinition } from '../../core/job/definition.ts';
 import { asOption, checkedId } from '../../core/job/option-checks.ts';
 import { parsedResult } from '../../core/job/result.ts';
+import { completingJob } from '../../core/job/successors.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import { settledEvent } from './settler.ts';
 import type { HandlerList } from './handler-list.ts';
@@ -226,7 +227,8 @@ export class Completion<Em> {
         if (beforeSettle) await beforeSettle(store);
         await this.#settle(store, value, transactionAbort);
       };
-      const result = await this.#environment.transactional(em, work, settle, transactionAbort);
+      const ownWork = (transaction: Em) => completingJob.run(this.#run.attempt, () => work(transaction));
+      const result = await this.#environment.transactional(em, ownWork, settle, transactionAbort);
       this.#isCommitted = true;
       this.#run.complete();
       this.#emitSettled();

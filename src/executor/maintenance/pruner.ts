@@ -155,7 +155,7 @@ export class AuxiliaryPruner {
     return [ofStatistics, ofAudit].find(progress => progress !== 'done') ?? ofSteps;
   }
 
-  /** Only executors that have a definition with steps look for any. */
+  /** Examines one page per run, so that the cost doesn't grow with the table. Only version 0.2 and manual SQL leave any. */
   async #pruneOrphanedSteps(mayContinue: () => boolean): Promise<TaskProgress> {
     const { store, handlers } = this.#parts;
     if (!handlers.hasSteps) {
@@ -164,7 +164,7 @@ export class AuxiliaryPruner {
 
     return this.#prune(this.#steps, mayContinue, async (_, limit) => {
       this.#lastStep = (await store.pruneOrphanedSteps?.(this.#lastStep, limit)) ?? '';
-      return this.#lastStep === '' ? 0 : limit;
+      return 0;
     });
   }
 

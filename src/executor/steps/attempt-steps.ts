@@ -3,17 +3,18 @@ import type { StepMethods } from '../../core/attempts/step-methods.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.ts';
+import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
-import { parsePayload } from '../../core/job/payload.ts';
 import { withFailedStep } from '../../core/job/step-failures.ts';
-import { checkedStepName, listedName, StepError, type Checkpoint, type WithSteps } from '../../core/job/steps.ts';
+import { checkedStepName, type Checkpoint, type WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
 import { PlainSteps } from './plain-steps.ts';
-import { StepHistory } from './step-history.ts';
+import { isMismatch, StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import { StepRetries } from './step-retries.ts';
-import { StepSequence, Suspension, type StepCall } from './step-sequence.ts';
+import { noteSuspension, StepSequence, Suspension, type StepCall } from './step-sequence.ts';
 import { StepTransactions, type AttemptParts } from './step-transactions.ts';
 import { Waits } from './waits.ts';
 import { WorkSteps } from './work-steps.ts';
@@ -33,6 +34,7 @@ export class AttemptSteps {
   readonly #budget: RetryBudget;
   readonly #checkpoints: Checkpoints;
   #plainSteps: PlainSteps | undefined;
+  #entities: StepEntities<unknown> | undefined;
   #retries: StepRetries | undefined;
 
   constructor(run: SteppedAttempt, definition: AnyDefinition & WithSteps, parts: StepParts) {
@@ -71,15 +73,12 @@ export class AttemptSteps {
     // Before the middleware, whose transaction could hold the only connection.
     if (this.#run.attempt.attempt > 1) {
       await this.#checkpoints.load();
+      await this.#waitingOnMismatch(async () => this.#history.refuseUnlisted());
+      this.#sequence.throwUnlessComplete();
     }
 
     try {
-      const value = await throughMiddleware(() => {
-        return this.#sequence.around(() => {
-          this.#history.refuseUnlisted();
-          return handler();
-        });
-      });
+      const value = await throughMiddleware(() => this.#sequence.around(handler));
       this.#sequence.throwUnlessComplete();
 
       return value;
@@ -87,9 +86,21 @@ export class AttemptSteps {
       await this.#retries?.reopenUnhandled(error);
       throw error;
     } finally {
+      if (this.isSuspended) await this.#releaseConnections();
       // After the middleware, which may flush.
       await this.#plainSteps?.end();
     }
+  }
+
+  /**
+   * Call if the schema rejects the payload. It was valid when the job began, so the deployed schema is at fault.
+   *
+   * @throws SnoozeError if the job has stored steps
+   */
+  async waitIfBegun(error: unknown): Promise<void> {
+    await this.#checkpoints.load();
+    if (this.#history.hasBegun) this.#waitForOtherCode(error);
+    this.#sequence.throwUnlessComplete();
   }
 
   /** Names the step in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
@@ -122,9 +133,11 @@ export class AttemptSteps {
     const shared = { ...this.#parts, ...own, run: this.#run, lazy, entities };
     const parts = { ...shared, plainSteps: (this.#plainSteps = new PlainSteps(shared)) };
     const transactions = new StepTransactions(parts);
-    this.#retries = new StepRetries(parts, this.#run.attempt.retryPolicy ?? this.#definition.retryPolicy);
+    const policy = this.#run.attempt.retryPolicy ?? this.#definition.retryPolicy;
+    this.#retries = new StepRetries(parts, policy);
+    this.#entities = entities;
     const steps = new WorkSteps(parts, transactions, this.#retries);
-    const waits = new Waits(parts);
+    const waits = new Waits(parts, policy !== false);
     const call = (method: string, is: StepCall['is'], name: string, step: () => Promise<Checkpoint | Suspension>) => {
       return this.#call({ method, is, name, startedAt: this.#parts.store.steps.nextTime() }, lazy, step);
     };
@@ -167,36 +180,53 @@ export class AttemptSteps {
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
     this.#retries!.stepCalled();
 
-    return this.#sequence.call<never>(call, async () => {
-      checkName(call.name);
-      // A transaction may hold the only connection, and a step needs one of its own.
-      this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
-      const step = await run();
-      if (step instanceof Suspension) {
-        return step;
-      }
+    return this.#sequence.call<never>(call, () =>
+      this.#waitingOnMismatch(async () => {
+        checkName(call.name);
+        // A transaction may hold the only connection, and a step needs one of its own.
+        this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
+        const step = await run();
+        if (step instanceof Suspension) {
+          return step;
+        }
 
-      const value = step.isFailure ? undefined : this.#valueOf(step);
-      return () => {
-        if (step.isFailure) throw this.#retries!.errorOf(step);
-        return value as never;
-      };
+        const value = step.isFailure ? undefined : this.#valueOf(step);
+        return () => {
+          if (step.isFailure) throw this.#retries!.errorOf(step);
+          return value as never;
+        };
+      }),
+    );
+  }
+
+  #valueOf(step: Checkpoint): unknown {
+    if (step.kind !== 'signal') {
+      return storedValue(step.value);
+    }
+
+    return step.value === null ? null : { value: this.#history.signalValueOf(step) };
+  }
+
+  #waitingOnMismatch<T>(work: () => Promise<T>): Promise<T | Suspension> {
+    return work().catch((error: unknown) => {
+      if (!isMismatch(error)) throw error;
+      return this.#waitForOtherCode(error);
     });
   }
 
-  #valueOf({ name, kind, value }: Checkpoint): unknown {
-    if (kind !== 'signal') {
-      return storedValue(value);
-    }
+  #waitForOtherCode(error: unknown): Suspension {
+    const until = this.#parts.unknownWorkflows.postpone(this.#run.attempt, error);
+    noteSuspension(this.#run, 'Waiting for a release that knows this workflow.', error);
 
-    const schema = this.#definition.signals[listedName(name)];
-    try {
-      return value === null ? null : { value: parsePayload(value, schema === true ? undefined : schema) };
-    } catch (error) {
-      const why = (error as Error).message.replace('The stored payload', 'Its stored value').replace(/\.$/, '');
-      throw new StepError(
-        name,
-        `The signal "${name}" can't be read. ${why}. Keep its schema compatible with sent values.`,
+    return this.#sequence.suspend(new Suspension(until, 'interruption'));
+  }
+
+  async #releaseConnections(): Promise<void> {
+    if (await this.#entities!.releaseConnections()) {
+      this.#parts.logger.warn(
+        { event: 'open_transaction', ...attemptFields(this.#run.attempt) },
+        'a job was suspended in a transaction that its handler had begun, so the transaction is rolled back; ' +
+          'use `job.transactionalStep()`',
       );
     }
   }

@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { byteLength } from '../../core/basics/text.ts';
+import { parsePayload } from '../../core/job/payload.ts';
 import {
   listedName,
   maxSteps,
@@ -8,10 +9,18 @@ import {
   StepError,
   type Checkpoint,
   type StepKind,
+  type StoredStep,
   type WithSteps,
 } from '../../core/job/steps.ts';
 
 const limitAdvice = 'Use `job.iterate()` or a batch for many items, or continue in a follow-up job.';
+
+/** The job's stored steps don't fit the deployed definition, so the job waits for other code. */
+class StepMismatchError extends StepError {}
+
+export function isMismatch(error: unknown): boolean {
+  return error instanceof StepMismatchError;
+}
 
 /** The steps of a job as one attempt knows them. Checks their names, kinds and limits. */
 export class StepHistory {
@@ -19,17 +28,22 @@ export class StepHistory {
   readonly #stored = new Map<string, Checkpoint>();
   /** The steps that are stored or have begun, except unread signals. */
   readonly #kinds = new Map<string, StepKind>();
+  readonly #loaded = new Set<string>();
   readonly #called = new Set<string>();
   readonly #bytesByName = new Map<string, number>();
   #bytes = 0;
+  #last: string | undefined;
 
   constructor(definition: WithSteps) {
     this.#definition = definition;
   }
 
-  load(steps: readonly Checkpoint[]): void {
+  load(steps: readonly StoredStep[]): void {
+    const effective = steps.filter(({ state, isFailure }) => state === 'done' || (state === 'open' && !isFailure));
+    this.#last = effective.toSorted((a, b) => a.updatedAt - b.updatedAt).at(-1)?.name;
     for (const step of steps) {
       this.record(step);
+      this.#loaded.add(step.name);
       if (step.state !== 'sent') {
         this.#kinds.set(step.name, step.kind);
         this.#count(step);
@@ -37,15 +51,36 @@ export class StepHistory {
     }
   }
 
+  /** Whether an attempt has stored anything. */
+  get hasBegun(): boolean {
+    return this.#kinds.size > 0;
+  }
+
+  /** Whether the job has completed or begun nothing since this step. */
+  isLast(name: string): boolean {
+    return this.#last === name;
+  }
+
+  /** Returns the value of a signal as its schema outputs it. @throws StepMismatchError */
+  signalValueOf({ name, value }: Checkpoint): unknown {
+    const schema = this.#definition.signals[listedName(name)];
+    try {
+      return parsePayload(value!, schema === true ? undefined : schema);
+    } catch (error) {
+      const why = (error as Error).message.replace('The stored payload', 'Its stored value').replace(/\.$/, '');
+      throw new StepMismatchError(name, `The signal "${name}" can't be read. ${why}.`);
+    }
+  }
+
   record(step: Checkpoint): void {
     this.#stored.set(step.name, step);
   }
 
-  /** @throws StepError if a stored step isn't listed: it may have been renamed, and would run again */
+  /** @throws StepMismatchError if a stored step isn't listed: it may have been renamed, and would run again */
   refuseUnlisted(): void {
     const name = [...this.#kinds.keys()].find(each => !this.#listsStep(each) && !this.#listsSignal(each));
     if (name !== undefined) {
-      throw new StepError(
+      throw new StepMismatchError(
         name,
         `The job has the stored step "${name}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
           '`steps` while such jobs exist, or give the changed definition a new `version`.',
@@ -73,7 +108,9 @@ export class StepHistory {
     const stored = this.#stored.get(name);
     const known = this.#kinds.get(name) ?? stored?.kind ?? kind;
     if (known !== kind) {
-      throw otherKindError(name, known, kind);
+      const error = otherKindError(name, known, kind);
+      // Two uses in one attempt are the handler's mistake. Otherwise another release has stored the step.
+      throw this.#loaded.has(name) && !this.#called.has(name) ? new StepMismatchError(name, error.message) : error;
     }
     if (!this.#kinds.has(name) && this.#kinds.size >= maxSteps) {
       throw new PermanentError(`The step "${name}" exceeds the limit of 1,000 steps per job. ${limitAdvice}`);

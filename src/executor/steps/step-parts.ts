@@ -3,21 +3,24 @@ import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
+import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Stage, StepEnvironment } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobsTelemetry } from '../../core/telemetry/telemetry.ts';
+import type { UnknownWorkflows } from './unknown-workflows.ts';
 
 /** What the steps of all attempts of an executor share. */
 export interface StepParts {
-  readonly store: Pick<JobStore, 'status'> & StoresSteps;
+  readonly store: Pick<JobStore, 'status'> & Pick<JobQueries, 'attempts'> & StoresSteps;
   readonly environment: ExecutorEnvironment<unknown> & StepEnvironment<unknown>;
   readonly stage: Stage;
   readonly clock: Clock;
   readonly random: () => number;
   readonly events: Pick<EventStream, 'emit' | 'isHeard'>;
   readonly logger: Logger;
+  readonly unknownWorkflows: UnknownWorkflows;
   readonly telemetry?: JobsTelemetry | undefined;
   /** Aborted when the executor begins to stop. */
   readonly stopping?: AbortSignal | undefined;
@@ -28,6 +31,7 @@ export interface SteppedAttempt {
   readonly attempt: Attempt;
   readonly ref: AttemptRef;
   readonly signal: AbortSignal;
+  readonly progress: { report(percent: number, message?: string): void };
   readonly isSignalUsed: boolean;
   readonly isOver: boolean;
   readonly isCompleting: boolean;

@@ -1,6 +1,7 @@
 import { AmbientTransactionError, AttemptSettledError } from '../../core/basics/errors.ts';
 import { ResultInvalidError, SnoozeError } from '../../core/basics/handler-errors.ts';
 import { dateOf, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import { shortened, storable } from '../../core/basics/text.ts';
 import { StepError } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
@@ -25,6 +26,11 @@ export class Suspension {
     this.until = until;
     this.reason = reason;
   }
+}
+
+/** Tells operators why the job waits. A snooze has no error, so this becomes the attempt's progress message. */
+export function noteSuspension(run: SteppedAttempt, summary: string, error: unknown): void {
+  run.progress.report(0, storable(shortened(`${summary} ${(error as Error).message}`, 250)));
 }
 
 /** Ends a callback whose step must run again in the next attempt. */

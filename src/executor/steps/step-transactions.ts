@@ -27,10 +27,15 @@ export class StepTransactions {
   readonly #parts: AttemptParts;
   #hasWarned = false;
   #lastTurn: Promise<unknown> = Promise.resolve();
-  #open: { readonly call: StepCall | undefined; readonly members: StagedMembers } | null = null;
+  #open: { readonly call: StepCall | undefined; readonly members: StagedMembers; idBytes: number } | null = null;
 
   constructor(parts: AttemptParts) {
     this.#parts = parts;
+  }
+
+  /** The size of the ids that the calling step has staged. It may return them on top of the limit for a value. */
+  get stagedIdBytes(): number {
+    return this.#open !== null && this.#open.call === this.#parts.sequence.enclosing ? this.#open.idBytes : 0;
   }
 
   /**
@@ -91,7 +96,9 @@ export class StepTransactions {
     const stage = async () => {
       checkedStepName('name', name);
       if (open === null) throw outsideStepError(name);
-      return open.members.stage(em, name, submissions);
+      const ids = await open.members.stage(em, name, submissions);
+      open.idBytes += JSON.stringify(ids).length;
+      return ids;
     };
 
     const result = stage();
@@ -115,7 +122,7 @@ export class StepTransactions {
   async #work(em: unknown, work: (em: unknown) => Promise<Checkpoint>) {
     const { run, sequence, history } = this.#parts;
     const members = new StagedMembers(run.ref, em, history, this.#parts);
-    this.#open = { call: sequence.enclosing, members };
+    this.#open = { call: sequence.enclosing, members, idBytes: 0 };
 
     const step = await work(em).finally(() => (this.#open = null));
     await members.staged();

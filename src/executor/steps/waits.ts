@@ -3,20 +3,31 @@ import { delayInMs, type Duration } from '../../core/basics/duration.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { instantOf, latestInstant, microsOfMs, type Micros } from '../../core/basics/clock.ts';
-import type { Checkpoint } from '../../core/job/steps.ts';
+import type { FailureReason } from '../../core/job/states.ts';
+import { uncheckedSignal, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
 import { newBatch } from './staged-members.ts';
-import { Suspension } from './step-sequence.ts';
+import { noteSuspension, Suspension } from './step-sequence.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
 type WaitOptions = { readonly timeout: Duration | Date };
 type Wait = Checkpoint & { readonly deadline: Micros };
 
+/** The reasons of an attempt after which only an operator starts another. */
+const finalReasons: ReadonlyArray<FailureReason | null> = [
+  'permanent_error',
+  'attempts_exhausted',
+  'retry_lifetime_expired',
+  'result_invalid',
+];
+
 /** Implements `job.sleep()`, `job.waitForSignal()` and `job.waitForBatch()`. */
 export class Waits {
   readonly #parts: AttemptParts;
+  readonly #hasRetries: boolean;
 
-  constructor(parts: AttemptParts) {
+  constructor(parts: AttemptParts, hasRetries: boolean) {
+    this.#hasRetries = hasRetries;
     this.#parts = parts;
   }
 
@@ -40,7 +51,7 @@ export class Waits {
   async forSignal(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
     const { history, checkpoints } = this.#parts;
     const deadline = this.#deadlineOf('timeout', timeoutOf(options));
-    const stored = history.begin(name, 'signal');
+    const stored = await this.#withoutRejected(history.begin(name, 'signal'));
     if (stored?.state === 'done') {
       return stored;
     }
@@ -66,7 +77,7 @@ export class Waits {
     const { history, checkpoints, run } = this.#parts;
     const { scope } = run.ref;
     const deadline = this.#deadlineOf('timeout', timeoutOf(options));
-    const stored = history.begin(name, 'batch');
+    const stored = await this.#reopenedAfterRetry(history.begin(name, 'batch'));
     if (stored?.state === 'done') {
       return stored;
     }
@@ -92,6 +103,45 @@ export class Waits {
     });
   }
 
+  /** An owner that failed right after its batch counts again when an operator retries it, who has probably retried the members. */
+  async #reopenedAfterRetry(batch: Checkpoint | undefined): Promise<Checkpoint | undefined> {
+    const { history, checkpoints, store, run } = this.#parts;
+    if (
+      batch?.state !== 'done' ||
+      !history.isLast(batch.name) ||
+      (JSON.parse(batch.value!) as BatchCounts).succeeded === batch.total
+    ) {
+      return batch;
+    }
+
+    const attempts = await checkpoints.persistently(() => store.attempts(run.ref));
+    const previous = attempts.find(({ attempt }) => attempt === run.attempt.attempt - 1);
+    const wasFinal =
+      previous?.state === 'failed' && (!this.#hasRetries || finalReasons.includes(previous.failureReason));
+
+    return wasFinal ? this.#write({ ...batch, state: 'open', value: null, deadline: null }, 'done') : batch;
+  }
+
+  /** Reopens the wait if the schema rejects a value that was sent without the definition. */
+  async #withoutRejected(signal: Checkpoint | undefined): Promise<Checkpoint | undefined> {
+    const { history, logger, run } = this.#parts;
+    if (signal?.state !== 'sent' || signal.total !== uncheckedSignal) {
+      return signal;
+    }
+
+    try {
+      history.signalValueOf(signal);
+      return signal;
+    } catch (error) {
+      logger.warn(
+        { event: 'signal_rejected', ...attemptFields(run.attempt), step: signal.name, error },
+        "a job has discarded an operator's signal that doesn't match its schema, and keeps waiting",
+      );
+      noteSuspension(run, 'A signal was rejected.', error);
+      return this.#write({ ...signal, state: 'open', value: null, total: 0 }, 'sent');
+    }
+  }
+
   /** The first call fixes the deadline. */
   #begin(step: Checkpoint, deadline: Micros): Wait {
     this.#parts.sequence.throwIfAborted();
@@ -110,17 +160,20 @@ export class Waits {
   }
 
   /** Reads the signal that has kept the wait from being written. */
-  async #receive(wait: Wait): Promise<Checkpoint> {
+  async #receive(wait: Wait): Promise<Checkpoint | Suspension> {
     const { checkpoints } = this.#parts;
     const stored = await checkpoints.read(wait.name);
     if (stored?.state !== 'sent') {
       throw await checkpoints.refusalOf(wait);
     }
+    if ((await this.#withoutRejected(stored)) !== stored) {
+      return new Suspension(this.#parts.clock.now());
+    }
 
     return this.#write({ ...stored, state: 'done' }, 'sent');
   }
 
-  async #write(step: Checkpoint, from?: 'sent'): Promise<Checkpoint> {
+  async #write(step: Checkpoint, from?: Checkpoint['state']): Promise<Checkpoint> {
     const { checkpoints, history } = this.#parts;
     if (!(await checkpoints.write(step, from))) {
       throw await checkpoints.refusalOf(step);

@@ -4,8 +4,8 @@ import type { StepOptions } from '../../core/attempts/step-methods.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
 import { PermanentError, ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import { attemptFields } from '../../core/events/events.ts';
-import { jsonTextWithoutEntities, payloadText } from '../../core/job/payload.ts';
-import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
+import { jsonText, jsonTextWithoutEntities, refuseLost } from '../../core/job/payload.ts';
+import { listedName, maxStepValueBytes, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
 import type { StepRetries } from './step-retries.ts';
 import { Suspension } from './step-sequence.ts';
@@ -117,7 +117,7 @@ export class WorkSteps {
   async #doneStep(name: string, failure: Checkpoint | undefined, work: () => unknown): Promise<Checkpoint> {
     const startedAt = this.#parts.store.steps.nextTime();
     const returned = await work();
-    const value = stepValueText(name, returned);
+    const value = stepValueText(name, returned, this.#transactions.stagedIdBytes);
 
     return this.#warnOfLostValue(
       { ...openStep(name, 'step'), state: 'done', value, total: failure?.total ?? 0, startedAt },
@@ -131,7 +131,8 @@ export class WorkSteps {
     const name = listedName(step.name);
     try {
       // A Map, a Set and their like become an object.
-      if (value != null && step.value?.includes('{') && !this.#withLostValues.has(name)) payloadText(value);
+      if (value != null && step.value?.includes('{') && !this.#withLostValues.has(name))
+        jsonText(value, maxStepValueBytes, refuseLost);
     } catch (error) {
       this.#withLostValues.add(name);
       logger.warn(
@@ -206,9 +207,9 @@ function checkCallback(option: string, callback: unknown): void {
 }
 
 /** Serializes the value of a step; null for `undefined`. @throws ResultInvalidError */
-function stepValueText(name: string, value: unknown): string | null {
+function stepValueText(name: string, value: unknown, extraBytes = 0): string | null {
   try {
-    return value === undefined ? null : jsonTextWithoutEntities(value);
+    return value === undefined ? null : jsonTextWithoutEntities(value, extraBytes);
   } catch (error) {
     const rule = error instanceof InvalidSubmissionError ? error.rule : 'be JSON-serializable';
     throw new ResultInvalidError(

@@ -318,17 +318,33 @@ export class KeyCapacities {
     return load;
   }
 
-  /** The job that holds the key if that is ordered: its oldest one that is unfinished or interrupted. */
+  /** The job that holds the key if that is ordered: a suspended workflow, or else its oldest one that is unfinished or interrupted. */
   firstOf(key: string): StoredJob | undefined {
     this.#first ??= new Map(
       holdingStates
         .flatMap(state => this.#database.jobs.inState(state))
         .filter(job => job.limitKey !== undefined)
         .sort((a, b) => b.createdAt - a.createdAt || (keyOf(a) < keyOf(b) ? 1 : -1))
-        .map(job => [job.limitKey!, job]),
+        .map(job => ({ job, rank: Number(this.#isSuspendedHolder(job)) }))
+        .sort((a, b) => a.rank - b.rank)
+        .map(({ job }) => [job.limitKey!, job]),
     );
 
     return this.#first.get(key);
+  }
+
+  /** See `ofSuspendedHolder` in the SQL store. */
+  #isSuspendedHolder(job: StoredJob): boolean {
+    const { attempts, steps, starts } = this.#database;
+    const last = job.attemptCount > 0 ? attempts.get(attemptKeyOf({ ...job, attempt: job.attemptCount })) : undefined;
+
+    return (
+      last !== undefined &&
+      (job.state === 'queued' || job.state === 'interrupted') &&
+      (last.state === 'snoozed' || job.failureReason !== null) &&
+      steps.of(job).some(({ state }) => state !== 'sent') &&
+      starts.of(job.limitKey!).every(startedAt => startedAt <= last.startedAt)
+    );
   }
 
   #count(key: string, rate: Limit['rate']): KeyLoad {

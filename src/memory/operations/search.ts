@@ -73,6 +73,7 @@ export function matcherOf(database: MemoryDatabase, filter: JobFilter): (job: St
     isFinishedInTime(job.finishedAt) &&
     (filter.dueAfter === undefined || job.nextRunAt > microsOf(filter.dueAfter)) &&
     (filter.hasFailed === undefined || filter.hasFailed === job.failureCount > 0) &&
+    (filter.waitsForSignal === undefined || filter.waitsForSignal === waitsForSignal(database, job)) &&
     (ids?.includes(job.id) ?? true) &&
     job.id.startsWith(idPrefix) &&
     Object.entries(metadata).every(([label, value]) => job.metadata[label] === value) &&
@@ -124,4 +125,13 @@ export function dependencyGraphOf(jobs: JobTable, key: JobKey, limit: number): J
   });
 
   return { jobs: shown.map(snapshotOf), edges, isMore: members.size > limit };
+}
+
+function waitsForSignal({ steps }: MemoryDatabase, job: StoredJob): boolean {
+  return (
+    job.state === 'queued' &&
+    steps
+      .of(job)
+      .some(({ kind, state, deadline }) => kind === 'signal' && state === 'open' && deadline === job.nextRunAt)
+  );
 }

@@ -3,6 +3,7 @@ import type { Limit } from '../../../core/job/limit.ts';
 import type { LaneKey, LanePosition, Start } from '../dialect.ts';
 import { hasState } from '../conditions.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
+import { ofSuspendedHolder } from '../steps.ts';
 import type { Tables } from '../tables.ts';
 import type { KeyClaim, KeyedLane, KeyFragments, KeyScan, SweptLane } from './key-statements.ts';
 import { andSuspicionAtMost, isStartable, queueMayStart } from './conditions.ts';
@@ -107,11 +108,21 @@ function startsInPeriod(t: Tables, now: Micros): Statement {
   `;
 }
 
+/** A value of the only job `j` of the ordered key `l` that may start: a suspended workflow, or else the oldest. */
+function ofFirstJob(t: Tables, lanes: ReadonlyArray<{ readonly lane: KeyedLane }>, value: Statement): Statement {
+  if (!lanes.some(({ lane }) => lane.limit.readsSteps)) {
+    return ofOldestJob(t, value);
+  }
+
+  const ofHolder = (wanted: Statement) => ofSuspendedHolder(t, sql`l.limit_key`, wanted);
+  return sql`case when ${ofHolder(sql`1`)} is null then ${ofOldestJob(t, value)} else ${ofHolder(value)} end`;
+}
+
 /**
- * A value of the only job `j` of the ordered key `l` that may start: the oldest that is unfinished or interrupted. Keys
+ * A value of the oldest job `j` of the key `l` that is unfinished or interrupted. Keys
  * are compared with `>=`: with `=`, PostgreSQL may search `durable_job_listing` for a frequent key, past all finished jobs.
  */
-function ofFirstJob(t: Tables, value: Statement): Statement {
+function ofOldestJob(t: Tables, value: Statement): Statement {
   return sql`(
     select case when j.limit_key = l.limit_key then ${value} end
     from ${t.job} j
@@ -205,7 +216,7 @@ export function scanKeys(t: Tables, dialect: KeyFragments, scan: KeyScan): State
       select l.*, case when l.due_at <= ${now} then ${keyRoom(t, dialect, scan.now)} end as room from keys l
     )
     select 'key' as kind, l.lane, l.limit_key, l.step as n, l.due_at, l.room, l.has_row, l.max_starts is not null as has_rate,
-      case when l.is_paused then null when l.is_ordered then ${ofFirstJob(t, sql`case when ${isInLane} and j.state = 'queued' then j.next_run_at end`)} else l.due_at end as ready_at,
+      case when l.is_paused then null when l.is_ordered then ${ofFirstJob(t, scan.lanes, sql`case when ${isInLane} and j.state = 'queued' then j.next_run_at end`)} else l.due_at end as ready_at,
       case when l.is_paused then null when l.room <= 0 then ${freePlaces(t)} <= 0 else false end as is_full,
       case when l.room <= 0 then ${nextStartAt(t, scan.now)} end as next_start_at
     from rooms l
@@ -292,7 +303,7 @@ export function jobsInTurns(t: Tables, dialect: KeyFragments, claim: KeyClaim, i
     from keys l ${dialect.joinJobs(t, { where, orderBy: sql`j.next_run_at, j.created_at`, limit, atMost: Math.max(limit, 500), locks: true })}
   `;
   const firstOfOrdered = sql`
-    j.${rowId} = case when l.is_ordered and l.room > 0 then ${ofFirstJob(t, sql`j.${rowId}`)} end
+    j.${rowId} = case when l.is_ordered and l.room > 0 then ${ofFirstJob(t, keys, sql`j.${rowId}`)} end
     and (${isInLane} and j.state = 'queued' and ${isDue}) is true
   `;
   const dueLongest = sql`
@@ -366,7 +377,7 @@ export function keyRuleOf(t: Tables, dialect: KeyFragments, start: Start): { may
   const anyLane = { queue: '', name: '', version: '', priority: 0 };
   const row = { ...laneRow(anyLane, lockedKey.limit), limit_key: lockedKey.key };
   const limits = sql`(${effectiveLimits(t, dialect.rows([row], { ...laneTypes, limit_key: 'varchar' }))}) l`;
-  const isFirst = ofFirstJob(t, sql`j.scope_hash = ${scopeHash} and j.id = ${id}`);
+  const isFirst = ofOldestJob(t, sql`j.scope_hash = ${scopeHash} and j.id = ${id}`);
 
   return {
     mayStart: sql`(limit_key = ${lockedKey.key}) is true and exists (

@@ -224,7 +224,7 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
       ? sql`and j.state = ${prunable.state} and j.finished_at < ${prunable.before}`
       : oneOf(sql`j.state`, prunable.states);
   const lock = sql`
-    select j.scope_hash, j.id, j.state, j.limit_key, j.created_at from ${t.job} j ${byPrimaryKey}
+    select j.scope_hash, j.id, j.state, j.limit_key, j.created_at, j.finished_at from ${t.job} j ${byPrimaryKey}
     where ${isOneOfJobs(jobKeysOf(found))} ${isStillFinished} ${prunable.condition ?? sql``}
     for update skip locked
   `;

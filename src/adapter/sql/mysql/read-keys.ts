@@ -6,12 +6,13 @@ import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '.
 import type { LaneKey, LanePosition } from '../claims/conditions.ts';
 import { numberOrNull } from '../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { ofSuspendedHolder } from '../steps.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, jsonTable } from './fragments.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
-/** The job that holds an ordered key: its oldest that is unfinished or interrupted. */
+/** The job that holds an ordered key: a suspended workflow, or else its oldest that is unfinished or interrupted. */
 type FirstJob = LaneKey & Row & { readonly next_run_at: Micros; readonly created_at: Micros };
 
 interface AskedKey {
@@ -42,9 +43,15 @@ export function oldestIn(t: Tables, state: string, value: Raw): Statement {
 }
 
 /** A row for each key, in order: its settings, `running`, `due_at` of its first job in the lane, and `firstJobOf`'s columns. */
-export function readKeys(t: Tables, keys: ReadonlyArray<Omit<AskedKey, 'limit'>>, withFirst: boolean): Statement {
+export function readKeys(
+  t: Tables,
+  keys: ReadonlyArray<Omit<AskedKey, 'limit'>>,
+  withFirst: boolean,
+  readsSteps = false,
+): Statement {
   const rows = keys.map(({ key, lane }, n) => [n, key, lane?.queue, lane?.name, lane?.version, lane?.priority ?? 0]);
   const firsts = holdingStates.map(state => sql`, ${oldestIn(t, state, asFirstJob)} as first_${new Raw(state)}`);
+  if (readsSteps) firsts.push(sql`, ${ofSuspendedHolder(t, sql`k.limit_key`, sql`${asFirstJob}`)} as suspended`);
 
   return sql`
     select o.limit_key is not null as has_row, o.paused, o.max_running, o.max_starts, o.period_ms, o.changed_by, o.updated_at, (
@@ -62,6 +69,10 @@ export function readKeys(t: Tables, keys: ReadonlyArray<Omit<AskedKey, 'limit'>>
 }
 
 export function firstJobOf(row: Row): FirstJob | null {
+  if (typeof row.suspended === 'string') {
+    return JSON.parse(row.suspended) as FirstJob;
+  }
+
   const jobs = holdingStates.map(state => JSON.parse((row[`first_${state}`] ?? 'null') as string) as FirstJob | null);
   const byAge = (a: FirstJob, b: FirstJob) => a.created_at - b.created_at || (a.row_id! < b.row_id! ? -1 : 1);
 
@@ -74,7 +85,17 @@ export function firstJobOf(row: Row): FirstJob | null {
  */
 export async function readRooms(run: Run, t: Tables, keys: readonly AskedKey[], now: Micros): Promise<KeyRoom[]> {
   const hasOrdered = keys.some(({ limit }) => limit.ordered);
-  const rows = keys.length === 0 ? [] : await run(readKeys(t, keys, hasOrdered));
+  const rows =
+    keys.length === 0
+      ? []
+      : await run(
+          readKeys(
+            t,
+            keys,
+            hasOrdered,
+            keys.some(({ limit }) => limit.readsSteps),
+          ),
+        );
   const limited = keys.map(({ key, limit }, index) => {
     return { key, limit: isRealKey(key) ? withOverrides(limit, rows[index]!) : noLimit };
   });

@@ -246,7 +246,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
     )
     delete from ${t.job} j using prunable x
     where ${hasKey('j', 'x')}
-    returning j.scope_hash, j.id, j.state, j.limit_key
+    returning j.scope_hash, j.id, j.state, j.limit_key, j.finished_at
   `;
 }
 

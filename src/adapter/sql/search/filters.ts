@@ -40,6 +40,9 @@ export function matching(t: Tables, filter: JobFilter, search: TextFunctions & B
     finishedBefore === undefined ? sql`` : sql`and finished_at < ${microsOf(finishedBefore)}`,
     dueAfter === undefined ? sql`` : sql`and next_run_at > ${microsOf(dueAfter)}`,
     hasFailed === undefined ? sql`` : hasFailed ? sql`and failure_count > 0` : sql`and failure_count = 0`,
+    filter.waitsForSignal === undefined
+      ? sql``
+      : sql`and ${filter.waitsForSignal ? sql`` : sql`not`} ${waitsForSignal(t)}`,
     oneOf(sql`id`, ids),
     idPrefix === undefined ? sql`` : sql`and substr(id, 1, ${idPrefix.length}) = ${idPrefix}`,
     hasLabels(filter, search.positionOf),
@@ -101,4 +104,16 @@ export interface BatchLookups {
 export function isInBatchOf(t: Tables, dependenciesBy: DependenciesBy, ownerId: string): Statement {
   const isMember = hasOwner(t, dependenciesBy, { scopeHash: 'm.hash', id: 'm.member_id' }, sql`o.id = ${ownerId}`);
   return sql`(select ${isMember} from (select scope_hash as hash, id as member_id) m)`;
+}
+
+/** The derived table renames the step's columns, which would hide those of the job. */
+function waitsForSignal(t: Tables): Statement {
+  return sql`(state = 'queued' and attempt_count > 0 and (
+    select 1
+    from (
+      select scope_hash as job_hash, job_id, job_created_at, deadline from ${t.step} where kind = 'signal' and state = 'open'
+    ) w
+    where w.job_hash = scope_hash and w.job_id = id and w.job_created_at = created_at and w.deadline = next_run_at
+    limit 1
+  ) is not null)`;
 }

@@ -112,7 +112,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
     with prunable as (${prunableJobs(t, prunable, dependenciesBy)})
     delete from ${t.job}
     where (scope_hash, id) in (select scope_hash, id from prunable)
-    returning scope_hash, id, state, limit_key ${prunable.ignoresSteps ? sql`` : sql`, created_at, ${hasSteps} as has_steps`}
+    returning scope_hash, id, state, limit_key, finished_at ${prunable.ignoresSteps ? sql`` : sql`, created_at, ${hasSteps} as has_steps`}
   `;
 }
 

@@ -20,6 +20,7 @@ const actionsByView: Readonly<Record<JobViewName, readonly BulkName[]>> = {
   waiting: ['bulk-cancel'],
   scheduled: ['bulk-cancel'],
   retrying: ['bulk-cancel'],
+  signals: [],
   running: ['bulk-cancel'],
   awaiting: ['bulk-cancel'],
   succeeded: ['bulk-purge'],

@@ -34,9 +34,14 @@ export function jobButtons({ access, now }: Context, job: JobDetails, { family, 
     isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
+    access.mayDo('signal') && signalForm(access, why, steps),
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
     isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
+    access.mayDo('cancel-workflow') &&
+      steps.all.some(({ kind }) => kind === 'batch') &&
+      (state !== 'succeeded' || pendingMembers(steps.all) > 0) &&
+      cancelWorkflowForm(access),
     isOffered('purge') && purgeForm(access),
   ];
 }
@@ -61,7 +66,7 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
       className: 'stack',
       content: html` ${children > 0 && checkbox('children', 'yes', `Include the ${others} cancelled as a result`, true)}
         ${left > 0 && checkbox('budget', 'rest', `Use only the ${left} remaining ${left === 1 ? 'attempt' : 'attempts'}`)}
-        ${steps.all.length > 0 && redoFields(job, steps)}
+        ${steps.all.some(({ isStored }) => isStored) && redoFields(job, { ...steps, shown: steps.shown.filter(({ isStored }) => isStored) })}
         <button class="button primary">Retry</button>`,
     }),
   );
@@ -98,6 +103,41 @@ function markSucceededForm(access: Context['access']): Html {
       content: html`<p>Do this only if you have verified that the work was completed. The job can never run again.</p>
         <button class="button danger">Mark as succeeded</button>`,
     }),
+  );
+}
+
+function signalForm(access: Context['access'], why: JobFacts['why'], { all, redactor }: StepList): Content {
+  const step = awaitedStep(why, all);
+  const input = html`<textarea name="value" rows="3" spellcheck="false"></textarea>`;
+
+  return (
+    step?.kind === 'signal' &&
+    dropdown(
+      'Send signal…',
+      'primary',
+      actionForm({
+        access,
+        action: 'signal',
+        className: 'stack',
+        fields: { step: all.indexOf(step) + 1, since: step.createdAt.getTime() },
+        content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
+          ${field({ label: 'Value', hint: 'JSON, such as {"isApproved": true}. Leave it empty for null', input })}
+          <button class="button primary">Send signal</button>`,
+      }),
+    )
+  );
+}
+
+function cancelWorkflowForm(access: Context['access']): Html {
+  const content = html`<p>
+      Cancels this job and every unfinished member of its batches, including nested ones. Completed work isn’t undone.
+    </p>
+    <button class="button danger">Cancel workflow</button>`;
+
+  return dropdown(
+    'Cancel workflow…',
+    'plain',
+    actionForm({ access, action: 'cancel-workflow', className: 'stack', content }),
   );
 }
 

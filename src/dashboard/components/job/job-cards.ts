@@ -187,7 +187,7 @@ export function jobProperties(
       ['Definition', html`<a href="${linkTo({ page: 'jobs', name })}">${untrustedText(name)}</a> <span class="quiet">version ${untrustedText(version)}</span>`],
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
-      ['Attempts', `${job.attemptCount} of ${job.attemptLimit}`],
+      ['Attempts', job.attemptLimit > job.maxAttempts ? `${job.attemptCount} started, ${job.attemptLimit - job.attemptCount} left` : `${job.attemptCount} of ${job.attemptLimit}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],
       ['Due', job.state === 'queued' && time(job.nextRunAt)],

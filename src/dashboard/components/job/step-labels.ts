@@ -1,24 +1,28 @@
-import type { BatchCounts, StepSnapshot } from '../../../index.ts';
+import type { BatchCounts, TimelineEntry } from '../../../index.ts';
 import { numberText } from '../elements.ts';
 
 /** A step's kind, named after the handler's call. */
-export function kindText({ kind }: StepSnapshot): string {
+export function kindText({ kind }: TimelineEntry): string {
   return kind === 'cursor' ? 'iteration' : kind;
 }
 
-export function stepStateText({ kind, state, deadline, valueText }: StepSnapshot): string {
-  switch (state) {
+export function stepStateText({ kind, status, deadline, valueText, counts }: TimelineEntry): string {
+  switch (status) {
+    case 'failed':
+    case 'retrying':
+      return status;
     case 'open':
       return deadline === null ? 'started' : 'waiting';
     case 'sent':
       return 'unread';
     case 'done':
+      if (counts !== null && counts.succeeded < counts.total) return 'incomplete';
       return kind === 'signal' && valueText === null ? 'timed out' : 'done';
   }
 }
 
 /** How far an iteration or a batch has come; null for other kinds. */
-export function stepProgressText({ kind, counts, total }: StepSnapshot): string | null {
+export function stepProgressText({ kind, counts, total }: TimelineEntry): string | null {
   if (counts !== null) {
     return countsText(counts);
   }
@@ -33,4 +37,9 @@ function countsText(counts: BatchCounts): string {
     .map(state => `${numberText(counts[state])} ${state}`);
 
   return [`${numberText(counts.succeeded)} of ${numberText(counts.total)} succeeded`, ...others].join(', ');
+}
+
+/** From its first start to its end, including the waits between its attempts; null if it hasn't ended. */
+export function stepDurationMs({ startedAt, endedAt }: TimelineEntry): number | null {
+  return endedAt === null ? null : Math.max(0, endedAt.getTime() - startedAt.getTime());
 }

@@ -1,34 +1,53 @@
-import type { JobDetails, StepSnapshot } from '../../../index.ts';
+import type { JobDetails, TimelineEntry } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { cancelMembersQuery, membersQuery } from '../../queries/job-list.ts';
-import { maxListedValueLength, pendingMembers, stepsPerPage } from '../../queries/job.ts';
+import { failedBatchOf, maxListedValueLength, pendingMembers, stepsPerPage } from '../../queries/job.ts';
 import type { StepRedactor } from '../../redaction/values.ts';
 import { numberText, table } from '../elements.ts';
-import { age, time } from '../time.ts';
+import { age, duration, time } from '../time.ts';
 import { jsonOf } from './job-cards.ts';
-import { kindText, stepProgressText, stepStateText } from './step-labels.ts';
+import { kindText, stepDurationMs, stepProgressText, stepStateText } from './step-labels.ts';
 
 /** A job's steps, and the page of them that the URL selects. */
 export interface StepList {
-  readonly all: readonly StepSnapshot[];
+  readonly all: readonly TimelineEntry[];
   readonly shown: readonly NumberedStep[];
   readonly redactor: StepRedactor;
 }
 
 /** Links and forms identify a step by its number, counted from 1, because its name may contain a secret. */
-interface NumberedStep extends StepSnapshot {
+interface NumberedStep extends TimelineEntry {
   readonly number: number;
 }
 
 /** The query parameter `steps` is the number of the last step shown. By default, that is the newest. */
-export function stepListOf(query: URLSearchParams, all: readonly StepSnapshot[], redactor: StepRedactor): StepList {
+export function stepListOf(query: URLSearchParams, all: readonly TimelineEntry[], redactor: StepRedactor): StepList {
   const asked = Number(query.get('steps'));
   const end = all[asked - 1] === undefined ? all.length : asked;
   const start = Math.max(0, end - stepsPerPage);
 
   return { all, shown: all.slice(start, end).map((step, index) => ({ ...step, number: start + index + 1 })), redactor };
+}
+
+/** What to do about a workflow that has failed or waits to retry a step. */
+export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Content {
+  const failed = all.findLast(({ error }) => error !== null);
+  const nameOf = ({ name }: TimelineEntry) => html`<span class="id">${untrustedText(redactor.name(name))}</span>`;
+  const batch = failedBatchOf(job, all);
+
+  if (batch !== undefined) {
+    return html`<p>Members of the batch ${nameOf(batch)} have failed. Retry those first, and then this job.</p>`;
+  }
+  if (failed?.status === 'retrying') {
+    return html`<p>The step ${nameOf(failed)} has failed, and will be retried.</p>`;
+  }
+  const advice =
+    failed?.state === 'done'
+      ? 'The handler has caught that error, so a retry takes the same branch unless you redo the step.'
+      : 'A retry skips the completed steps, and runs this one again.';
+  return job.state === 'failed' && failed !== undefined && html`<p>The step ${nameOf(failed)} failed. ${advice}</p>`;
 }
 
 export function stepsCard(context: Context, job: JobDetails, steps: StepList): Html {
@@ -43,34 +62,50 @@ export function stepsCard(context: Context, job: JobDetails, steps: StepList): H
       columns: [
         { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(redactor.name(step.name))}</span> <span class="sub">${kindText(step)}</span>` },
         { label: 'State', kind: 'small', cell: step => stateOf(step, now) },
-        { label: 'Recorded', kind: 'small', cell: step => timesOf(step) },
-        { label: 'Value', kind: 'wide', cell: step => [progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
+        { label: 'Started', kind: 'small', cell: step => timesOf(step) },
+        { label: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts > 0 && numberText(attempts) },
+        { label: 'Result', kind: 'wide', cell: step => [errorOf(step, redactor), progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
       ],
     })}
     ${footerOf(context, job, steps)}
   </section>`; // prettier-ignore
 }
 
-function stateOf(step: StepSnapshot, now: Date): Html {
+/** The job state whose colour and shape a step's state borrows. */
+const markers: Readonly<Record<string, string>> = {
+  done: 'succeeded',
+  failed: 'failed',
+  retrying: 'interrupted',
+  incomplete: 'interrupted',
+  'timed out': 'interrupted',
+};
+
+function stateOf(step: TimelineEntry, now: Date): Html {
   const { state, deadline } = step;
   const text = stepStateText(step);
-  const marker = text === 'done' ? 'succeeded' : text === 'timed out' ? 'interrupted' : 'awaiting';
+  const marker = markers[text] ?? 'awaiting';
 
   return html`<span class="state ${marker}">${text}</span>
-    ${state === 'open' && deadline !== null && html`<span class="sub">deadline ${age(deadline, now)}</span>`}`;
+    ${state === 'open' && deadline !== null && html`<span class="sub">${step.status === 'retrying' ? 'next attempt' : 'deadline'} ${age(deadline, now)}</span>`}`;
 }
 
-function timesOf({ createdAt, updatedAt }: StepSnapshot): Html {
-  return html`${time(updatedAt)} ${updatedAt > createdAt && html`<span class="sub">began ${time(createdAt)}</span>`}`;
+function timesOf(step: TimelineEntry): Html {
+  const ms = stepDurationMs(step);
+  return html`${time(step.startedAt)} ${ms !== null && html`<span class="sub">took ${duration(ms)}</span>`}`;
 }
 
-function progressOf(step: StepSnapshot): Content {
+function errorOf({ error }: TimelineEntry, redactor: StepRedactor): Content {
+  const text = error && redactor.text(error);
+  return text && html`<details class="step-error"><summary>${untrustedText(text.split('\n', 1)[0]!.slice(0, 200))}</summary><pre>${untrustedText(text)}</pre></details>`; // prettier-ignore
+}
+
+function progressOf(step: TimelineEntry): Content {
   const { counts } = step;
   const text = stepProgressText(step);
   const bar =
     counts !== null &&
     counts.total > 0 &&
-    html`<progress max="${counts.total}" value="${counts.total - counts.pending}" aria-label="Finished members"></progress>`; // prettier-ignore
+    html`<progress max="${counts.total}" value="${counts.succeeded}" aria-label="Succeeded members"></progress>`; // prettier-ignore
 
   return text !== null && html`${bar}<span class="sub">${text}</span>`;
 }
@@ -100,6 +135,7 @@ function footerOf({ access }: Context, job: JobDetails, { all, shown }: StepList
     first > 1 && button('Earlier steps', linkTo({ page: 'job', scope, id, steps: first - 1 })),
     last < all.length && button('Later steps', linkTo({ page: 'job', scope, id, steps: last + stepsPerPage })),
     all.some(({ kind }) => kind === 'batch') && button('View batch members', linkTo(membersQuery(job))),
+    all.some(({ counts }) => counts?.failed) && button('View failed members', linkTo({ ...membersQuery(job), view: 'failed' })),
     mayCancel && button('Cancel batch members…', linkTo(cancelMembersQuery(job))),
   ]; // prettier-ignore
 

@@ -1,0 +1,101 @@
+import { describeKey, InvalidOptionError, shown } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
+import type { AnyDefinition } from '../core/job/definition.ts';
+import { checkedStepName, type SignalAnswer } from '../core/job/steps.ts';
+import { doneBy, type ActorOption } from './actor.ts';
+import { cancelAll } from './jobs/bulk.ts';
+import type { JobControl } from './jobs/job-control.ts';
+import { listPage } from './jobs/job-lists.ts';
+import { checkedSignal, sendSignal, signalValueText } from './steps.ts';
+import type { ControlStores, WithStores } from './with-stores.ts';
+
+/** An operator's repairs of a workflow. */
+export interface WorkflowControl {
+  /**
+   * Cancels a job, the members of its batches, the members of theirs, and so on. It also does so below jobs that have
+   * finished. It isn't atomic; repeat it after an error.
+   *
+   * @returns `job`: what `cancel()` returns for the job itself. `descendants`: how many others were cancelled, or asked to stop
+   */
+  cancelWorkflow(
+    id: string,
+    options?: ActorOption & { readonly reason?: string },
+  ): Promise<{ readonly job: CancelAnswer; readonly descendants: number }>;
+
+  /**
+   * Like `signal()`, but audited if it has an `actor`. Without `definition`, the job must be waiting for this signal,
+   * and validates the value itself: if the schema rejects it, the job logs `signal_rejected` and keeps waiting.
+   *
+   * @throws InvalidOptionError for an invalid name or value
+   */
+  sendSignal(
+    id: string,
+    name: string,
+    options?: ActorOption & { readonly value?: unknown; readonly definition?: AnyDefinition | undefined },
+  ): Promise<SignalAnswer>;
+}
+
+export function workflowControlOf(control: JobControl, withStores: WithStores): WorkflowControl {
+  const { scope } = control;
+
+  return {
+    cancelWorkflow: async (id, options = {}) => {
+      const job = await control.cancel(id, checkKnown(options, ['actor', 'reason']));
+      const descendants = await withStores('cancelWorkflow()', stores =>
+        cancelDescendants(stores, { scope, id }, options),
+      );
+
+      return Object.freeze({ job, descendants });
+    },
+    sendSignal: (id, name, options = {}) => {
+      return withStores('sendSignal()', async ({ jobs, events }) => {
+        const { value = null, definition, ...by } = checkKnown(options, ['actor', 'value', 'definition']);
+        const signal = {
+          ...doneBy(by),
+          ...(definition
+            ? checkedSignal(definition, name, value)
+            : { name: checkedStepName('name', name), value: signalValueText(name, value, true), isUnchecked: true }),
+        };
+        const job = await control.get(id);
+        if (job === null) return 'not_found';
+        if (!definition) await refuseUnawaited(jobs, job, name);
+
+        return sendSignal(jobs.steps, events, { scope, id }, { definition: job.name, ...signal });
+      });
+    },
+  };
+}
+
+/**
+ * Works from the top down. A cancel request refuses the checkpoints that add members, so once an owner is cancelled, its
+ * batches are complete.
+ */
+async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, options: ActorOption): Promise<number> {
+  const { batches } = stores.jobs.steps;
+  const owners = new Set(await batches.ownersAmong(scope, [id]));
+  let cancelled = 0;
+
+  for (const batchOf of owners) {
+    cancelled += (await cancelAll(stores, { scope, batchOf }, { ...options, limit: 'all' })).affected;
+
+    let cursor: string | undefined;
+    do {
+      const page = await listPage(stores.jobs, { scope, batchOf }, { limit: 200, cursor });
+      const started = page.jobs.filter(({ attemptCount }) => attemptCount > 0).map(member => member.id);
+      (await batches.ownersAmong(scope, started)).forEach(owner => owners.add(owner));
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
+  }
+
+  return cancelled;
+}
+
+/** Without the definition, only a stored wait shows that the name is right. */
+async function refuseUnawaited({ steps }: ControlStores['jobs'], job: JobKey, name: string): Promise<void> {
+  if ((await steps.history(job, name)).length === 0) {
+    const message = `Job ${describeKey(job)} isn't waiting for the signal ${shown(name)}. Its steps show what it waits for.`;
+    throw new InvalidOptionError('name', 'be a signal that the job waits for', name, { message });
+  }
+}
