@@ -32,10 +32,19 @@ export const refundOrder = defineJob<{ orderId: string }>()({
   name: 'order.refund',
   queue: 'billing',
   steps: ['quote', 'refund'],
-  signals: { approved: true },
+  signals: { approved: z.object({ by: z.string() }) },
+});
+export const packParcel = defineJob<{ parcel: number }>()({ name: 'parcel.pack' });
+export const fulfilOrder = defineJob<{ orderId: string }>()({
+  name: 'order.fulfil',
+  maxAttempts: 3,
+  retry: { base: '10ms', factor: 1 },
+  steps: ['reserve', 'split', 'parcels', 'label', 'notify'],
 });
 
-export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice, importCatalog, refundOrder]; // prettier-ignore
+export const definitions = [chargeCard, sendReceipt, remindCustomer, buildReport, exportOrders, recountStock, syncStock, bookPickup, printInvoice, importCatalog, refundOrder, packParcel, fulfilOrder]; // prettier-ignore
+
+let labelRequests = 0;
 
 /** `printInvoice` deliberately has no handler. */
 export function handlersOf(jobs: Jobs) {
@@ -52,6 +61,24 @@ export function handlersOf(jobs: Jobs) {
       const quote = await job.step('quote', () => ({ amount: 52.5 }));
       const approval = await job.waitForSignal('approved', { timeout: '3d' });
       if (approval !== null) await job.step('refund', () => quote);
+    }),
+    jobs.handler(packParcel, () => wait(3)),
+    jobs.handler(fulfilOrder, async job => {
+      await job.step('reserve', () => ({ warehouse: 'north' }));
+      await job.transactionalStep('split', async em => {
+        await job.stageBatch(
+          em,
+          'parcels',
+          [1, 2].map(parcel => packParcel.create({ parcel }, { id: `${job.id}:parcel-${parcel}` })),
+        );
+      });
+      await job.waitForBatch('parcels', { timeout: '1d' });
+      await job.step('label', () => {
+        // The outage outlasts the job's attempts, and is over when an operator retries it.
+        if (++labelRequests <= 3) throw new Error('The label service answered 502 Bad Gateway');
+        return { tracking: 'JD0146' };
+      });
+      await job.step('notify', () => wait(3));
     }),
     jobs.handler(exportOrders, async job => {
       for (let percent = 1; percent <= 100; percent++) {

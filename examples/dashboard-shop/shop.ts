@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { jobMigrations } from '../../migrations/index.ts';
 import { jobEntities, Jobs, PermanentError, type Transport } from '../../src/index.ts';
 import { ShopClock } from './clock.ts';
-import { bookPickup, buildReport, chargeCard, exportOrders, handlersOf, importCatalog, printInvoice, refundOrder, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
+import { bookPickup, buildReport, chargeCard, exportOrders, fulfilOrder, handlersOf, importCatalog, printInvoice, refundOrder, remindCustomer, sendReceipt, syncStock } from './jobs.ts'; // prettier-ignore
 
 /** The number of orders in each five-minute period of the last three hours. */
 const earlierOrders = [2, 2, 3, 3, 4, 5, 5, 6, 5, 4, 4, 3, 3, 4, 5, 6, 7, 7, 6, 5, 5, 4, 4, 5, 6, 6, 5, 4, 4, 3, 3, 4, 5, 6, 5, 4]; // prettier-ignore
@@ -48,6 +48,8 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
     await idle(jobs);
     clock.advance(fiveMinutes);
   }
+  await jobs.submit(fulfilOrder.create({ orderId: '9' }, { id: 'order-9:fulfil', metadata: { orderId: '9' } }));
+  await idle(jobs);
   await jobs.submit(syncStock.create({ warehouse: 'north' }, { id: 'stock-north' }));
   await wait(50);
   await earlier.stop(); // interrupts a job that isn't safe to requeue automatically

@@ -6,7 +6,7 @@ import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
 import { brokenRule, validatedText, type ResultOption } from '../core/job/result.ts';
-import type { JobSnapshot } from '../core/job/snapshot.ts';
+import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import type { SchemaInput } from '../core/job/standard-schema.ts';
 import { isFinished } from '../core/job/states.ts';
 import {
@@ -63,7 +63,12 @@ export interface StepControl {
    *
    * @param options.payload also returns each step's stored value, as `valueText`
    */
-  timeline(id: string, options?: GetOptions): Promise<TimelineEntry[]>;
+  timeline(id: string, options?: TimelineOptions): Promise<TimelineEntry[]>;
+}
+
+interface TimelineOptions extends GetOptions {
+  /** @internal Saves two queries for a caller that has just read these. */
+  readonly loaded?: { readonly job: JobSnapshot; readonly attempts: readonly AttemptSnapshot[] } | undefined;
 }
 
 type SignalArgument<Value> = null extends Value ? [value?: Value] : [value: Value];
@@ -83,13 +88,14 @@ export function stepControlOf(
         return (await listSteps(jobs.steps, keyOf(id), wantsPayload(options))).map(([, snapshot]) => snapshot);
       });
     },
-    timeline: (id: string, options: GetOptions = {}) => {
+    timeline: (id: string, options: TimelineOptions = {}) => {
       return withStores('timeline()', async ({ jobs }) => {
         const key = keyOf(id);
-        const steps = await listSteps(jobs.steps, key, wantsPayload(options));
-        const job = await jobs.get(key);
+        const { loaded } = options ?? {};
+        const steps = await listSteps(jobs.steps, key, loaded ? options.payload === true : wantsPayload(options));
+        const job = loaded?.job ?? (await jobs.get(key));
 
-        return job === null ? [] : timelineOf(job, steps, await jobs.attempts(key));
+        return job === null ? [] : timelineOf(job, steps, loaded?.attempts ?? (await jobs.attempts(key)));
       });
     },
   };
@@ -242,14 +248,23 @@ export interface AwaitedStep {
   readonly deadline: Date;
 }
 
-/** Returns the wait of a job that is due later; undefined if it is only delayed or snoozed. */
-export async function awaitedStepOf(stores: Stores, job: JobSnapshot, now: Micros): Promise<AwaitedStep | undefined> {
-  const waits = (job.attemptCount === 0 ? [] : await historyOf(stores, job))
+/** Returns the wait or the step's retry for which a job is due later; neither if it is only delayed or snoozed. */
+export async function suspensionOf(
+  stores: Stores,
+  job: JobSnapshot,
+  now: Micros,
+): Promise<{ step?: AwaitedStep; retriedStep?: string }> {
+  const steps = job.attemptCount === 0 ? [] : await historyOf(stores, job);
+  const retried = steps.find(({ isFailure, deadline }) => isFailure && deadline !== null && deadline > now);
+  const waits = steps
     .filter(({ state, deadline, isFailure }) => state === 'open' && !isFailure && deadline !== null && deadline > now)
     .map(({ name, kind, deadline }) => ({ name, kind, deadline: dateOf(deadline!) }) as AwaitedStep);
 
   // Several waits are open if `redo` or a deployment has led the handler to another one.
-  return waits.find(({ deadline }) => deadline.getTime() === job.nextRunAt.getTime()) ?? waits.at(-1);
+  const step =
+    waits.find(({ deadline }) => deadline.getTime() === job.nextRunAt.getTime()) ??
+    (retried ? undefined : waits.at(-1));
+  return step ? { step } : { ...(retried && { retriedStep: retried.name }) };
 }
 
 /** An application without steps may lack their table, or the privilege to read it. */

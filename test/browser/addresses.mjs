@@ -13,6 +13,8 @@ export const addresses = {
   'job-limited': 'page=job&scope=&id=catalog-globex',
   'job-running': 'page=job&scope=&id=export-2026',
   'job-interrupted': 'page=job&scope=&id=stock-north',
+  'workflow-failed': 'page=job&scope=&id=order-9:fulfil',
+  'workflow-waiting': 'page=job&scope=&id=order-5:refund',
   edit: 'page=edit&scope=&id=order-77:charge',
   bulk: 'page=bulk&do=bulk-purge&view=failed',
   failed: 'page=failed',

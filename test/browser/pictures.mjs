@@ -15,6 +15,7 @@ try {
   for (const colorScheme of ['light', 'dark']) {
     if (folder === undefined) {
       await take({ colorScheme, file: path.join(forDocs, `dashboard-${colorScheme}.png`), query: addresses.overview });
+      await take({ colorScheme, file: path.join(forDocs, `timeline-${colorScheme}.png`), query: addresses['workflow-failed'] });
       continue;
     }
     for (const [name, query] of Object.entries(addresses)) {

@@ -42,3 +42,27 @@ test('a job that waits for a batch is cancelled with its members, and retried wi
   const steps = await jobs.scope(owner.scope).steps(owner.id);
   assert.deepEqual(steps.map(({ name }) => name).sort(), ['charge', 'labels', 'lines']);
 });
+
+test('an operator corrects a mistyped value, and sends a signal from a phone', options, async t => {
+  const { address, jobs } = await openEmptySite(t);
+  await runOwner(jobs, async job => void (await job.waitForSignal('approved:jörg, 1', { timeout: '1d' })));
+
+  await visit(address, async (page, open) => {
+    await page.setViewportSize({ width: 360, height: 740 });
+    await open(`page=job&scope=${owner.scope}&id=${owner.id}`);
+    await page.locator('summary', { hasText: 'Send signal' }).click();
+    for (const [value, answer] of [
+      ['yes', 'The value is not JSON'],
+      ['true', 'The signal was sent'],
+    ]) {
+      await fits(page, 'the signal form');
+      assert.deepEqual(await accessibilityProblems(page), []);
+      await page.getByLabel('Value').fill(value);
+      await page.getByRole('button', { name: 'Send signal' }).click();
+      await page.getByText(answer).waitFor();
+    }
+  });
+
+  const [step] = await jobs.scope(owner.scope).steps(owner.id, { payload: true });
+  assert.equal(step.valueText, 'true');
+});

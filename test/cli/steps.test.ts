@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { hostname } from 'node:os';
-import type { JobSnapshot, StepSnapshot } from '../../src/index.ts';
+import { PermanentError, type JobSnapshot, type StepSnapshot } from '../../src/index.ts';
 import { awaitLabels, failAfterSteps, owner, printLabel, runOwner } from '../dashboard/support/stepped-jobs.ts';
 import { useJobs } from '../support/builders.ts';
 import { Operator } from './support/operator.ts';
@@ -24,7 +24,7 @@ test('show prints the steps in order, and what the job waits for', async () => {
   expect(out).toMatch(/^lines +iteration +done .* 3 pages: 2$/m);
   expect(out).toMatch(/^labels +batch +waiting .* 0 of 3 succeeded, 3 pending$/m);
   expect(out).toContain('run: list --batch-of=order-1 --scope=acme');
-  expect(steps).toEqual(JSON.parse(JSON.stringify(await on.jobs.scope('acme').steps(owner.id, { payload: true }))));
+  expect(steps).toEqual(JSON.parse(JSON.stringify(await on.jobs.scope('acme').timeline(owner.id, { payload: true }))));
   expect(why).toMatchObject({ reason: 'due_later', step: { name: 'labels' } });
 });
 
@@ -107,4 +107,36 @@ test.each([
     err: expect.stringContaining(message),
   });
   expect(await idsOf('--state', 'failed')).toEqual(['acme order-1']);
+});
+
+test('show names a caught failure, with a command that redoes a step of any name', async () => {
+  const name = 'charge:jörg, a\u001b';
+  await runOwner(on.jobs, async job => {
+    await job
+      .step(name, () => Promise.reject(new Error('declined')), { maxAttempts: 1 })
+      .catch(() => job.step('lines', () => 1));
+    throw new PermanentError('compensated');
+  });
+
+  const { out } = await operator.types('show', owner.id);
+
+  expect(out).toMatch(/ERROR OF STEP charge:jörg, a\\u001b .*\n  Error: declined/);
+  expect(out).toContain("resurrect --redo=$'charge:jörg, a\\x1b' --scope=acme order-1");
+  await operator.types('resurrect', `--redo=${name}`, '--scope=acme', owner.id);
+  expect(await on.jobs.scope('acme').steps(owner.id)).toMatchObject([{ name: 'lines' }]);
+});
+
+test('signal sends JSON to an awaited name, once', async () => {
+  await runOwner(on.jobs, async job => void (await job.waitForSignal('approved:a b', { timeout: '1d' })));
+  const send = async (...args: string[]) =>
+    (await operator.types('signal', '--scope=acme', '--', owner.id, ...args)).code;
+
+  expect((await operator.types('show', owner.id)).out).toContain("signal --scope=acme order-1 'approved:a b' [JSON]");
+  expect(await send()).toBe(2);
+  expect(await send('approved')).toBe(2);
+  expect(await send('approved:a b', '{by:ann}')).toBe(2);
+  expect(await send('approved:a b', '1', '2')).toBe(2);
+  expect(await send('approved:a b', '\ufeff-1\r\n')).toBe(0);
+  expect(await send('approved:a b', '2')).toBe(1);
+  expect(await on.jobs.scope('acme').steps(owner.id, { payload: true })).toMatchObject([{ valueText: '-1' }]);
 });

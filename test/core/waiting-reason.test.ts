@@ -27,6 +27,7 @@ const job = {
   failureReason: null,
   attemptCount: 0,
   attemptLimit: 8,
+  maxAttempts: 8,
 } as JobSnapshot;
 const worker: ExecutorSnapshot = {
   id: 'e-1',

@@ -113,9 +113,9 @@ forEachDriver(driver => {
       const earlier = await visitor.get(linkOf(newest, 'Earlier steps'));
       const value = await visitor.get(linkOf(newest, 'View large value'));
 
-      expect(textOf(newest.text)).toMatch(/Value charge:51 step .* lines step .* Steps 51 to 150 of 150/);
+      expect(textOf(newest.text)).toMatch(/Result charge:51 step .* lines step .* Steps 51 to 150 of 150/);
       expect(newest.text.length).toBeLessThan(200_000);
-      expect(textOf(earlier.text)).toMatch(/Value charge:1 step .* Steps 1 to 50 of 150/);
+      expect(textOf(earlier.text)).toMatch(/Result charge:1 step .* Steps 1 to 50 of 150/);
       expect(await shown(linkOf(earlier, 'Later steps'))).toContain('Steps 51 to 150 of 150');
       expect(textOf(value.text)).toContain('Value of lines Only the first 200,000 characters are shown');
       expect(value.text.length).toBeLessThan(400_000);
@@ -212,6 +212,81 @@ forEachDriver(driver => {
 
       expect(await cancelled()).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
     });
+  });
+
+  describe('the timeline', () => {
+    test('shows the failed step with its masked error, and offers only stored steps for redo', async () => {
+      await runOwner(on.jobs, async job => {
+        await job.step('lines', () => on.clock.advance(120_500));
+        await job.step('charge', () => Promise.reject(new PermanentError(`refused ${job.payload.apiKey}`)));
+      });
+
+      const { text } = await visitor.get(page);
+
+      expect(textOf(text)).toMatch(
+        /The step charge failed.*lines step done .* 2 min · 1 attempt.*charge step failed .*refused ‹hidden›/,
+      );
+      expect(text.match(/name="redo"/g)).toHaveLength(1);
+      expect(text).not.toContain('sk-12345678');
+    });
+
+    test("says that the job waits for a step's own retry, which uses none of the job's attempts", async () => {
+      await runOwner(on.jobs, async job => {
+        const { apiKey } = job.payload;
+        await job.step(`charge:${apiKey}`, () => Promise.reject(new Error(apiKey)), {
+          maxAttempts: 2,
+          retry: { base: '10m' },
+        });
+      });
+
+      expect(await shown()).toMatch(
+        /has failed\. Its next attempt is due in .*step retrying.*Attempts 0 of \d+ \(1 run in total\)/,
+      );
+      expect(await shown()).not.toContain('sk-12345678');
+      for (const args of [[], ['--json']]) {
+        const { out } = await new Operator(on).types('show', owner.id, ...args);
+        expect(out).toContain('has failed, and is retried at');
+        expect(out).not.toContain('sk-12345678');
+      }
+    });
+
+    test('says why batch members wait, and that failed ones must be retried first', async () => {
+      const run = () =>
+        runOwner(on.jobs, job => awaitLabels(job).then(() => Promise.reject(new PermanentError('no labels'))));
+      await run();
+      await on.jobs.queues.pause('default');
+      expect(await shown()).toContain('Members such as label-3 are waiting for a paused queue');
+
+      await on.jobs.queues.resume('default');
+      const handlers = [on.jobs.handler(printLabel, () => Promise.reject(new PermanentError('jammed')))];
+      await on.jobs.executor({ lease: false, handlers }).runUntilIdle();
+      await run();
+
+      expect(await shown()).toMatch(/Retry those first.*labels batch incomplete/);
+      expect(await shown(linkOf(await visitor.get(page), 'View failed members'))).toContain('label-2');
+      expect((await new Operator(on).types('show', owner.id)).out).toContain('resurrect --batch-of=order-1');
+    });
+  });
+
+  test('a signal needs its own permission, a current form and a valid value', async () => {
+    await runOwner(
+      on.jobs,
+      async job => void (await job.waitForSignal(`approved:${job.payload.apiKey}`, { timeout: '1d' })),
+    );
+    const sender = { ...everything, may: 'act', maySignal: true } as const;
+    const [, since] = /name="since" value="(\d+)"/.exec((await visitor.get(page, sender)).text)!;
+    const form = { action: 'signal', step: '1', since: since!, value: 'true' };
+    const send = (fields = {}) => new Visitor(on, { definitions: [fulfil] }).post(page, { ...form, ...fields }, sender);
+
+    expect(await shown()).not.toContain('Send signal');
+    expect((await visitor.post(page, form)).status).toBe(403);
+    expect((await visitor.post(page, form, { ...sender, scopes: ['globex'] })).status).toBe(404);
+    expect(targetOf(await send({ since: '-1' })).told).toBe('signal.changed');
+    expect(await send({ value: 'yes' })).toMatchObject({ status: 422, text: expect.stringContaining('not JSON') });
+    expect(await send({ value: '1' })).toMatchObject({ status: 422, text: expect.stringContaining('boolean') });
+    expect((await send({ value: '1' })).text).not.toContain('sk-12345678');
+    expect(targetOf(await send()).told).toBe('signal.sent');
+    expect(await shown()).toMatch(/approved:‹hidden› signal unread.*ann sent it a signal .* approved/);
   });
 
   describe('a retry', () => {

@@ -1,4 +1,4 @@
-import { stepsOf, suspensionNote } from '../../dashboard/queries/job.ts';
+import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
 import { redactedResult, StepRedactor } from '../../dashboard/redaction/values.ts';
 import { redacted, withoutSecrets, type Redacted } from '../../dashboard/redaction/secrets.ts';
@@ -60,7 +60,7 @@ export const show: Command = {
         ...(unstored.length > 0 && { failedSteps: unstored }),
       });
     } else {
-      printReport(invocation, report, steps, redactor);
+      printReport(invocation, report, steps, redactor, await heldMemberOf(scoped, id, why));
     }
     return exitCodes.ok;
   },
@@ -123,6 +123,10 @@ function withKey(why: Extract<WhyWaiting, { key: string }>, key: string): WhyWai
 }
 
 function withMaskedStep(why: WhyWaiting, redactor: StepRedactor): WhyWaiting {
+  if (why.reason === 'due_later' && why.retriedStep !== undefined) {
+    const retriedStep = redactor.name(why.retriedStep);
+    return { ...why, retriedStep, text: why.text.replaceAll(why.retriedStep, () => retriedStep) };
+  }
   if (why.reason !== 'due_later' || why.step === undefined) {
     return why;
   }
@@ -139,6 +143,7 @@ function printReport(
   { job, why, attempts, family, audit }: JobReport,
   steps: readonly TimelineEntry[],
   redactor: StepRedactor,
+  held: HeldMember | null,
 ): void {
   const { stdout, terminal } = invocation;
   const now = terminal.now();
@@ -153,6 +158,7 @@ function printReport(
     `  ${nameOf(job)} in queue ${job.queue}`,
   );
   stdout.line(withCommandNames(why.text));
+  if (held) stdout.line(`Members such as ${held.id} are waiting for ${held.waitsFor}.`);
   const note = steps.length > 0 && suspensionNote(job, attempts);
   if (note) stdout.line(redactor.text(note));
   printFailure(invocation, job);

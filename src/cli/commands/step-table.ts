@@ -4,10 +4,11 @@ import {
   stepProgressText,
   stepStateText,
 } from '../../dashboard/components/job/step-labels.ts';
+import { duration } from '../../dashboard/components/time.ts';
 import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job.ts';
 import type { StepRedactor } from '../../dashboard/redaction/values.ts';
 import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
-import { formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled, truncateTo } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
@@ -28,7 +29,7 @@ export function printSteps(
       kindText(step),
       stepStateText(step),
       formatTime(step.startedAt, now),
-      step.endedAt === null ? '' : formatDuration(stepDurationMs(step)!),
+      step.endedAt === null ? '' : duration(stepDurationMs(step)!),
       step.attempts > 0 ? formatNumber(step.attempts) : '',
       formatTime(step.deadline, now),
       [stepProgressText(step), step.counts === null && previewOf(step, redactor)].filter(Boolean).join(': '),
@@ -47,12 +48,28 @@ export function printSteps(
     );
     stdout.text(redactor.text(error!).split('\n', 1)[0]!, '  ');
   }
+  const caught = steps.findLast(({ status, state }) => status === 'failed' && state === 'done');
+  if (caught && owner.state === 'failed') {
+    stdout.line(`To redo the step, run: resurrect --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
+  }
+  const signal = steps.findLast(({ kind, status }) => kind === 'signal' && status === 'open');
+  if (signal && owner.finishedAt === null) {
+    stdout.line(`To send the signal, run: signal ${jobArgs(owner, redactor.name(signal.name))} [JSON]`);
+  }
   if (failedBatchOf(owner, steps) !== undefined) {
     stdout.line(`Before you resurrect this job, retry its failed members: resurrect ${batchArgs(owner)}`);
   }
   if (steps.some(({ kind }) => kind === 'batch')) {
     stdout.line(styled('dim', `To list the batch members, run: list ${batchArgs(owner)}`));
   }
+}
+
+/** The end of a command on one job. After `--`, an argument that starts with a dash isn't read as an option. */
+function jobArgs({ scope, id }: JobKey, ...others: readonly string[]): string {
+  const args = [id, ...others];
+  const separator = args.some(arg => arg.startsWith('-')) ? '-- ' : '';
+
+  return `${scope === '' ? '' : `--scope=${shellQuote(scope)} `}${separator}${args.map(shellQuote).join(' ')}`;
 }
 
 const maxPreviewWidth = 80;

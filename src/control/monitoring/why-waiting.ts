@@ -6,7 +6,7 @@ import type { Store } from '../../core/contracts/store.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { KeyReader, keyReason, type KeyReason } from '../limits/key-reader.ts';
-import { awaitedStepOf, type AwaitedStep } from '../steps.ts';
+import { suspensionOf, type AwaitedStep } from '../steps.ts';
 import type { ControlStores } from '../with-stores.ts';
 import {
   blockingReason,
@@ -56,8 +56,7 @@ async function reasonFor(stores: Stores, key: JobKey, job: JobSnapshot | null, c
 
   const obstacle = blockingReason(job, { parents, holderId, settings, running, byKey, executors, now });
   if (obstacle?.reason === 'due_later') {
-    const step = await awaitedStepOf(stores, job, now);
-    return { ...obstacle, ...(step && { step }) };
+    return { ...obstacle, ...(await suspensionOf(stores, job, now)) };
   }
   if (obstacle !== null) {
     return obstacle;
@@ -135,6 +134,9 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     case 'dedupe':
       return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
     case 'due_later':
+      if (found.retriedStep !== undefined) {
+        return `Its step "${found.retriedStep}" has failed, and is retried at ${found.dueAt.toISOString()}.`;
+      }
       return found.step
         ? stepText(found.step)
         : `It is due at ${found.dueAt.toISOString()}. To start it now, call \`runNow()\`.`;
@@ -237,15 +239,25 @@ function hindranceTexts({ problems = [], isCrashSuspect }: Hindrances): string[]
   ];
 }
 
-function stateText({ state, failureReason, attemptCount, attemptLimit, cancelRequestedAt }: JobSnapshot): string {
+function stateText({
+  state,
+  failureReason,
+  attemptCount,
+  attemptLimit,
+  maxAttempts,
+  cancelRequestedAt,
+}: JobSnapshot): string {
+  // Waits and resurrections refund attempts by raising the limit.
+  const attempt = `attempt ${attemptCount - (attemptLimit - maxAttempts)} of ${maxAttempts}`;
+
   switch (state) {
     case 'running':
       return !cancelRequestedAt
-        ? `It is running, in attempt ${attemptCount} of ${attemptLimit}.`
+        ? `It is running, in ${attempt}.`
         : `It was cancelled at ${cancelRequestedAt.toISOString()}, but its handler hasn't ended. It stays running until the ` +
             'handler reacts to `job.signal`, its `timeout` expires, or its executor stops.';
     case 'failed':
-      return `It failed permanently (${failureReason}), in attempt ${attemptCount} of ${attemptLimit}. To run it again, call \`resurrect()\`.`;
+      return `It failed permanently (${failureReason}), in ${attempt}. To run it again, call \`resurrect()\`.`;
     case 'cancelled':
       return `It was cancelled (${failureReason}). To run it again, call \`retry()\`.`;
     case 'interrupted':

@@ -1,8 +1,13 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { InvalidOptionError } from '../../index.ts';
-import { BadRequestError } from '../http/http-errors.ts';
+import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../index.ts';
+import { signalForm } from '../components/job/job-buttons.ts';
+import { html } from '../html.ts';
+import { linkTo } from '../links.ts';
 import { definitionOf } from '../pages/edit.ts';
+import type { Context, View } from '../pages/page.ts';
 import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
+import { redacted } from '../redaction/secrets.ts';
+import { StepRedactor } from '../redaction/values.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');
@@ -24,17 +29,18 @@ export const signal: Action = {
     const { scope, id } = jobKeyFromUrl(context);
     const jobs = context.authorized.in(scope);
     const result = (code: string) => ({ to: { page: 'job', scope, id }, code: `signal.${code}` }) as const;
-    const value = parseSignalValue(form.get('value') ?? '');
-    if (value === undefined) {
-      throw new BadRequestError(
-        'The value isn’t valid JSON. Go back, and write it like {"isApproved": true} or "text".',
-      );
-    }
-
     const job = await jobs.get(id, { payload: true });
-    const step = (await stepsOf(jobs, id))[Number(form.get('step')) - 1];
+    const all = await stepsOf(jobs, id);
+    const step = all[Number(form.get('step')) - 1];
     if (job === null || step?.kind !== 'signal' || form.get('since') !== String(step.createdAt.getTime())) {
       return result(job === null ? 'not_found' : 'changed');
+    }
+
+    const typed = form.get('value') ?? '';
+    const reject = (error: string) => rejectedSignalView(context, { job, all, step }, { value: typed, error });
+    const value = parseSignalValue(typed);
+    if (value === undefined) {
+      return reject('The value is not JSON. Keys and strings need straight double quotes.');
     }
 
     const definition = definitionOf(context.options, job);
@@ -43,12 +49,28 @@ export const signal: Action = {
       return result(answer === 'sent' && definition === undefined ? 'unchecked' : answer);
     } catch (error) {
       if (!(error instanceof InvalidOptionError)) throw error;
-      throw new BadRequestError(
-        `${error.message.replace(/ "(?:[^"\\]|\\.)*"…?/, '')} Nothing was sent. Go back to correct it.`,
-      );
+      // The message quotes the name, perhaps cut off within a secret, where redaction would miss it.
+      return reject(error.message.replace(/(?<=signal|got) (['"`])(?:\\.|(?!\1)[^\\])*\1…?/, ''));
     }
   },
 };
+
+function rejectedSignalView(
+  { access, options: { redact } }: Context,
+  { job, all, step }: { job: JobDetails; all: readonly TimelineEntry[]; step: TimelineEntry },
+  rejected: { value: string; error: string },
+): View {
+  const redactor = new StepRedactor(job, redacted(job.repairedPayload ?? job.payload, redact, job), redact);
+
+  return {
+    title: 'The signal was not sent',
+    above: html`<a href="${linkTo({ page: 'job', scope: job.scope, id: job.id })}">Back to job</a>`,
+    within: 'jobs',
+    refresh: 0,
+    status: 422,
+    body: html`<div class="card">${signalForm(access, step, { all, redactor }, rejected)}</div>`,
+  };
+}
 
 export const cancelWorkflow: Action = {
   notices: {

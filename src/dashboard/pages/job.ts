@@ -1,7 +1,7 @@
 import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content } from '../html.ts';
-import { areSlowToCount, jobKeyFromUrl, stepsOf, suspensionNote } from '../queries/job.ts';
+import { areSlowToCount, heldMemberOf, jobKeyFromUrl, stepsOf, suspensionNote } from '../queries/job.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
@@ -19,7 +19,7 @@ import {
 import { progressOf } from '../components/job/job-summary.ts';
 import { stepAdvice, stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
 import { age } from '../components/time.ts';
-import { stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
+import { heldMemberExplanation, stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { redactedResult, StepRedactor } from '../redaction/values.ts';
@@ -31,7 +31,7 @@ export const jobPage: Page = {
   menu: null,
   show: async context => {
     const { query, access, options, now } = context;
-    const { job, why, executor, attempts, family, audit, allSteps } = await read(context);
+    const { job, why, executor, attempts, family, audit, allSteps, held } = await read(context);
     const { scope, id, state } = job;
     const payload = redacted(job.repairedPayload ?? job.payload, options.redact, job);
     const result = redactedResult(job, payload, options.redact);
@@ -52,8 +52,9 @@ export const jobPage: Page = {
           <section class="card" data-live="state" aria-label="State">
             <p class="now">${stateBadge(state)} <span class="quiet">${timestampText(job, now)}</span></p>
             <p>${waitExplanation(why, steps, now) ?? stateExplanation(why, job, family, context, redactText)}</p>
-            ${stepAdvice(job, steps)} ${note && html`<p>${renderRedacted(note)}</p>`}
-            ${state === 'running' && progressOf(job, options)} ${state === 'interrupted' && completionPrompt(access)}
+            ${stepAdvice(job, steps)} ${held && heldMemberExplanation(job.scope, held)}
+            ${note && html`<p>${renderRedacted(note)}</p>`} ${state === 'running' && progressOf(job, options)}
+            ${state === 'interrupted' && completionPrompt(access)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
           <div data-live="result">${result !== null && resultCard(result)}</div>
@@ -86,12 +87,15 @@ async function read({ query, authorized, access }: Context) {
   }
 
   const isWaiting = job.state === 'queued' || job.state === 'awaiting';
+  const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id);
+  const why = isWaiting ? await jobs.whyWaiting(id) : null;
   return {
     job,
-    why: isWaiting ? await jobs.whyWaiting(id) : null,
+    why,
+    held: await heldMemberOf(jobs, id, why),
     executor: access.scopes === 'all' && job.state === 'running' ? await executorOf(job, authorized) : undefined,
-    attempts: job.attemptCount === 0 ? [] : await jobs.attempts(id),
-    allSteps: await stepsOf(jobs, id),
+    attempts,
+    allSteps: await stepsOf(jobs, id, { job, attempts }),
     family: await jobs.family(id),
     audit: await authorized.auditOf(job),
   };

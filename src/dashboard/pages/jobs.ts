@@ -13,6 +13,7 @@ import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, duration, time } from '../components/time.ts';
 import { visibleMatches } from '../redaction/visible-matches.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
+import { usedAttempts } from '../queries/job.ts';
 
 /** The job list. The selected tab (`view`) and all filters are encoded in the URL. */
 export const jobsPage: Page = {
@@ -104,7 +105,7 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
     {
       label: 'Attempts',
       kind: 'number',
-      cell: ({ attemptCount, attemptLimit }) => `${attemptCount} / ${attemptLimit}`,
+      cell: job => `${usedAttempts(job)} / ${job.maxAttempts}`,
     },
     {
       label: 'Details',

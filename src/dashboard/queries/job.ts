@@ -1,4 +1,5 @@
 import {
+  QueryTooSlowError,
   SchemaMissingError,
   type AttemptSnapshot,
   type Control,
@@ -33,9 +34,13 @@ const permissionDenied = '42501';
  * A job's steps, oldest first, with their values. None if their table is missing or the database role may not read it,
  * because an application without steps needs neither.
  */
-export async function stepsOf(jobs: Pick<Control, 'timeline'>, id: string): Promise<readonly TimelineEntry[]> {
+export async function stepsOf(
+  jobs: Pick<Control, 'timeline'>,
+  id: string,
+  loaded?: { readonly job: JobSnapshot; readonly attempts: readonly AttemptSnapshot[] },
+): Promise<readonly TimelineEntry[]> {
   try {
-    return await jobs.timeline(id, { payload: true });
+    return await jobs.timeline(id, { payload: true, ...(loaded && { loaded }) });
   } catch (error) {
     if (error instanceof SchemaMissingError || (error as { code?: unknown }).code === permissionDenied) {
       return [];
@@ -70,4 +75,41 @@ export function suspensionNote({ state }: JobSnapshot, attempts: readonly Attemp
 export function failedBatchOf({ state }: JobSnapshot, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
   const last = steps.findLast(step => step.state === 'done');
   return state === 'failed' && last?.counts?.failed ? last : undefined;
+}
+
+/** A batch member that can't start. Its limit key is left out, because it may hold a secret of the member's payload. */
+export interface HeldMember {
+  readonly id: string;
+  readonly waitsFor: string;
+}
+
+const obstacles: Readonly<Partial<Record<WhyWaiting['reason'], string>>> = {
+  key_rate: 'a rate limit',
+  key_concurrency: 'the concurrency limit of a key',
+  key_ordered: 'an earlier job of an ordered key',
+  key_paused: 'a paused limit key',
+  cap_reached: 'the concurrency limit of a queue',
+  queue_paused: 'a paused queue',
+  not_served: 'an executor that handles them',
+};
+
+/** Examines only the newest queued member of a job that waits for a batch, because a batch can have 100,000. */
+export async function heldMemberOf(jobs: Control, id: string, why: WhyWaiting | null): Promise<HeldMember | null> {
+  if (why?.reason !== 'due_later' || why.step?.kind !== 'batch') {
+    return null;
+  }
+
+  try {
+    const [member] = (await jobs.list({ batchOf: id, states: ['queued'] }, { limit: 1 })).jobs;
+    const waitsFor = member && obstacles[(await jobs.whyWaiting(member.id)).reason];
+    return member && waitsFor ? { id: member.id, waitsFor } : null;
+  } catch (error) {
+    if (error instanceof QueryTooSlowError) return null;
+    throw error;
+  }
+}
+
+/** How many of its `maxAttempts` a job has used. Waits and resurrections refund attempts by raising `attemptLimit`. */
+export function usedAttempts({ attemptCount, attemptLimit, maxAttempts }: JobSnapshot): number {
+  return attemptCount - (attemptLimit - maxAttempts);
 }

@@ -1,3 +1,4 @@
+import { z } from 'zod';
 import { defineJob, PermanentError, type JobOf, type Jobs } from '../../../src/index.ts';
 
 export const owner = { scope: 'acme', id: 'order-1' };
@@ -5,7 +6,7 @@ export const printLabel = defineJob<object>()({ name: 'label.print' });
 export const fulfil = defineJob<{ apiKey: string }>()({
   name: 'order.fulfil',
   steps: ['charge', 'fetch-token', 'cool-off', 'lines', 'labels'],
-  signals: { approved: true, declined: true },
+  signals: { approved: z.boolean(), declined: true },
 });
 
 export type Fulfilment = (job: JobOf<typeof fulfil>) => Promise<void>;

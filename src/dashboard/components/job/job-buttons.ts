@@ -1,4 +1,4 @@
-import type { JobDetails, JobFamily, JobState, WhyWaiting } from '../../../index.ts';
+import type { JobDetails, JobFamily, JobState, TimelineEntry, WhyWaiting } from '../../../index.ts';
 import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
@@ -34,7 +34,7 @@ export function jobButtons({ access, now }: Context, job: JobDetails, { family, 
     isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
-    access.mayDo('signal') && signalForm(access, why, steps),
+    access.mayDo('signal') && signalButton(access, why, steps),
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
     isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
@@ -106,26 +106,31 @@ function markSucceededForm(access: Context['access']): Html {
   );
 }
 
-function signalForm(access: Context['access'], why: JobFacts['why'], { all, redactor }: StepList): Content {
-  const step = awaitedStep(why, all);
-  const input = html`<textarea name="value" rows="3" spellcheck="false"></textarea>`;
+function signalButton(access: Access, why: JobFacts['why'], steps: StepList): Content {
+  const step = awaitedStep(why, steps.all);
+  return step?.kind === 'signal' && dropdown('Send signal…', 'primary', signalForm(access, step, steps));
+}
 
-  return (
-    step?.kind === 'signal' &&
-    dropdown(
-      'Send signal…',
-      'primary',
-      actionForm({
-        access,
-        action: 'signal',
-        className: 'stack',
-        fields: { step: all.indexOf(step) + 1, since: step.createdAt.getTime() },
-        content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
-          ${field({ label: 'Value', hint: 'JSON, such as {"isApproved": true}. Leave it empty for null', input })}
-          <button class="button primary">Send signal</button>`,
-      }),
-    )
-  );
+/** @param rejected a value that wasn't sent, to show again with its error */
+export function signalForm(
+  access: Access,
+  step: TimelineEntry,
+  { all, redactor }: Omit<StepList, 'shown'>,
+  rejected?: { readonly value: string; readonly error: string },
+): Html {
+  const invalid = rejected && html`aria-invalid="true" autofocus`;
+  const input = html`<textarea name="value" rows="3" spellcheck="false" ${invalid}>${rejected?.value}</textarea>`;
+  const error = rejected && untrustedText(redactor.text(rejected.error));
+
+  return actionForm({
+    access,
+    action: 'signal',
+    className: 'stack',
+    fields: { step: all.indexOf(step) + 1, since: step.createdAt.getTime() },
+    content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
+      ${field({ label: 'Value', hint: 'JSON, such as {"isApproved": true}. Leave it empty for null', error, input })}
+      <button class="button primary">Send signal</button>`,
+  });
 }
 
 function cancelWorkflowForm(access: Context['access']): Html {

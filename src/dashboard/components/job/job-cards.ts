@@ -11,6 +11,7 @@ import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
+import { usedAttempts } from '../../queries/job.ts';
 import { compacted, indented } from '../../redaction/json-text.ts';
 import { redacted, type Redacted } from '../../redaction/secrets.ts';
 import { auditPhrases } from '../audit-labels.ts';
@@ -158,11 +159,16 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
           html`<li>
             <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} <span class="quiet">${time(at)}</span>
             ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
-            ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${renderRedacted(details.redo.join(', '))}</span>`}
+            ${typeof details.signal === 'string' && html`<span class="quiet">· ${renderRedacted(details.signal)}</span>`}
+            ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${renderRedacted(details.redo.map(quotedIfAmbiguous).join(', '))}</span>`}
           </li>`,
       )}
     </ul>
   </section>`;
+}
+
+function quotedIfAmbiguous(name: string): string {
+  return /[\s,]/.test(name) ? `“${name}”` : name;
 }
 
 /**
@@ -187,7 +193,7 @@ export function jobProperties(
       ['Definition', html`<a href="${linkTo({ page: 'jobs', name })}">${untrustedText(name)}</a> <span class="quiet">version ${untrustedText(version)}</span>`],
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
-      ['Attempts', job.attemptLimit > job.maxAttempts ? `${job.attemptCount} started, ${job.attemptLimit - job.attemptCount} left` : `${job.attemptCount} of ${job.attemptLimit}`],
+      ['Attempts', html`${usedAttempts(job)} of ${job.maxAttempts} ${job.attemptCount > usedAttempts(job) && html`<span class="quiet">(${job.attemptCount} ${job.attemptCount === 1 ? 'run' : 'runs'} in total)</span>`}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],
       ['Due', job.state === 'queued' && time(job.nextRunAt)],

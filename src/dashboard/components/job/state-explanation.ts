@@ -1,6 +1,6 @@
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
-import { awaitedStep, deadParents } from '../../queries/job.ts';
+import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../queries/job.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
@@ -73,8 +73,13 @@ export function stateExplanation(
   }
 }
 
-/** For a job that is suspended in a sleep, or waits for a signal or a batch: what it waits for. Otherwise null. */
+/** For a job that is suspended in a sleep, or waits for a signal, a batch or a step's retry: what it waits for. Otherwise null. */
 export function waitExplanation(found: WhyWaiting | null, { all, redactor }: StepList, now: Date): Content {
+  if (found?.reason === 'due_later' && found.retriedStep !== undefined) {
+    return html`Step <span class="id">${untrustedText(redactor.name(found.retriedStep))}</span> has failed. Its next
+      attempt is due ${age(found.dueAt, now)}.`;
+  }
+
   const step = awaitedStep(found, all);
   if (!step?.deadline) {
     return null;
@@ -86,6 +91,11 @@ export function waitExplanation(found: WhyWaiting | null, { all, redactor }: Ste
     ? html`The job is sleeping in step ${name}. The sleep ends ${age(step.deadline, now)}.`
     : html`The job is waiting for ${step.kind} ${name}${progress !== null && `: ${progress}`}. The wait times out
       ${age(step.deadline, now)}.`;
+}
+
+export function heldMemberExplanation(scope: string, { id, waitsFor }: HeldMember): Content {
+  const link = html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>`;
+  return html`<p>Members such as ${link} are waiting for ${waitsFor}.</p>`;
 }
 
 function holderLink({ scope, id, state }: Pick<JobDetails, 'scope' | 'id' | 'state'>): Content {
@@ -109,7 +119,8 @@ function deadParentsText(job: JobDetails, family: JobFamily): Content {
     which didn’t succeed. Retrying the parent also requeues this job.`; // prettier-ignore
 }
 
-function stateText({ state, failureReason, attemptCount, attemptLimit }: JobDetails, mayRetry: boolean): Content {
+function stateText(job: JobDetails, mayRetry: boolean): Content {
+  const { state, failureReason } = job;
   const reason = reasonText(failureReason);
 
   switch (state) {
@@ -120,7 +131,7 @@ function stateText({ state, failureReason, attemptCount, attemptLimit }: JobDeta
     case 'cancelled':
       return `${reason ?? 'The job was cancelled'}.${mayRetry ? ' “Retry” requeues the job.' : ''}`;
     case 'running':
-      return `The job is running attempt ${attemptCount} of ${attemptLimit}.`;
+      return `The job is running attempt ${usedAttempts(job)} of ${job.maxAttempts}.`;
     case 'succeeded':
       return 'The job succeeded.';
     case 'awaiting':

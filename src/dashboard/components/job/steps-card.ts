@@ -40,7 +40,8 @@ export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Conten
   if (batch !== undefined) {
     return html`<p>Members of the batch ${nameOf(batch)} have failed. Retry those first, and then this job.</p>`;
   }
-  if (failed?.status === 'retrying') {
+  // `waitExplanation()` covers a step with its own attempts, which has a deadline.
+  if (failed?.status === 'retrying' && failed.deadline === null) {
     return html`<p>The step ${nameOf(failed)} has failed, and will be retried.</p>`;
   }
   const advice =
@@ -63,7 +64,6 @@ export function stepsCard(context: Context, job: JobDetails, steps: StepList): H
         { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(redactor.name(step.name))}</span> <span class="sub">${kindText(step)}</span>` },
         { label: 'State', kind: 'small', cell: step => stateOf(step, now) },
         { label: 'Started', kind: 'small', cell: step => timesOf(step) },
-        { label: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts > 0 && numberText(attempts) },
         { label: 'Result', kind: 'wide', cell: step => [errorOf(step, redactor), progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
       ],
     })}
@@ -91,7 +91,13 @@ function stateOf(step: TimelineEntry, now: Date): Html {
 
 function timesOf(step: TimelineEntry): Html {
   const ms = stepDurationMs(step);
-  return html`${time(step.startedAt)} ${ms !== null && html`<span class="sub">took ${duration(ms)}</span>`}`;
+  const runsCode = step.kind === 'step' || step.kind === 'cursor';
+  const facts = [
+    ms !== null && duration(ms),
+    runsCode && `${step.attempts} ${step.attempts === 1 ? 'attempt' : 'attempts'}`,
+  ];
+
+  return html`${time(step.startedAt)} <span class="sub">${facts.filter(Boolean).join(' · ')}</span>`;
 }
 
 function errorOf({ error }: TimelineEntry, redactor: StepRedactor): Content {
