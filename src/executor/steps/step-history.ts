@@ -32,7 +32,7 @@ export class StepHistory {
   readonly #called = new Set<string>();
   readonly #bytesByName = new Map<string, number>();
   #bytes = 0;
-  #last: string | undefined;
+  #lastBatches: readonly Checkpoint[] = [];
 
   constructor(definition: WithSteps) {
     this.#definition = definition;
@@ -40,7 +40,10 @@ export class StepHistory {
 
   load(steps: readonly StoredStep[]): void {
     const effective = steps.filter(({ state, isFailure }) => state === 'done' || (state === 'open' && !isFailure));
-    this.#last = effective.toSorted((a, b) => a.updatedAt - b.updatedAt).at(-1)?.name;
+    effective.sort((a, b) => a.updatedAt - b.updatedAt);
+    this.#lastBatches = effective.slice(
+      effective.findLastIndex(({ kind, state }) => kind !== 'batch' || state !== 'done') + 1,
+    );
     for (const step of steps) {
       this.record(step);
       this.#loaded.add(step.name);
@@ -56,9 +59,9 @@ export class StepHistory {
     return this.#kinds.size > 0;
   }
 
-  /** Whether the job has completed or begun nothing since this step. */
-  isLast(name: string): boolean {
-    return this.#last === name;
+  /** The batches that earlier attempts have waited for, without completing or beginning any other step since. */
+  get lastBatches(): readonly Checkpoint[] {
+    return this.#lastBatches;
   }
 
   /** Returns the value of a signal as its schema outputs it. @throws StepMismatchError */

@@ -97,7 +97,7 @@ export class StepTransactions {
       checkedStepName('name', name);
       if (open === null) throw outsideStepError(name);
       const ids = await open.members.stage(em, name, submissions);
-      open.idBytes += JSON.stringify(ids).length;
+      open.idBytes += Buffer.byteLength(JSON.stringify(ids));
       return ids;
     };
 

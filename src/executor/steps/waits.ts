@@ -25,6 +25,7 @@ const finalReasons: ReadonlyArray<FailureReason | null> = [
 export class Waits {
   readonly #parts: AttemptParts;
   readonly #hasRetries: boolean;
+  #reopened: Promise<Checkpoint[]> | undefined;
 
   constructor(parts: AttemptParts, hasRetries: boolean) {
     this.#hasRetries = hasRetries;
@@ -105,21 +106,32 @@ export class Waits {
 
   /** An owner that failed right after its batch counts again when an operator retries it, who has probably retried the members. */
   async #reopenedAfterRetry(batch: Checkpoint | undefined): Promise<Checkpoint | undefined> {
-    const { history, checkpoints, store, run } = this.#parts;
-    if (
-      batch?.state !== 'done' ||
-      !history.isLast(batch.name) ||
-      (JSON.parse(batch.value!) as BatchCounts).succeeded === batch.total
-    ) {
-      return batch;
-    }
+    const incomplete = this.#parts.history.lastBatches.filter(
+      ({ value, total }) => (JSON.parse(value!) as BatchCounts).succeeded < total,
+    );
+    const index = incomplete.findIndex(({ name }) => name === batch?.name);
 
+    return index < 0 ? batch : (await (this.#reopened ??= this.#reopenIfRetried(incomplete)))[index];
+  }
+
+  /** Reopens all at once: if the first suspends the job, the next attempt no longer follows the failure. */
+  async #reopenIfRetried(batches: Checkpoint[]): Promise<Checkpoint[]> {
+    const { checkpoints, store, run } = this.#parts;
     const attempts = await checkpoints.persistently(() => store.attempts(run.ref));
     const previous = attempts.find(({ attempt }) => attempt === run.attempt.attempt - 1);
+    // `resurrect()` resets the failure count. A reason such as `timeout` can also precede an automatic retry.
     const wasFinal =
-      previous?.state === 'failed' && (!this.#hasRetries || finalReasons.includes(previous.failureReason));
+      previous?.state === 'failed' &&
+      (!this.#hasRetries || run.attempt.failureCount === 0 || finalReasons.includes(previous.failureReason));
+    if (!wasFinal) {
+      return batches;
+    }
 
-    return wasFinal ? this.#write({ ...batch, state: 'open', value: null, deadline: null }, 'done') : batch;
+    const reopened: Checkpoint[] = [];
+    for (const batch of batches) {
+      reopened.push(await this.#write({ ...batch, state: 'open', value: null, deadline: null }, 'done'));
+    }
+    return reopened;
   }
 
   /** Reopens the wait if the schema rejects a value that was sent without the definition. */
