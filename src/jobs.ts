@@ -178,7 +178,11 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   stage(em: EntityManager, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return this.#adapter.inTransactionOf(em, () => {
       const store = (submissions: readonly Submission[]) => {
-        return enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#adapter.stage(em, each));
+        return enqueueWithSuccessors(
+          this.#tracing.applied(submissions),
+          each => this.#adapter.stage(em, each),
+          key => this.#adapter.listByKeyIn(em, key),
+        );
       };
       return oneOrSeveral(given, this.#accepted, measured(this.#telemetry, 'stage', store));
     });
@@ -198,7 +202,11 @@ export class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     const store = (submissions: readonly Submission[]) => {
       this.#refuseTransaction('submit()', 'Use `stage(em, …)` inside a transaction.');
-      return enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#adapter.submit(each));
+      return enqueueWithSuccessors(
+        this.#tracing.applied(submissions),
+        each => this.#adapter.submit(each),
+        key => this.#adapter.storesFor('submit()').jobs.listByKey(key),
+      );
     };
     return oneOrSeveral(given, this.#accepted, measured(this.#telemetry, 'submit', store));
   }

@@ -8,7 +8,8 @@ import type { Stage } from '../core/contracts/step-environment.ts';
 import type { NotificationChannel } from '../core/stores/notification-channel.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { emitStaged, resolvedEmitter, type EventStream } from '../core/events/event-stream.ts';
-import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
+import type { DedupeKey } from '../core/job/dedupe.ts';
+import type { JobSnapshot, JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections } from './connection/own-connections.ts';
@@ -30,6 +31,7 @@ import {
   callInTransaction,
   CommitWatch,
   controlInTransaction,
+  listByKeyIn,
   stage,
   storeInTransaction,
   transactionParts,
@@ -172,6 +174,10 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
   async stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
     return this.#sharedKeys.check(submissions, await stage(this.#callers, em, submissions));
+  }
+
+  listByKeyIn(em: EntityManager, key: DedupeKey): Promise<readonly JobSnapshot[]> {
+    return listByKeyIn(this.#callers, em, key);
   }
 
   /** `jobs.outbox.add()`: stores an outgoing message in the open transaction of `em`. */

@@ -152,7 +152,11 @@ export class MemoryJobs extends WithoutScope {
       const emit = (inserted: readonly StageResult[]) => emitStaged(this.#executorHost.events, createdOf(inserted));
       return this.#sharedKeys.check(
         submissions,
-        await enqueueWithSuccessors(this.#tracing.applied(submissions), each => this.#jobs.submit(each, emit)),
+        await enqueueWithSuccessors(
+          this.#tracing.applied(submissions),
+          each => this.#jobs.submit(each, emit),
+          key => this.#jobs.listByKey(key),
+        ),
       );
     });
   }

@@ -5,7 +5,7 @@ import { latch } from '../executor/support/latch.ts';
 import { sendMail, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
-import { change, Queue, reindex, replacing, waiting } from './queue.ts';
+import { active, change, Queue, reindex, replacing, waiting } from './queue.ts';
 import { commitUnmerged } from './unmerged.ts';
 
 const rollback = new Error('roll back');
@@ -27,6 +27,31 @@ forEachDriver(driver => {
     });
 
     expect(await q.ofKey()).toEqual(['queued:3']);
+  });
+
+  test("the replacement of a cancelled job commits although its `stage()` isn't awaited", async () => {
+    const { id } = await q.running(1, active);
+
+    await on.orm.em.fork().transactional(async em => {
+      await q.jobs.in(em).cancel(id);
+      void q.jobs.stage(em, change(2, active));
+    });
+
+    expect(await q.jobs.submit(change(3, active))).toMatchObject({ created: false, job: { state: 'awaiting' } });
+    expect(await q.ofKey()).toEqual(['running:1', 'awaiting:2']);
+  });
+
+  test("a successor runs although its `stage()` isn't awaited", async () => {
+    await q.submit(1, active);
+    const handler = q.jobs.handler(reindex, job =>
+      job.transactional(em => {
+        if (job.payload.rev === 1) void q.jobs.stage(em, change(2, active));
+      }),
+    );
+
+    await q.jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect(await q.jobs.admin.count({ states: ['succeeded'] })).toMatchObject({ count: 2 });
   });
 
   test('a job that is rolled back replaces nothing', async () => {

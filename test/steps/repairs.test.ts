@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, PermanentError } from '../../src/index.ts';
+import { defineJob, PermanentError, RetryAfterError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { aDay, fail, flow, given, hour, ignore, member } from './flow.ts';
 import { forEachStore, inMemory } from './support.ts';
@@ -105,6 +105,40 @@ forEachStore(world => {
     expect(counts).toEqual(expected);
   });
 
+  test.each([
+    ['a permanent error', new PermanentError('incomplete')],
+    ['throttling', new RetryAfterError(1000)],
+  ])('an owner that failed by %s waits again for each of its last batches', async (_, error) => {
+    const counts: number[][] = [];
+    const names = ['batch:1', 'batch:2'] as const;
+    const owner = await given(
+      world,
+      async job => {
+        await job.transactionalStep('a', async em => {
+          for (const name of names) await job.stageBatch(em, name, [member.create(1)]);
+        });
+        const succeeded: number[] = [];
+        for (const name of names) succeeded.push((await job.waitForBatch(name, aDay)).succeeded);
+        counts.push(succeeded);
+        if (succeeded.includes(0)) fail(error);
+      },
+      { maxAttempts: 1 },
+    );
+    const members = world.jobs.handler(member, job =>
+      job.attempt === 1 ? fail(new PermanentError('down')) : undefined,
+    );
+
+    await world.drain(owner, members);
+    await world.jobs.deadLetters.resurrect({}, { limit: 'all' });
+    await world.drain(owner);
+    await world.drain(owner, members);
+
+    expect(counts).toEqual([
+      [0, 0],
+      [1, 1],
+    ]);
+  });
+
   test("a key's backlog is counted up to 1,000", async () => {
     const keyed = defineJob<string>()({ name: 'keyed', limit: { key: key => key, concurrency: 1 } });
     await world.jobs.submit(Array.from({ length: 1003 }, (_, index) => keyed.create(index < 2 ? 'few' : 'many')));
@@ -134,6 +168,25 @@ forEachStore(world => {
       );
 
       expect(seen).toEqual([1, 'awaiting', 2]);
+    });
+
+    test('further successors are duplicates of the first, so every returned id exists', async () => {
+      const ids: string[] = [];
+      const create = (payload: number) => member.create(payload, { ...options, id: `${payload}` });
+      await world.jobs.submit(create(1));
+
+      await world.drain(
+        world.jobs.handler(member, job =>
+          job.transactional(async em => {
+            if (job.payload > 1) return;
+            for (const payloads of [[2, 3], [4]]) {
+              ids.push(...(await world.jobs.stage(em, payloads.map(create))).map(({ job }) => job.id));
+            }
+          }),
+        ),
+      );
+
+      expect([ids, await world.stateOf('2')]).toEqual([['2', '2', '2'], 'succeeded']);
     });
 
     test('`job.transactional()` can stage a successor with another payload', async () => {

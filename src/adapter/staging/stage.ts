@@ -4,7 +4,8 @@ import { jobControlOf } from '../../control/jobs/job-control.ts';
 import { recurringControlOf } from '../../control/recurring.ts';
 import type { ControlStores, WithStores } from '../../control/with-stores.ts';
 import { emitStaged, type EventStream } from '../../core/events/event-stream.ts';
-import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
+import type { DedupeKey } from '../../core/job/dedupe.ts';
+import { createdOf, type JobSnapshot, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
 import { mergedLanes } from '../../core/stores/claim-rules.ts';
@@ -68,6 +69,18 @@ export async function stage(
 
 function effectOf({ job: { scope, id, name }, created }: StageResult): Effect {
   return { subject: `the job "${id}" (${name})`, key: `job ${scope.length} ${scope}${id}`, isWritten: created };
+}
+
+/** The unfinished jobs of a `dedupe` key, including those that the application's open transaction has staged. */
+export function listByKeyIn(
+  callers: CallerDeps,
+  given: EntityManager,
+  key: DedupeKey,
+): Promise<readonly JobSnapshot[]> {
+  const em = stagingTransaction(given, callers.em);
+  const list = () => storeInTransaction(callers.parts, callers.commits, em).listByKey(key);
+
+  return queueCall(callers, em, list, () => []);
 }
 
 /**

@@ -1,9 +1,11 @@
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import { AsyncVariable } from '../loops/async-context.ts';
-import type { StageResult } from './snapshot.ts';
+import { dedupeHashOf, type DedupeKey } from './dedupe.ts';
+import type { JobSnapshot, StageResult } from './snapshot.ts';
 import { withField, type Submission } from './submission.ts';
 
 type Enqueue = (submissions: readonly Submission[]) => Promise<StageResult[]>;
+type ListByKey = (key: DedupeKey) => Promise<readonly JobSnapshot[]>;
 
 /** The job in whose `job.transactional()` the calling code runs. */
 export const completingJob = new AsyncVariable<JobKey & { readonly payload: string }>();
@@ -12,21 +14,33 @@ export const completingJob = new AsyncVariable<JobKey & { readonly payload: stri
  * Keeps a job that is about to end from absorbing its replacement or successor under `dedupe: { key }`. Such a submission
  * is enqueued as with `while: 'waiting'`, so it starts once that job has ended.
  */
-export function enqueueWithSuccessors(submissions: readonly Submission[], enqueue: Enqueue): Promise<StageResult[]> {
+export function enqueueWithSuccessors(
+  submissions: readonly Submission[],
+  enqueue: Enqueue,
+  listByKey: ListByKey,
+): Promise<StageResult[]> {
   if (!submissions.some(({ dedupe }) => dedupe?.while === 'active')) {
     return enqueue(submissions);
   }
 
   const completing = completingJob.get();
   return enqueue(submissions).then(async results => {
-    const successors = submissions.filter((submission, index) => isSuccessor(submission, results[index]!, completing));
-    const waiting = successors.map(each =>
-      withField(each, 'dedupe', Object.freeze({ ...each.dedupe!, while: 'waiting' })),
-    );
-    const added = waiting.length === 0 ? [] : await enqueue(waiting);
-    const bySubmission = new Map(successors.map((submission, index) => [submission, added[index]!]));
+    const answers = [...results];
+    const successors = new Map<string | null, JobSnapshot>();
 
-    return submissions.map((submission, index) => bySubmission.get(submission) ?? results[index]!);
+    for (const [index, submission] of submissions.entries()) {
+      if (!isSuccessor(submission, results[index]!, completing)) continue;
+
+      // A merge would delete a second successor, whose id the caller may wait for, signal or add to a batch.
+      const hash = dedupeHashOf(submission);
+      const first = successors.get(hash) ?? (await successorOf(submission, results[index]!.job, listByKey));
+      answers[index] = first
+        ? Object.freeze({ job: first, created: false, matched: 'uniqueKey' })
+        : (await enqueue([asWaiting(submission)]))[0]!;
+      successors.set(hash, answers[index].job);
+    }
+
+    return answers;
   });
 }
 
@@ -42,4 +56,20 @@ function isSuccessor(
   // The same payload stays a duplicate: a hook that stages the job for each change would otherwise loop forever.
   const isOwn = completing !== undefined && keyText(completing) === keyText(job) && completing.payload !== payload;
   return isOwn || job.cancelRequestedAt !== null;
+}
+
+async function successorOf(
+  { scope, name, dedupe }: Submission,
+  holder: JobKey,
+  listByKey: ListByKey,
+): Promise<JobSnapshot | undefined> {
+  const jobs = await listByKey({ scope, name, key: dedupe!.key });
+  // In a snapshot from before the holder's start, an awaiting job may be one that has run since.
+  const isCurrent = jobs.some(({ id, state }) => id === holder.id && state === 'running');
+
+  return isCurrent ? jobs.find(({ state }) => state === 'awaiting') : undefined;
+}
+
+function asWaiting(submission: Submission): Submission {
+  return withField(submission, 'dedupe', Object.freeze({ ...submission.dedupe!, while: 'waiting' }));
 }
