@@ -73,6 +73,18 @@ test('stage() takes the write lock before it reads the jobs of an ordered key', 
   expect(statements.map(sql => sql.split(/\s/)[0]).slice(0, 2)).toEqual(['delete', 'with']);
 });
 
+test('signal() takes the write lock before it reads the job', async () => {
+  const jobs = await open();
+  const review = defineJob()({ name: 'review', signals: { approved: true } });
+  const outside = other.em.fork();
+
+  await orm.em.fork().transactional(async em => {
+    // A refused signal only reads, so no later write can have taken the lock.
+    expect(await jobs.in(em).signal(review, 'missing', 'approved')).toBe('not_found');
+    await expect(increment(outside)).rejects.toThrow('database is locked');
+  });
+});
+
 describe.each([
   ['job.transactional()', inJob],
   ['a unit of work', inUnit],

@@ -32,6 +32,7 @@ describe('the `limit` option', () => {
     ['limit.concurrency', { concurrency: 1_000_001 }],
     ['limit.concurrency', { concurrency: 2, ordered: true }],
     ['limit.rate', { rate: 5 }],
+    ['limit.rate', { rate: '40/1m' }],
     ['limit.rate.duration', { rate: { max: 1, duration: 1000 } }],
     ['limit.rate.max', { rate: { per: '1s' } }],
     ['limit.rate.max', { rate: { max: 0, per: '1s' } }],

@@ -128,6 +128,20 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       expect(above(few, measured)).toEqual([]);
     });
 
+    test('retention reads the spared members only for the first batch of a backlog', async () => {
+      const finishedBefore = { succeeded: 4, failed: null, cancelled: null, interrupted: null };
+      const prune = async () => {
+        expect(await queue.store.prune({ finishedBefore, executorsBefore: 0, limit: 5 })).toMatchObject({ jobs: 5 });
+      };
+      await queue.submit(numbered(15, 'expired'));
+      await orm.em
+        .fork()
+        .execute(`update durable_job set state = 'succeeded', finished_at = 3 where id like 'expired%'`);
+
+      expect(above(few, await measure(prune))).not.toEqual([]);
+      expect(above(few, await measure(prune))).toEqual([]);
+    });
+
     test('retention stops reading at its limit, and is not JIT-compiled', async () => {
       const finishedBefore = { succeeded: null, failed: Number.MAX_SAFE_INTEGER, cancelled: null, interrupted: null };
       const prune = (limit: number) => {

@@ -4,11 +4,12 @@ import type { PrunesOrphanedSteps, Redo } from '../../../src/core/contracts/step
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { Log } from '../../executor/support/log.ts';
 import { hasCommit, libraryAt } from '../../matrix/harness/libraries.ts';
+import { addAwaitedBatches } from '../../steps/batch-queue.ts';
 import { aSubmission, buildReport, useJobs, type SubmissionGiven } from '../../support/builders.ts';
 import { spawnNode } from '../../support/child.ts';
 import { closeOrm, dbNameOf, forEachDriver, isMysql, mikroOrmMajor, openOrm, postgresUrl } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
-import { addSteps, anArmedJob, armedSnooze, aStep, stepRows, stepsOf } from './given-steps.ts';
+import { addSteps, anArmedJob, armedSnooze, aStep, deadline, stepRows, stepsOf } from './given-steps.ts';
 import { aRunningJob, ended, keyOf, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
 
@@ -65,6 +66,34 @@ forEachDriver(driver => {
     const statements = await log.of(async () => expect(await on.store.prune(policy)).toMatchObject({ jobs: 1 }));
 
     expect(statements.filter(text => /^\s*delete from \W?durable_job_step/.test(text))).toEqual([]);
+  });
+
+  test('an idle executor reads one page of steps, however many are stored', async () => {
+    await addAwaitedBatches(on.orm, 2500, deadline);
+    await execute(`update durable_job_step set state = 'done'`);
+    const executor = on.jobs.executor({ handlers: [on.jobs.handler(withSteps, () => {})] });
+
+    const statements = await log.of(() => executor.runUntilIdle());
+
+    expect(statements.filter(text => text.includes('is_deleted'))).toHaveLength(1);
+  });
+
+  test('pruning continues after its last full batch, and then returns to the jobs that it has spared', async () => {
+    const owner = await aRunningJob(on);
+    await addSteps(on, owner, ['spared']);
+    for (const id of ['spared', 'a', 'b']) {
+      await on.store.settle([succeeded(await aRunningJob(on, { id }))]);
+      on.clock.advance(1000);
+    }
+    const leftByPruning = async () => {
+      await on.store.prune({ ...policy, limit: 1 });
+      return (await on.jobs.admin.list({ states: ['succeeded'] })).jobs.map(({ id }) => id).sort();
+    };
+
+    expect(await leftByPruning()).toEqual(['b', 'spared']);
+    await on.store.settle([ended(owner, 'failed')]);
+    expect(await leftByPruning()).toEqual(['spared']);
+    expect(await leftByPruning()).toEqual([]);
   });
 
   describe('the steps of a job that was deleted without them', () => {
