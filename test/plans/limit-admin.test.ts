@@ -8,7 +8,7 @@ import { keyed } from '../limits/keyed-queue.ts';
 import { anExecutor } from '../support/builders.ts';
 import { dropOrm, type TestOrm } from '../support/orm.ts';
 import { databases } from './databases/index.ts';
-import { addJobs, insert } from './rows.ts';
+import { addAttempts, addJobs, insert } from './rows.ts';
 
 const hour = 3_600_000_000;
 const definitions = [keyed({ concurrency: 2, rate: { max: 3, per: '1h' } }), keyed({ ordered: true }, 'post')];
@@ -38,6 +38,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       await addKeyHistory(orm, size);
       if (when.startsWith('with history')) await database.analyze(orm);
       await addKeyBacklog(orm, size);
+      await addSuspendedHolder(orm, size);
       if (when === 'freshly') await database.analyze(orm);
 
       let cost = 0;
@@ -67,6 +68,12 @@ const calls: Readonly<Record<string, (jobs: Jobs) => Promise<unknown>>> = {
       { key: 'used-up', full: 'rate' },
     ]);
   },
+  async backlog({ limits }) {
+    expect(await limits.list({ keys: ['big', 'key-7'], backlog: true })).toMatchObject([
+      { backlog: { count: expect.closeTo(1000, -1) } },
+      { backlog: { count: 1, isMore: false } },
+    ]);
+  },
   set: ({ limits }) => limits.set('key-7', { rate: { max: 5, per: '1m' } }),
   async health(jobs) {
     const { checks } = await jobs.health({ timeout: '1m' });
@@ -75,6 +82,9 @@ const calls: Readonly<Record<string, (jobs: Jobs) => Promise<unknown>>> = {
   async whyWaiting(jobs) {
     expect(await jobs.whyWaiting('big-900')).toMatchObject({ reason: 'key_concurrency' });
     expect(await jobs.whyWaiting('waiting-900')).toMatchObject({ reason: 'about_to_start' });
+  },
+  async holder(jobs) {
+    expect(await jobs.whyWaiting('older-1')).toMatchObject({ reason: 'key_ordered', holder: { id: 'holder-1' } });
   },
   async prune({ store }) {
     const finishedBefore = { succeeded: 1, failed: null, cancelled: null, interrupted: 1 };
@@ -116,4 +126,25 @@ async function addKeyBacklog(orm: TestOrm, size: number): Promise<void> {
     ...{ ...big, state: `'running'`, attempt_count: 1, attempt_token: `'token-' || i` },
     ...{ executor_id: `'other'`, started_at: 1 },
   });
+}
+
+/** A workflow that holds an ordered key ahead of an older job. Its step comes after `size` others. */
+async function addSuspendedHolder(orm: TestOrm, size: number): Promise<void> {
+  const held = { name: `'post'`, limit_key: `'held'` };
+  const step = {
+    scope_hash: `'${scopeHash('')}'`,
+    job_created_at: 2,
+    name: `'a'`,
+    kind: `'step'`,
+    state: `'done'`,
+    total: 0,
+    created_at: 2,
+    updated_at: 2,
+  };
+
+  await addJobs(orm, 'older', 1, { ...held, created_at: 1 });
+  await addJobs(orm, 'holder', 1, { ...held, created_at: 2, attempt_count: 1 });
+  await addAttempts(orm, 'holder', 1, { limit_key: held.limit_key, state: `'snoozed'` });
+  await insert(orm, 'durable_job_step', size, { ...step, job_id: `'old-' || i` });
+  await insert(orm, 'durable_job_step', 1, { ...step, job_id: `'holder-1'` });
 }

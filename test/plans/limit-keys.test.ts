@@ -49,7 +49,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       if (when === 'freshly') await database.analyze(orm);
       readings.length = 0;
 
-      for (const [index, limit] of [one, rated, ordered].entries()) {
+      for (const [index, limit] of [one, rated, ordered, { ...ordered, readsSteps: true }].entries()) {
         const { claim, store, id } = await executor([{ name: 'mail.send', version: '1', limit }]);
         const { attempts } = await claim();
         const blocked = await claim();

@@ -58,7 +58,8 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
 });
 
 /** Makes each call for ten jobs, because PostgreSQL may replace the plan of a prepared statement after five. */
-async function run({ store }: Jobs, measure: (name: string) => void): Promise<string[]> {
+async function run(jobs: Jobs, measure: (name: string) => void): Promise<string[]> {
+  const { store } = jobs;
   const steps = stepsOf({ store });
   await store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
   await store.submit(someSubmissions(10));
@@ -79,10 +80,12 @@ async function run({ store }: Jobs, measure: (name: string) => void): Promise<st
   await each('one step', attempt => steps.history(attempt, 'book'));
   await each('renew', attempt => steps.renew(attempt, null));
   await each('arm', attempt => steps.arm(attempt, deadline));
+  await each('batch owners', ({ id }) => steps.batches.ownersAmong('', [id, 'owner-7', 'owner-8']));
   await each('early signal', attempt => steps.signal(attempt, { ...approval, name: 'paid' }));
   await each('awaited signal', attempt => steps.signal(attempt, approval));
   await each('', attempt => store.settle([ended(attempt, 'failed')]));
   await each('redo', attempt => store.resurrect(keyOf(attempt), redo));
+  await each('waits for a signal', () => jobs.admin.list({ states: ['queued'], waitsForSignal: true }));
   await each('', attempt => store.cancel(keyOf(attempt), {}));
   await each('purge', attempt => store.purge([keyOf(attempt)], ['cancelled']));
   await each('prune', () => store.prune({ finishedBefore, executorsBefore: 0, limit: 5 }));

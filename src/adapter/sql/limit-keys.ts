@@ -318,15 +318,18 @@ export function suspendedHolders(t: Tables, keys: readonly string[]): Statement 
   `;
 }
 
-/** Counts the queued and awaiting jobs among the first `limit` unfinished ones of a key, and how many it has read. */
+/**
+ * Counts the queued and awaiting jobs among the first `limit` unfinished ones of a key, and how many it has read. Without
+ * the order, PostgreSQL scans the table for a frequent key.
+ */
 export function keyBacklog(t: Tables, key: string, limit: number): Statement {
   return sql`
     select count(*) as examined, count(case when state in ('queued', 'awaiting') then 1 end) as waiting
     from (
       select j.state from ${t.job} j ${t.syntax.useIndex('durable_job_key_order')}
-      where j.limit_key >= ${key} and j.limit_key <= ${key} and (j.finished_at is null or j.state = 'interrupted')
+      where ${t.syntax.seek('j.limit_key', sql`${key}`)} and (j.finished_at is null or j.state = 'interrupted')
         ${t.syntax.indexPrefix(`j.state in ('queued', 'awaiting')`)}
-      limit ${t.syntax.limit(limit)}
+      ${t.syntax.inIndexOrder('j.limit_key, j.created_at')} limit ${t.syntax.limit(limit)}
     ) first_jobs
   `;
 }
