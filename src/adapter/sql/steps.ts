@@ -221,7 +221,8 @@ export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): St
 
 /**
  * A value of the workflow `j` that holds an ordered key between two attempts; null if there is none. That is the job of
- * the key's newest attempt, if it has stored steps. An operator's retry clears `failure_reason`, and so gives up the key.
+ * the key's newest attempt, if it has stored steps. A workflow that has failed permanently has given up the key; an
+ * operator's retry clears `failure_reason`, which tells it from one in its backoff.
  */
 export function ofSuspendedHolder(t: Tables, key: Statement, value: Statement): Statement {
   const byKey = t.syntax.useIndex('durable_job_attempt_key');
@@ -230,7 +231,7 @@ export function ofSuspendedHolder(t: Tables, key: Statement, value: Statement): 
     select max((
       select case
         when j.attempt_count = a.ordinal and j.limit_key = a.limit_key and j.state in ('queued', 'interrupted')
-          and (a.state = 'snoozed' or j.failure_reason is not null)
+          and (a.state in ('snoozed', 'interrupted') or j.failure_reason is not null)
           and (
             select 1 from ${t.step} s
             where s.scope_hash = j.scope_hash and s.job_id = j.id and s.job_created_at = j.created_at and s.state <> 'sent'

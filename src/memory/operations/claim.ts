@@ -341,7 +341,7 @@ export class KeyCapacities {
     return (
       last !== undefined &&
       (job.state === 'queued' || job.state === 'interrupted') &&
-      (last.state === 'snoozed' || job.failureReason !== null) &&
+      (last.state === 'snoozed' || last.state === 'interrupted' || job.failureReason !== null) &&
       steps.of(job).some(({ state }) => state !== 'sent') &&
       starts.of(job.limitKey!).every(startedAt => startedAt <= last.startedAt)
     );

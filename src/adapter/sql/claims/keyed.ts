@@ -109,7 +109,11 @@ function startsInPeriod(t: Tables, now: Micros): Statement {
 }
 
 /** A value of the only job `j` of the ordered key `l` that may start: a suspended workflow, or else the oldest. */
-function ofFirstJob(t: Tables, lanes: ReadonlyArray<{ readonly lane: KeyedLane }>, value: Statement): Statement {
+function ofFirstJob(
+  t: Tables,
+  lanes: ReadonlyArray<{ readonly lane: Pick<KeyedLane, 'limit'> }>,
+  value: Statement,
+): Statement {
   if (!lanes.some(({ lane }) => lane.limit.readsSteps)) {
     return ofOldestJob(t, value);
   }
@@ -377,7 +381,9 @@ export function keyRuleOf(t: Tables, dialect: KeyFragments, start: Start): { may
   const anyLane = { queue: '', name: '', version: '', priority: 0 };
   const row = { ...laneRow(anyLane, lockedKey.limit), limit_key: lockedKey.key };
   const limits = sql`(${effectiveLimits(t, dialect.rows([row], { ...laneTypes, limit_key: 'varchar' }))}) l`;
-  const isFirst = ofOldestJob(t, sql`j.scope_hash = ${scopeHash} and j.id = ${id}`);
+  // A number, because PostgreSQL has no `max` of booleans.
+  const isThisJob = sql`case when j.scope_hash = ${scopeHash} and j.id = ${id} then 1 else 0 end`;
+  const isFirst = sql`${ofFirstJob(t, [{ lane: { limit: lockedKey.limit } }], isThisJob)} = 1`;
 
   return {
     mayStart: sql`(limit_key = ${lockedKey.key}) is true and exists (

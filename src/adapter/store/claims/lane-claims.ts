@@ -258,7 +258,8 @@ export async function startJob(deps: StoreDeps, job: Omit<Start, 'lockedQueue'>)
   }
 
   const lockedQueue = limits.max_running === null ? null : (limits.queue as string);
-  const lockedKey = lockedKeyOf(
+  const lockedKey = await lockedKeyOf(
+    deps,
     limits,
     rows.map(({ metadata }) => metadata),
   );
@@ -279,7 +280,17 @@ export async function startJob(deps: StoreDeps, job: Omit<Start, 'lockedQueue'>)
   return started === undefined ? null : held.start(started, { ...job, now }, lockedQueue !== null);
 }
 
-function lockedKeyOf({ limit_key: key, name, version }: Row, executors: readonly unknown[]): Start['lockedKey'] {
-  const definition = { name: name as string, version: version as string };
-  return isRealKey(key) ? { key, limit: limitLookup(executors)(definition) } : undefined;
+async function lockedKeyOf(
+  { session, dialect }: StoreDeps,
+  { limit_key: key, name, version }: Row,
+  executors: readonly unknown[],
+): Promise<Start['lockedKey']> {
+  if (!isRealKey(key)) {
+    return undefined;
+  }
+
+  const limit = limitLookup(executors)({ name: name as string, version: version as string });
+  const readsSteps = limit?.ordered && (await dialect.hasTable(session.read, session.tables.step, 'select'));
+
+  return { key, limit: limit && readsSteps ? { ...limit, readsSteps } : limit };
 }
