@@ -54,7 +54,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
         const { value = null, definition, ...by } = checkKnown(options, ['actor', 'value', 'definition']);
         const signal = {
           ...doneBy(by),
-          ...(definition
+          ...(definition !== undefined
             ? checkedSignal(definition, name, value)
             : { name: checkedStepName('name', name), value: signalValueText(name, value, true), isUnchecked: true }),
         };

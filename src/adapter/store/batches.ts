@@ -70,8 +70,8 @@ export class MikroOrmBatchStore implements BatchStore {
   }
 
   async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
-    const { read, tables } = this.#deps.session;
-    const rows = ids.length === 0 ? [] : await read(ownersAmong(tables, scopeHash(scope), ids));
+    const { tables } = this.#deps.session;
+    const rows = ids.length === 0 ? [] : await readIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
 
     return rows.map(row => row.job_id as string);
   }
