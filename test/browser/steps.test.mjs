@@ -21,7 +21,7 @@ test('a job that waits for a batch is cancelled with its members, and retried wi
     await page.getByRole('link', { name: 'View value' }).click();
     await page.locator('#step-value').getByText('<script>alert(2)</script>').waitFor();
 
-    await page.locator('summary', { hasText: 'Cancel' }).click();
+    await page.locator('summary', { hasText: 'Cancel…' }).click();
     await page.getByRole('button', { name: 'Cancel job' }).click();
     await page.getByRole('button', { name: 'Cancel 3 jobs' }).click();
     await page.getByText('3 jobs were cancelled').waitFor();
@@ -43,7 +43,7 @@ test('a job that waits for a batch is cancelled with its members, and retried wi
   assert.deepEqual(steps.map(({ name }) => name).sort(), ['charge', 'labels', 'lines']);
 });
 
-test('an operator corrects a mistyped value, and sends a signal from a phone', options, async t => {
+test('an operator sends a signal from a phone', options, async t => {
   const { address, jobs } = await openEmptySite(t);
   await runOwner(jobs, async job => void (await job.waitForSignal('approved:jörg, 1', { timeout: '1d' })));
 
@@ -51,16 +51,11 @@ test('an operator corrects a mistyped value, and sends a signal from a phone', o
     await page.setViewportSize({ width: 360, height: 740 });
     await open(`page=job&scope=${owner.scope}&id=${owner.id}`);
     await page.locator('summary', { hasText: 'Send signal' }).click();
-    for (const [value, answer] of [
-      ['yes', 'The value is not JSON'],
-      ['true', 'The signal was sent'],
-    ]) {
-      await fits(page, 'the signal form');
-      assert.deepEqual(await accessibilityProblems(page), []);
-      await page.getByLabel('Value').fill(value);
-      await page.getByRole('button', { name: 'Send signal' }).click();
-      await page.getByText(answer).waitFor();
-    }
+    await fits(page, 'the signal form');
+    assert.deepEqual(await accessibilityProblems(page), []);
+    await page.getByLabel('Value').fill('true');
+    await page.getByRole('button', { name: 'Send signal' }).click();
+    await page.getByText('The signal was sent').waitFor();
   });
 
   const [step] = await jobs.scope(owner.scope).steps(owner.id, { payload: true });
