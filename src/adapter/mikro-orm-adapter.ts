@@ -9,7 +9,7 @@ import type { NotificationChannel } from '../core/stores/notification-channel.ts
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { emitStaged, resolvedEmitter, type EventStream } from '../core/events/event-stream.ts';
 import type { DedupeKey } from '../core/job/dedupe.ts';
-import type { JobSnapshot, JobSnapshot, StageResult } from '../core/job/snapshot.ts';
+import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections } from './connection/own-connections.ts';

@@ -44,7 +44,7 @@ forEachDriver(driver => {
   test("a successor runs although its `stage()` isn't awaited", async () => {
     await q.submit(1, active);
     const handler = q.jobs.handler(reindex, job =>
-      job.transactional(em => {
+      job.transactional(async em => {
         if (job.payload.rev === 1) void q.jobs.stage(em, change(2, active));
       }),
     );
