@@ -173,10 +173,15 @@ function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: 
   `;
 }
 
-/** Selects the `job_id` of those of the jobs that have a batch. */
+/** Selects the `job_id` of the given jobs that have a batch. With `in` and stale statistics, PostgreSQL reads the whole scope. */
 export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
   return sql`
-    select distinct job_id from ${t.step} ${t.syntax.useIndex('primary')}
-    where scope_hash = ${scopeHash} and job_id in (${list(ids)}) and kind = 'batch'
+    with asked(job_id) as (${t.syntax.rows(ids.map(id => [id]))})
+    select asked.job_id from asked
+    where (
+      select 1 from ${t.step} s ${t.syntax.useIndex('primary')}
+      where s.scope_hash = ${scopeHash} and s.job_id = asked.job_id and s.kind = 'batch'
+      limit 1
+    ) = 1
   `;
 }
