@@ -54,7 +54,7 @@ forEachStore(world => {
       await world.jobs.signal(change, 'holder', 'go');
 
       expect(await tryStart('older')).toBeNull();
-      await world.jobs.store.recover([(await tryStart('holder'))!], { requeue });
+      await world.jobs.store.recover([(await tryStart('holder'))!], { requeue, reason: 'shutdown' });
       if (requeue === 'never') await world.jobs.retry('holder');
       world.clock.advance(3_600_000);
 
