@@ -144,6 +144,7 @@ async function addSuspendedHolder(orm: TestOrm, size: number): Promise<void> {
 
   await addJobs(orm, 'older', 1, { ...held, created_at: 1 });
   await addJobs(orm, 'holder', 1, { ...held, created_at: 2, attempt_count: 1 });
+  await addAttempts(orm, 'earlier', size, { limit_key: held.limit_key, started_at: 'i', ended_at: 'i' });
   await addAttempts(orm, 'holder', 1, { limit_key: held.limit_key, state: `'snoozed'` });
   await insert(orm, 'durable_job_step', size, { ...step, job_id: `'old-' || i` });
   await insert(orm, 'durable_job_step', 1, { ...step, job_id: `'holder-1'` });

@@ -5,7 +5,7 @@ import { scanKeys, sweepLanes } from './claims/keyed.ts';
 import type { LaneKey } from './dialect.ts';
 import { hasState } from './conditions.ts';
 import { list, Raw, sql, values, type Statement } from './statement.ts';
-import { ofSuspendedHolder } from './steps.ts';
+import { newestStart, ofSuspendedHolder } from './steps.ts';
 import { joined } from './syntax.ts';
 import type { Tables } from './tables.ts';
 
@@ -15,6 +15,7 @@ export function standardKeyStatements(fragments: KeyFragments): Omit<KeyStatemen
     scanKeys: (t, scan) => scanKeys(t, fragments, scan),
     sweepLanes: (t, lanes, jobs, now) => sweepLanes(t, fragments, lanes, jobs, now),
     newestOfLimitKeys,
+    suspendedHolders,
     keyStates: (t, keys, startedUntil) => keyStates(t, keys, fragments.jsonArray, startedUntil),
     nthNewestStarts,
     dueKeys,
@@ -307,14 +308,19 @@ function newestOfLimitKeys(t: Tables, keys: readonly string[]): Statement {
 }
 
 /** The suspended workflows that hold these keys if they are ordered. */
-export function suspendedHolders(t: Tables, keys: readonly string[]): Statement {
+export function suspendedHolders(
+  t: Tables,
+  keys: readonly string[],
+  startedAt = newestStart(t, sql`k.limit_key`),
+): Statement {
   const ofHolder = (column: string) =>
-    sql`${ofSuspendedHolder(t, sql`asked.limit_key`, sql`j.${new Raw(column)}`)} as ${new Raw(column)}`;
+    sql`${ofSuspendedHolder(t, sql`asked.limit_key`, sql`j.${new Raw(column)}`, sql`asked.started_at`)} as ${new Raw(column)}`;
 
   return sql`
-    with asked(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
+    with k(limit_key) as (${t.syntax.rows(keys.map(key => [key]))}),
+    asked as (select distinct k.limit_key, ${startedAt} as started_at from k)
     select asked.limit_key, ${joined(['scope', 'id', 'queue', 'name', 'version', 'state', 'next_run_at'].map(ofHolder), ', ')}
-    from asked where ${ofSuspendedHolder(t, sql`asked.limit_key`, sql`1`)} = 1
+    from asked where ${ofSuspendedHolder(t, sql`asked.limit_key`, sql`1`, sql`asked.started_at`)} = 1
   `;
 }
 

@@ -224,9 +224,12 @@ export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): St
  * the key's newest attempt, if it has stored steps. A workflow that has failed permanently has given up the key; an
  * operator's retry clears `failure_reason`, which tells it from one in its backoff.
  */
-export function ofSuspendedHolder(t: Tables, key: Statement, value: Statement): Statement {
-  const byKey = t.syntax.useIndex('durable_job_attempt_key');
-
+export function ofSuspendedHolder(
+  t: Tables,
+  key: Statement,
+  value: Statement,
+  startedAt = newestStart(t, key),
+): Statement {
   return sql`(
     select max((
       select case
@@ -240,9 +243,12 @@ export function ofSuspendedHolder(t: Tables, key: Statement, value: Statement): 
         then ${value} end
       from ${t.job} j where j.scope_hash = a.scope_hash and j.id = a.job_id
     ))
-    from ${t.attempt} a ${byKey}
-    where a.limit_key = ${key} and a.started_at = (
-      select n.started_at from ${t.attempt} n ${byKey} where n.limit_key = ${key} order by n.started_at desc limit 1
-    )
+    from ${t.attempt} a ${t.syntax.useIndex('durable_job_attempt_key')}
+    where a.limit_key = ${key} and a.started_at = ${startedAt}
   )`;
+}
+
+/** When the newest attempt of a limit key started. MySQL needs `newestStartAmong` instead. */
+export function newestStart(t: Tables, key: Statement): Statement {
+  return sql`(select n.started_at from ${t.attempt} n where n.limit_key = ${key} order by n.started_at desc limit 1)`;
 }

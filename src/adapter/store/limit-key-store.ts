@@ -20,14 +20,7 @@ import { definedLimits } from '../../core/stores/executor-metadata.ts';
 import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
 import type { KeyStatements } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
-import {
-  changeKey,
-  findKeys,
-  interruptedKeys,
-  keyBacklog,
-  limitMetadata,
-  suspendedHolders,
-} from '../sql/limit-keys.ts';
+import { changeKey, findKeys, interruptedKeys, keyBacklog, limitMetadata } from '../sql/limit-keys.ts';
 import type { Session } from '../sql/session.ts';
 import type { Row } from '../sql/statement.ts';
 import { AuditTrail } from './audit-trail.ts';
@@ -86,7 +79,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
         ? []
         : await readIfMigrated(
             this.#deps,
-            suspendedHolders(
+            this.#sql.suspendedHolders(
               tables,
               idle.map(({ key }) => key),
             ),

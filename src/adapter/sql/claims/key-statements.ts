@@ -33,6 +33,8 @@ export interface KeyStatements {
   readonly newestOfLimitKeys: (tables: Tables, keys: readonly string[]) => Command;
   /** One row for each key: `running`, and `settings`, `first_job` and `last_attempt` as arrays or their JSON. */
   readonly keyStates: (tables: Tables, keys: readonly string[], startedUntil: Micros) => Command;
+  /** The suspended workflows that hold these keys if they are ordered. */
+  readonly suspendedHolders: (tables: Tables, keys: readonly string[]) => Command;
   /** The `started_at` for each `question` and `limit_key`. It is null or missing if there is no such start. */
   readonly nthNewestStarts: (tables: Tables, questions: readonly StartQuestion[]) => Statement;
   /** Returns the rows that `dueKeys` in `limit-keys.ts` describes. */

@@ -4,13 +4,14 @@ import { andSuspicionAtMost, isStartable, queueMayStart, type LaneKey } from '..
 import type { KeyClaim, KeyScan, KeyStatements, ProposedKey } from '../claims/key-statements.ts';
 import { sweptKeys, unlimitedRoom } from '../claims/keyed.ts';
 import { byClaimOrder, numberOrNull } from '../job-row.ts';
-import { isConfigured } from '../limit-keys.ts';
+import { suspendedHolders, isConfigured } from '../limit-keys.ts';
 import { list, Raw, sql, type Row, type Run } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf, readLatest } from './fragments.ts';
 import { keyOfRowId, mayStart, startedColumns, startJobs } from './claim.ts';
 import {
+  newestStartAmong,
   dueJobs,
   firstJobOf,
   isQueuedIn,
@@ -46,6 +47,7 @@ export const mysqlKeys: KeyStatements = {
       return unionOfRanges(keys.flatMap(key => holdingStates.map(newest(key))));
     }),
 
+  suspendedHolders: (t, keys) => suspendedHolders(t, keys, newestStartAmong(t, keys)),
   keyStates: (t, keys, until) => async run => {
     const rows = await run(
       readKeys(

@@ -51,7 +51,13 @@ export function readKeys(
 ): Statement {
   const rows = keys.map(({ key, lane }, n) => [n, key, lane?.queue, lane?.name, lane?.version, lane?.priority ?? 0]);
   const firsts = holdingStates.map(state => sql`, ${oldestIn(t, state, asFirstJob)} as first_${new Raw(state)}`);
-  if (readsSteps) firsts.push(sql`, ${ofSuspendedHolder(t, sql`k.limit_key`, sql`${asFirstJob}`)} as suspended`);
+  if (readsSteps) {
+    const startedAt = newestStartAmong(
+      t,
+      keys.map(({ key }) => key),
+    );
+    firsts.push(sql`, ${ofSuspendedHolder(t, sql`k.limit_key`, sql`${asFirstJob}`, startedAt)} as suspended`);
+  }
 
   return sql`
     select o.limit_key is not null as has_row, o.paused, o.max_running, o.max_starts, o.period_ms, o.changed_by, o.updated_at, (
@@ -66,6 +72,15 @@ export function readKeys(
     left join ${t.limitKey} o ${byPrimaryKey} on o.limit_key = k.limit_key
     order by k.n
   `;
+}
+
+/** When the newest attempt of the key `k` started. Each key is a constant, because a correlated query reads its whole history. */
+export function newestStartAmong(t: Tables, keys: readonly string[]): Statement {
+  const cases = [...new Set(keys)].map(
+    key => sql`when ${key} then (select max(n.started_at) from ${t.attempt} n where n.limit_key = ${key})`,
+  );
+
+  return sql`case k.limit_key ${joined(cases, ' ')} end`;
 }
 
 export function firstJobOf(row: Row): FirstJob | null {
