@@ -48,7 +48,9 @@ const preludes: Array<{ type: EntityClass<Row>; populate: string[]; tables: stri
 type Preload = (typeof preloads)[number];
 
 const preloads = [[1], [2], [1, 2]].flatMap(ids => {
-  return [[], ['tags'], ['customer.carts', 'coupon', 'lines', 'tags.carts']].map(populate => ({ ids, populate }));
+  return [[], ['tags'], ['customer.carts', 'coupon', 'lines', 'tags.carts']].flatMap(populate =>
+    ['joined', 'select-in'].map(strategy => ({ ids, options: { populate, strategy } })),
+  );
 });
 
 /** A generated handler on the shop, which must leave the same rows however it is interrupted. */
@@ -182,7 +184,7 @@ export class HandlerChecker {
       const em = this.#orm.em.fork({ useContext: true });
       await handler.deposit(em, index);
       if (kind !== 'page') await handler.load(em);
-      if (preload) await em.populate(await em.find(Cart, preload.ids), preload.populate as never);
+      if (preload) await em.find(Cart, preload.ids, preload.options as object);
       if (kind === 'step') await handler.work(em, index).then(() => em.flush());
       else if (kind !== 'sleep') await em.transactional(transaction => handler.work(transaction, index));
     }
