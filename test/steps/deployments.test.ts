@@ -82,7 +82,7 @@ forEachStore(world => {
       ['its payload', { schema: z.object({ total: z.number() }) }],
       ["its signal's value", { signals: { go: z.string() } }],
     ])('%s', async (_, changed, sleeps = false) => {
-      const previous = (('schema' in changed ? defineJob : defineJob()) as (given: object) => typeof next)({
+      const previous = (('schema' in changed ? defineJob : defineJob()) as unknown as (given: object) => typeof next)({
         ...options,
         ...changed,
       });

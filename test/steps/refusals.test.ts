@@ -88,13 +88,14 @@ forEachStore(world => {
     expect([cursors, await world.stateOf('j')]).toEqual([[0, 1, 2], 'failed']);
   });
 
-  test('a name that is stored with another kind is refused', async () => {
+  test('a name that is stored with another kind makes the job wait', async () => {
     const error = await errorOf(world, async job => {
       await (job.attempt === 1 ? job.step('a', ignore) : job.sleep('a', 0));
       throw new SnoozeError(0);
     });
 
-    expect(error).toMatchObject({ code: 'STEP', step: 'a', message: expect.stringContaining('is a step in this job') });
+    expect(error).toBeUndefined();
+    expect((await world.jobs.attempts('j')).at(-1)?.progressMessage).toContain('"a" is a step in this job');
   });
 
   test('a step after `transactional` is refused, and the job has succeeded', async () => {
@@ -157,7 +158,7 @@ inMemory(world => {
     });
   });
 
-  test("a stored signal that no longer fits is refused, and one that fits is the schema's output", async () => {
+  test("a stored signal that no longer fits makes the job wait, and one that fits is the schema's output", async () => {
     const read: unknown[] = [];
     const reading = (schema: z.ZodType) => {
       const definition = defineJob<null>()({ name: 'flow', signals: { go: schema }, retry: { base: 1, jitter: 0 } });
@@ -167,10 +168,11 @@ inMemory(world => {
     await world.jobs.signal(flow, 'j', 'go', '2030-01-01');
 
     const { errors } = await world.drain(reading(z.number()));
-    world.clock.advance(1);
+    world.clock.advance(5000);
     await world.drain(reading(z.coerce.date()));
 
-    expect(errors).toMatchObject([{ error: { code: 'STEP', step: 'go' } }]);
+    expect(errors).toEqual([]);
+    expect((await world.jobs.attempts('j')).at(-2)?.progressMessage).toContain('The signal "go"');
     expect(read).toEqual([{ value: new Date('2030-01-01') }]);
   });
 

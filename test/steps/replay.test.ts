@@ -72,7 +72,7 @@ forEachStore(world => {
       expect(await world.jobs.steps('j')).toMatchObject([{ kind: 'cursor', state: 'done', total: 3 }]);
     });
 
-    test('fails before the handler if a stored step is not listed, and goes on after a rollback', async () => {
+    test('waits before the handler if a stored step is not listed, and goes on after a rollback', async () => {
       const ran: string[] = [];
       const renamed = defineJob<null>()({ name: 'flow', steps: ['b', 'nap'], retry: { base: '1s', jitter: 0 } });
       const handler = await given(world, async job => {
@@ -85,11 +85,10 @@ forEachStore(world => {
       world.clock.advance(hour);
 
       const { errors } = await world.drain(world.jobs.handler(renamed, () => void ran.push('renamed')));
-      world.clock.advance(1000);
+      world.clock.advance(5000);
 
-      expect(errors).toMatchObject([
-        { error: { code: 'STEP', step: 'a:1', message: expect.stringContaining('`version`') } },
-      ]);
+      expect(errors).toEqual([]);
+      expect((await world.jobs.attempts('j')).at(-1)?.progressMessage).toContain('"a:1"');
       expect(await world.drain(handler)).toEqual({ succeeded: 1, failed: 0 });
       expect(ran).toEqual(['a']);
     });
