@@ -93,7 +93,7 @@ export class AttemptWriter {
 
     const isSettled = hasTokenOf(settled);
     const answers = await this.#settleByKey(settlements.filter(settlement => !isSettled(settlement)));
-    // Remove these attempts from `#held` only now: after an error the whole batch is retried, and for a job deleted on
+    // Remove these attempts from `held` only now: after an error the whole batch is retried, and for a job deleted on
     // success that in-memory record is the only evidence that it was settled.
     this.#forgetEnded(settlements.filter(isSettled));
 
@@ -128,7 +128,7 @@ export class AttemptWriter {
       const decisions = await this.#end(once, settle);
       await this.#deleteUnkept(decisions);
 
-      // Throw after the other settlements (outcomes) are written, but before their attempts are removed from `#held`:
+      // Throw after the other settlements (outcomes) are written, but before their attempts are removed from `held`:
       // the caller sends them again.
       const refused = decisions.find(({ result }) => result === 'no_attempts_left');
       if (refused !== undefined) {
