@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineJob, PermanentError, RetryAfterError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { aDay, fail, flow, given, hour, ignore, member } from './flow.ts';
+import { aDay, fail, flow, given, hour, ignore, member, tap } from './flow.ts';
 import { forEachStore, inMemory } from './support.ts';
 
 forEachStore(world => {
@@ -37,6 +37,21 @@ forEachStore(world => {
       await drain();
 
       expect(await world.jobs.get('j')).toMatchObject({ state: 'succeeded', resultRef: 'false' });
+    });
+
+    test('keeps a valid value that arrives while the response to discarding an invalid one is lost', async () => {
+      await waiting('j');
+      await world.jobs.sendSignal('j', 'ok:1', { value: 'yes' });
+      let writes = 0;
+      tap(world.steps, 'checkpoint', async write => {
+        const answer = await write();
+        return ++writes === 1 ? world.jobs.signal(review, 'j', 'ok:1', true).then(() => fail()) : answer;
+      });
+
+      await world.start([world.jobs.handler(review, async job => `${(await job.waitForSignal('ok:1', aDay))?.value}`)]);
+
+      await world.settled('j', 2);
+      expect(await world.jobs.get('j')).toMatchObject({ state: 'succeeded', resultRef: 'true' });
     });
 
     test('takes a job off the list of those that wait for a signal', async () => {

@@ -66,6 +66,28 @@ export class Checkpoints {
     return true;
   }
 
+  /**
+   * Discards a signal's value. Each try reads first, because a valid signal may arrive after a write whose response was lost.
+   *
+   * @returns the step as it is stored now
+   */
+  async discardSignal(signal: Checkpoint): Promise<Checkpoint> {
+    const open = { ...signal, state: 'open', value: null, total: 0 } as const;
+    const current = await this.persistently(async steps => {
+      const [stored] = await steps.history(this.#run.ref, signal.name);
+      if (stored && (stored.state !== 'sent' || stored.value !== signal.value)) return stored;
+
+      return (await steps.checkpoint(this.#run.ref, open, 'sent')) !== false && open;
+    });
+    if (current === false) {
+      throw await this.refusalOf(signal);
+    }
+
+    this.#history.reserve(current);
+    this.#history.record(current);
+    return current;
+  }
+
   /** Writes a step in its transaction. Call `progressed` after the commit. @returns false if the store refused it */
   async writeIn(steps: StepStore, step: Checkpoint): Promise<boolean> {
     this.#history.reserve(step);

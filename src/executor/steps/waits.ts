@@ -136,7 +136,7 @@ export class Waits {
 
   /** Reopens the wait if the schema rejects a value that was sent without the definition. */
   async #withoutRejected(signal: Checkpoint | undefined): Promise<Checkpoint | undefined> {
-    const { history, logger, run } = this.#parts;
+    const { history, checkpoints, logger, run } = this.#parts;
     if (signal?.state !== 'sent' || signal.total !== uncheckedSignal) {
       return signal;
     }
@@ -150,7 +150,7 @@ export class Waits {
         "a job has discarded an operator's signal that doesn't match its schema, and keeps waiting",
       );
       noteSuspension(run, 'A signal was rejected.', error);
-      return this.#write({ ...signal, state: 'open', value: null, total: 0 }, 'sent');
+      return this.#withoutRejected(await checkpoints.discardSignal(signal));
     }
   }
 
