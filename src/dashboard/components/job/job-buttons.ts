@@ -78,7 +78,7 @@ function redoFields({ revision }: JobDetails, { all, shown, redactor }: StepList
     <p class="quiet">
       A selected step runs again, and repeats its effects. The others keep their values.
       ${all.some(({ name }) => name.includes(':')) && 'A name without a suffix selects its suffixed steps too.'}
-      ${shown.length < all.length && 'Only the steps on this page are listed.'}
+      ${shown.length < all.filter(({ isStored }) => isStored).length && 'Only the steps on this page are listed.'}
     </p>
     <input type="hidden" name="revision" value="${revision}" />
     <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(redactor.name(name))))}</div>
