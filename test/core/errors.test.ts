@@ -124,7 +124,8 @@ describe('each error of the library', () => {
       ])
       .map(([, name]) => name);
 
-    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual([]);
+    // `Refused` only rolls back a step's transaction, and the handler receives the reason instead.
+    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual(['Refused']);
   });
 
   test.each(examples)('%s', (error, code, says) => {

@@ -55,8 +55,9 @@ forEachStore(world => {
       await world.jobs.resurrect('A');
       await world.drain(handler);
       await world.start([handler]);
-      if (order[0] === 'B')
+      if (order[0] === 'B') {
         expect(await world.jobs.whyWaiting('A')).toMatchObject({ text: expect.stringMatching(/\bB\b/) });
+      }
       await world.stop();
       world.clock.advance(hour);
       await world.drain(handler);

@@ -83,8 +83,9 @@ class Handler {
   }
 
   async load(em: Em): Promise<void> {
-    if (this.prelude)
+    if (this.prelude) {
       await em.findOne<Row>(this.prelude.type, { id: 1 }, { populate: this.prelude.populate } as object);
+    }
   }
 
   async deposit(em: Em, index: number): Promise<void> {
@@ -150,8 +151,9 @@ export class HandlerChecker {
       if (rows === null) return (await this.#isInvalid(handler)) ? 'invalid' : 'failed';
 
       const difference = differenceOf((straight ??= rows), rows);
-      if (difference.length > 0)
+      if (difference.length > 0) {
         return this.#refuse(handler, `Seed ${seed}, interrupted at [${boundaries.join()}]`, difference);
+      }
     }
 
     const plain = isExhaustive ? await this.#withoutLibrary(handler).catch(() => []) : straight!;

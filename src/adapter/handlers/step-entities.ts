@@ -84,8 +84,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     em.getEventManager().registerSubscriber({
       beforeFlush: flush => {
         // Whether MikroORM undoes a deletion depends on what is loaded, and so on whether the attempt was resumed.
-        if (this.#deleted.length > 0 && flush.em === em.getContext(false))
+        if (this.#deleted.length > 0 && flush.em === em.getContext(false)) {
           forgetDeleted(flush.em, this.#deleted, this.#detached.watched);
+        }
         this.#includeDetached(flush);
       },
       afterFlush: ({ em: flushed, uow }) => {
@@ -100,8 +101,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         if (isInPlainStep() && own !== em) atStart.set(own, new PendingChanges(em, []));
       },
       afterTransactionRollback: ({ em: own }) => {
-        if (isInPlainStep())
+        if (isInPlainStep()) {
           this.#period!.hasRolledBack ||= new PendingChanges(em, []).since(atStart.get(own)).length > 0;
+        }
       },
     });
   }
@@ -319,8 +321,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     }
 
     for (const entity of known.keys()) {
-      if (isStored(entity) && replaced.has(rowKeyOf(entity)))
+      if (isStored(entity) && replaced.has(rowKeyOf(entity))) {
         this.#em.getUnitOfWork(false).getIdentityMap().store(entity);
+      }
     }
     return entitiesOf(this.#em);
   }

@@ -57,12 +57,13 @@ export function forgetDeleted(em: EntityManager, deleted: readonly object[], oth
 
       return isCleared && keys.has(referenceKey(targetMeta!, stored));
     });
-    if (cleared.length > 0)
+    if (cleared.length > 0) {
       markAsWritten(
         em,
         entity,
         cleared.map(({ name }) => name),
       );
+    }
   }
 }
 

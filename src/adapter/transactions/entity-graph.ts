@@ -61,7 +61,7 @@ export function isLoaded(entity: object): boolean {
 /** Equal for all instances of one row. */
 export function rowKeyOf(entity: object): string {
   const wrapped = helper(entity);
-  return `${wrapped.__meta.root.tableName} ${wrapped.getSchema() ?? ''} ${wrapped.getSerializedPrimaryKey()}`;
+  return [wrapped.__meta.root.tableName, wrapped.getSchema(), wrapped.getSerializedPrimaryKey()].join(' ');
 }
 
 export function deletedBy(flushed: UnitOfWork): object[] {

@@ -243,8 +243,9 @@ class SavepointLog {
   #onStatement(sql: string): void {
     const [, verb = '', name] = knexSavepoint.exec(sql) ?? [];
     if (name === undefined) {
-      if (this.#running !== undefined && writingVerb.test(sql) && libraryTable.test(sql))
+      if (this.#running !== undefined && writingVerb.test(sql) && libraryTable.test(sql)) {
         this.#writes.push(this.#running);
+      }
     } else if (verb === '') {
       this.begin(name);
     } else if (/release/i.test(verb)) {

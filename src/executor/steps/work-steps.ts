@@ -131,8 +131,9 @@ export class WorkSteps {
     const name = listedName(step.name);
     try {
       // A Map, a Set and their like become an object.
-      if (value != null && step.value?.includes('{') && !this.#withLostValues.has(name))
+      if (value != null && step.value?.includes('{') && !this.#withLostValues.has(name)) {
         jsonText(value, maxStepValueBytes, refuseLost);
+      }
     } catch (error) {
       this.#withLostValues.add(name);
       logger.warn(

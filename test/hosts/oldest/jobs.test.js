@@ -41,7 +41,7 @@ test('the pool survives backends that are terminated inside job.transactional()'
 test('the pool survives backends that are terminated inside a unit of work, also after a reconnect', async t => {
   const { orm, jobs } = await start(t);
 
-  for (const _ of ['before', 'after']) {
+  for (let round = 0; round < 2; round++) {
     for (let cut = 0; cut < poolSize + 2; cut++) {
       await assert.rejects(jobs.unitOfWork.execute(({ em }) => terminateBackend(em)));
     }
