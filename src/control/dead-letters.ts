@@ -91,7 +91,7 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
 
 /** @param scope restricts the calls to one scope; omit it for all scopes */
 export function deadLettersOf(withStores: WithStores, scope?: string): DeadLetters {
-  const on = <T,>(
+  const on = <T>(
     operation: keyof DeadLetters,
     filter: DeadLetterFilter,
     work: (found: JobFilter, stores: CallContext) => Promise<T>,

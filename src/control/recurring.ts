@@ -64,7 +64,7 @@ export type RecurringWrites = Pick<RecurringControl, 'upsert' | 'remove'>;
 type WithRecurring = WithStores<Pick<ControlStores, 'recurring'>>;
 
 export function recurringControlOf(scope: string, withStores: WithRecurring, clock: Clock): RecurringControl {
-  const on = <T,>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
+  const on = <T>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
     return withStores(`recurring.${operation}()`, ({ recurring }) => work(recurring));
   };
   const keyOf = (id: string) => ({ scope, id: asOption('id', id, checkedId) });

@@ -131,11 +131,11 @@ async function readFacts(
   late?: AbortSignal,
 ): Promise<Facts> {
   const { failedSince, failedJobs } = limits;
-  const read = <T,>(query: () => T): T => {
+  const read = <T>(query: () => T): T => {
     late?.throwIfAborted();
     return query();
   };
-  const readIfGranted = <T,>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
+  const readIfGranted = <T>(table: string, query: () => T) => (unreadable.includes(table) ? undefined : read(query));
 
   // Read the clock first, so that a lease that is renewed during the queries doesn't look expired.
   const nowMs = msOf(clock.now());
