@@ -35,14 +35,14 @@ forEachDriver(driver => {
     await on.jobs.limits.set('large', { concurrency: 2000 });
 
     const text = await read({});
-    expect(text).toContain('busy 1 of 1 at concurrency limit Pause');
-    expect(text).toContain('fast 1 1/90s at rate limit Next start in 1 min Pause');
-    expect(text).toContain('held 0 paused Changed by ben , now Resume');
-    expect(text).toContain('large 0 of 2,000 overridden');
+    expect(text).toContain('busy 1 of 1 1 at concurrency limit Pause');
+    expect(text).toContain('fast 1 1 1/90s at rate limit Next start in 1 min Pause');
+    expect(text).toContain('held 0 0 paused Changed by ben , now Resume');
+    expect(text).toContain('large 0 of 2,000 0 overridden');
     expect(text).not.toContain('idle');
-    expect(await read({ key: 'idle' })).toContain('idle 0 of 1 not full, paused or overridden Pause');
-    expect(await read({ key: 'held ' })).toMatch(/"held " 0 not full/);
-    expect(await read({ key: 'held ' })).toMatch(/held 0 paused/);
+    expect(await read({ key: 'idle' })).toContain('idle 0 of 1 1 not full, paused or overridden Pause');
+    expect(await read({ key: 'held ' })).toMatch(/"held " 0 0 not full/);
+    expect(await read({ key: 'held ' })).toMatch(/held 0 0 paused/);
     expect(await read({}, { ...everything, may: ['retry'] })).not.toMatch(/Pause|Resume|Set limits/);
     expect(await read({ page: 'overview' })).toContain('Limit keys: 2 full, 1 paused');
   });

@@ -23,7 +23,7 @@ const list: Command = {
     );
     const { jobs, values, stdout, isJson, terminal } = invocation;
     const after = values.text('after');
-    const found = await jobs.limits.list({ limit: pageSize + 1, backlog: true, ...(after !== undefined && { after }) });
+    const found = await jobs.limits.list({ limit: pageSize + 1, ...(after !== undefined && { after }) });
     const limits = found.slice(0, pageSize);
     const next = found.length > pageSize ? limits.at(-1)!.key : null;
     if (isJson) {
@@ -115,7 +115,7 @@ function pauseCommand(verb: 'pause' | 'resume', participle: string, summary: str
 }
 
 async function statusOfArg(invocation: Invocation): Promise<LimitKeyStatus> {
-  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')], backlog: true });
+  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')] });
   return status!;
 }
 
@@ -192,7 +192,6 @@ async function changeKey(
 const columns: readonly Column[] = [
   { title: 'LIMIT KEY' },
   { title: 'RUNNING', align: 'right' },
-  { title: 'WAITING', align: 'right' },
   { title: 'RATE', align: 'right' },
   { title: '' },
 ];
@@ -206,13 +205,12 @@ function printLimitKeys(stdout: Printer, keys: readonly LimitKeyStatus[], now: n
 }
 
 function rowOf(status: LimitKeyStatus, now: number): readonly Cell[] {
-  const { key, running, backlog, limit, isPaused } = status;
+  const { key, running, limit, isPaused } = status;
   const state = stateOf(status, now);
 
   return [
     shellQuote(key),
     `${formatNumber(running)}${limit.concurrency === null ? '' : ` of ${formatNumber(limit.concurrency)}`}`,
-    backlog === undefined ? '' : `${formatNumber(backlog.count)}${backlog.isMore ? '+' : ''}`,
     limit.rate === null ? '' : formatRate(limit.rate),
     isPaused ? styled('yellow', state) : state,
   ];
