@@ -40,7 +40,7 @@ forEachDriver(driver => {
     test('stand on the tabs and on the overview', async () => {
       await arrange();
 
-      expect(await navOf({})).toBe(`All 5 ${all}`);
+      expect(await navOf({})).toBe(`All 5 ${all.replace('Running', 'Signals Running')}`);
       expect(await navOf({ page: 'overview' })).toBe(all);
     });
 

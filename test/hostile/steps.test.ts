@@ -10,6 +10,8 @@ const names = texts.filter(text => isName(text) && !text.includes(':'));
 const suffixed = texts.filter(text => text.includes(':') && isName(`a:${text}`)).map(text => `a:${text}`);
 const allNames = [...names, ...suffixed];
 const noNames = [...texts.filter(text => !isName(text)), ...noTexts.map(([, value]) => value)] as string[];
+/** A suffix may be any storable text. */
+const hasSuffix = (text: string) => allStorableTexts.includes(text) && /^[!-~]+:/.test(text) && text.length <= 128;
 /** Every string is in the value of one step, also as a key. */
 const valueOf = (index: number) =>
   texts.filter((_, n) => n % allNames.length === index).map(text => ({ [text]: text }));
@@ -81,7 +83,7 @@ forEachStore(kind => {
     const one = defineJob<null>()({ name: 'one', signals: { go: true } });
     const before = statements.length;
 
-    for (const name of noNames) {
+    for (const name of noNames.filter(each => !hasSuffix(each))) {
       await expect(jobs.signal(withSignals, 'signals', name)).rejects.toThrow(InvalidOptionError);
       await expect(jobs.resurrect('steps', { redo: [name] })).rejects.toThrow(InvalidOptionError);
     }

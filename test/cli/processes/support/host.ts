@@ -74,7 +74,11 @@ export class Host {
   }
 
   #run(command: string, args: readonly string[]): Running {
-    const env = { ...withoutJest(process.env), NODE_OPTIONS: '--disable-warning=ExperimentalWarning' };
+    const env = {
+      ...withoutJest(process.env),
+      NODE_OPTIONS: '--disable-warning=ExperimentalWarning',
+      MIKRO_ORM_ALLOW_VERSION_MISMATCH: '1', // the pinned `@mikro-orm/cli` may be older than the core
+    };
     const child = spawn(command, args, { cwd: this.folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
     const texts = { out: '', err: '' };
     child.stdout.setEncoding('utf8').on('data', (text: string) => (texts.out += text));
