@@ -27,6 +27,8 @@ export class Entry {
   parents: readonly Entry[] = [];
   readonly members = new Set<Entry>();
   isSuspended = false;
+  /** Whether it has begun its steps and will continue them, so that it keeps an ordered key. */
+  isBetweenSteps = false;
   isSignalled = false;
   isRetried = false;
   hasResult = false;
@@ -88,6 +90,12 @@ export class Ledger {
     const jobs = (await store.list({}, { after: null, limit: 1000 })).map(({ job }) => job).reverse();
     this.all.forEach(entry => Object.assign(entry, { before: entry.job, job: null }));
     this.stored = jobs.map(job => Object.assign(this.of(job), { job, state: job.state }));
+    for (const entry of this.stored) {
+      const hasBegun = entry.stepRuns > 0 && ['queued', 'interrupted'].includes(entry.state);
+      const last = hasBegun ? (await store.attempts(entry.key)).at(-1) : undefined;
+      entry.isBetweenSteps =
+        last !== undefined && (entry.job!.failureReason !== null || ['snoozed', 'interrupted'].includes(last.state));
+    }
     this.stored.forEach(entry => (entry.isRetried ||= entry.isActive && entry.before?.finishedAt != null));
 
     for (const entry of this.stored.filter(({ isNew }) => isNew)) {

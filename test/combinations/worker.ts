@@ -38,7 +38,10 @@ export class Worker {
     this.#world = world;
     this.#ledger = ledger;
     this.#reached = reached;
-    this.keys = new KeyModel(job => limitOf(ledger.of(job).type.definition)!);
+    this.keys = new KeyModel(
+      job => limitOf(ledger.of(job).type.definition)!,
+      job => ledger.of(job).isBetweenSteps,
+    );
     const handlers = ledger.types.map(({ definition }) => {
       return world.jobs.handler(definition as typeof flow, job => this.#handle(job));
     });

@@ -9,9 +9,11 @@ export class KeyModel<Job extends JobSnapshot> {
   jobs: readonly Job[] = [];
   #starts: Array<{ key: string | undefined; label: string; attempt: number; at: Micros }> = [];
   readonly #limitOf: (job: Job) => Limit;
+  readonly #isBetweenSteps: (job: Job) => boolean;
 
-  constructor(limitOf: (job: Job) => Limit) {
+  constructor(limitOf: (job: Job) => Limit, isBetweenSteps: (job: Job) => boolean = () => false) {
     this.#limitOf = limitOf;
+    this.#isBetweenSteps = isBetweenSteps;
   }
 
   mayStart(job: Job, now: Micros): boolean {
@@ -20,7 +22,9 @@ export class KeyModel<Job extends JobSnapshot> {
     const { concurrency, rate, ordered } = this.#limitOf(job);
     const ofKey = this.jobs.filter(({ limitKey }) => limitKey === job.limitKey);
     const starts = this.#starts.filter(({ key, at }) => key === job.limitKey && at > now - (rate?.perMs ?? 0) * 1000);
-    const first = ofKey.findLast(({ state }) => !['succeeded', 'failed', 'cancelled'].includes(state));
+    const newest = this.#starts.findLast(({ key }) => key === job.limitKey);
+    const holder = ofKey.find(each => labelOf(each) === newest?.label && this.#isBetweenSteps(each));
+    const first = holder ?? ofKey.findLast(({ state }) => !['succeeded', 'failed', 'cancelled'].includes(state));
 
     return (
       ofKey.filter(({ state }) => state === 'running').length < (concurrency ?? Infinity) &&
