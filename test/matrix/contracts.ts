@@ -9,6 +9,8 @@ import type * as library from './worker/library.ts';
 
 /** A column of the matrix: a loop that works through items, such as jobs, recurring jobs or messages. */
 export interface Role {
+  /** Whether its items are workflows that obey `App.hasExtraStep`. */
+  readonly hasSteps?: boolean;
   readonly name: string;
   /** How many items it takes at once with default options: its concurrency, batch size or prefetch. */
   readonly capacity: number;
@@ -87,6 +89,8 @@ export type Restore = () => Promise<void> | void;
 
 /** The application in a worker process. */
 export interface App {
+  /** Whether the application's release has the step that a deployment adds or removes. */
+  readonly hasExtraStep: boolean;
   /** Today's library or a released one. */
   readonly library: typeof library;
   readonly jobs: Jobs;

@@ -21,6 +21,7 @@ export interface Column {
 export interface SpawnOptions {
   /** Runs the library of this commit instead of the working tree's. */
   readonly commit?: string;
+  readonly hasExtraStep?: boolean;
   /** Blocks the process right after the role's write was first sent. */
   readonly blockAfterWrite?: boolean;
 }
@@ -114,14 +115,14 @@ export class Cell {
   }
 
   /** Starts a process and calls the role's `start()`. */
-  async spawn({ commit, blockAfterWrite = false }: SpawnOptions = {}): Promise<Worker> {
+  async spawn({ commit, blockAfterWrite = false, hasExtraStep = false }: SpawnOptions = {}): Promise<Worker> {
     const seed = this.workers.length + 1;
     const { roleUrl: role, databaseUrl: database } = this.#column;
     const resumeFile = path.join(this.folder, `resume-${seed}`);
     const modules = { role, roleName: this.role.name, database, library: libraryAt(commit ?? null) };
     const receiver = { port: this.receiver?.proxy.port ?? 0, name: this.receiver?.name ?? '' };
     const setup = { ...modules, address: this.instance.workerAddress, receiver, now: this.now, seed, resumeFile };
-    const worker = new Worker(setup, this.instance, this.receiver);
+    const worker = new Worker({ ...setup, hasExtraStep }, this.instance, this.receiver);
     this.workers.push(worker);
     this.hasRunPreviousRelease ||= commit !== undefined;
 

@@ -23,6 +23,7 @@ const everyEffect = ['book', 'close 2 approved', ...pages.flatMap(page => [`memb
 export const role: Role = {
   ...executor,
   name: 'steps',
+  hasSteps: true,
   write: { verb: 'insert', table: 'durable_job_step' },
   flaws: {
     ...executor.flaws,
@@ -83,9 +84,9 @@ export const role: Role = {
   },
 };
 
-function stepHandlersOf({ library, jobs, recordStart, hang }: App) {
+function stepHandlersOf({ library, jobs, recordStart, hang, hasExtraStep }: App) {
   const { member, approver } = plainDefinitionsOf(library);
-  const work = workOf(library);
+  const work = workOf(library, hasExtraStep);
 
   const run = jobs.handler(work, async job => {
     const { flaw, seconds } = job.payload;
@@ -93,6 +94,7 @@ function stepHandlersOf({ library, jobs, recordStart, hang }: App) {
       if (flaw === 'failing branch') await failBesideWrites(em as TestOrm['em'], `${job.id}/branch`);
       await record(em, job.id, 'book', job.attempt);
     });
+    if (hasExtraStep) await job.step('extra', () => {});
     await job.step('call', async () => {
       recordStart(job.id, job.attempt);
       if (flaw === 'throws') throw new Error('the handler is broken');
@@ -127,8 +129,8 @@ function stepHandlersOf({ library, jobs, recordStart, hang }: App) {
   return [run, approve];
 }
 
-function workOf({ defineJob }: App['library']) {
-  const steps = ['book', 'call', 'lines', 'members', 'cool-off', 'close'] as const;
+function workOf({ defineJob }: App['library'], hasExtraStep = false) {
+  const steps = ['book', 'call', 'lines', 'members', 'cool-off', 'close', ...(hasExtraStep ? ['extra'] : [])];
   return defineJob<Payload>()({ name: 'work', steps, signals: { approved: true } });
 }
 

@@ -45,6 +45,7 @@ const service = await role.create({
   jobs: jobs as App['jobs'],
   logger,
   receiver: setup.receiver,
+  hasExtraStep: setup.hasExtraStep,
   recordStart: (id, attempt) => report({ type: 'callback', id, attempt }),
   checkpoint,
   hang: () => hangs,

@@ -11,6 +11,7 @@ export interface WorkerSetup {
   readonly address: string;
   readonly receiver: App['receiver'];
   readonly now: number;
+  readonly hasExtraStep: boolean;
   readonly seed: number;
   /** A blocked worker continues when this file appears. It holds the time. */
   readonly resumeFile: string;
