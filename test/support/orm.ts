@@ -134,7 +134,7 @@ async function createDatabase(driver: Driver, file: boolean, encoding?: string):
   }
 
   const settings = encoding === undefined ? '' : `encoding '${encoding}' locale 'C' template template0`;
-  await onServer(`create database ${name} ${settings}`);
+  await onServer(server => server.query(`create database ${name} ${settings}`));
 
   return name;
 }
@@ -142,16 +142,30 @@ async function createDatabase(driver: Driver, file: boolean, encoding?: string):
 async function dropDatabase(name: string): Promise<void> {
   const flavor = mysqlFlavors.find(each => name.startsWith(`${each}_`));
   if (flavor !== undefined) await dropMysqlDatabase(flavor, name, keepAsSpare);
-  if (name.startsWith('t_')) await onServer(`drop database if exists ${name} with (force)`);
+  if (name.startsWith('t_')) await onServer(server => dropPostgresDatabase(server, name));
   if (name.startsWith(sqlitePrefix)) fs.rmSync(path.dirname(name), { recursive: true, force: true });
 }
 
-async function onServer(sql: string): Promise<void> {
+/**
+ * A `pg` pool reports its end before its connections have closed. Terminating one of those emits an error on the pool, which may have
+ * no listener, so only connections that outlast the grace period are terminated.
+ */
+async function dropPostgresDatabase(server: pg.Client, name: string): Promise<void> {
+  const deadline = performance.now() + 2_000;
+  const clients = "select from pg_stat_activity where datname = $1 and backend_type = 'client backend'";
+
+  while ((await server.query(clients, [name])).rowCount !== 0 && performance.now() < deadline) {
+    await server.query('select pg_sleep(0.005)');
+  }
+  await server.query(`drop database if exists ${name} with (force)`);
+}
+
+async function onServer(work: (server: pg.Client) => Promise<unknown>): Promise<void> {
   const client = new pg.Client({ connectionString: postgresUrl() });
   await client.connect();
 
   try {
-    await client.query(sql);
+    await work(client);
   } finally {
     await client.end();
   }
