@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import net from 'node:net';
-import { nativeClientOf } from '../../src/adapter/patches/native-client.ts';
+import pg from 'pg';
+import { nativeClientOf, type RawConnection } from '../../src/adapter/patches/native-client.ts';
 import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
 import { OwnSession } from '../../src/adapter/connection/sessions.ts';
 import { PostgresqlPreparedStatements } from '../../src/adapter/connection/prepared-statements.ts';
@@ -29,6 +30,8 @@ import {
 import { succeeded } from './store/given.ts';
 
 const oneConnection = { pool: { min: 0, max: 1 } };
+/** On MikroORM 6, statements in a transaction aren't prepared. */
+const frequentStatements = mikroOrmMajor === 7 ? 6 : 4;
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -64,8 +67,8 @@ forEachDriver(driver => {
   }
 
   /** Sends prepared statements, whose plans expire by the clock. */
-  async function sessionAt(clock: ManualClock): Promise<OwnSession> {
-    await jobsWith();
+  async function sessionAt(clock: ManualClock, ormOptions: OrmOptions = {}): Promise<OwnSession> {
+    await jobsWith({}, ormOptions);
     const em = orm.em as never;
 
     return new OwnSession(
@@ -132,11 +135,18 @@ forEachDriver(driver => {
   }
 
   if (driver === 'postgresql') {
-    test('frequent statements are prepared on MikroORM 7 and sent unprepared on 6', async () => {
+    test('frequent statements are prepared', async () => {
       await useAll(await jobsWith());
 
       const names = await namesOf(orm);
-      expect(names.length).toBe(mikroOrmMajor === 7 ? 6 : 0);
+      expect(names.length).toBe(frequentStatements);
+    });
+
+    test('prepared statements appear in the query log', async () => {
+      const lines: string[] = [];
+      await useAll(await jobsWith({}, { debug: ['query'], colors: false, logger: line => void lines.push(line) }));
+
+      expect(lines.filter(line => line.includes("set state = 'running'"))).toHaveLength(2);
     });
 
     test('the poll query is prepared for a busy executor and unprepared for an idle one', async () => {
@@ -156,7 +166,7 @@ forEachDriver(driver => {
       const draining = await claim();
       await claim();
 
-      expect(draining).toBe(mikroOrmMajor === 7 ? idle + 1 : 0);
+      expect(draining).toBe(idle + 1);
       expect(await claim()).toBe(draining);
     });
 
@@ -168,7 +178,7 @@ forEachDriver(driver => {
 
     test.each([
       ['nothing is prepared through a pooler', {}, 0],
-      ['but with `preparedStatements: true`', { preparedStatements: true }, mikroOrmMajor === 7 ? 6 : 0],
+      ['but with `preparedStatements: true`', { preparedStatements: true }, frequentStatements],
     ])('%s', async (_, options, expected) => {
       await jobsWith();
       const pooler = await openPooler();
@@ -197,6 +207,31 @@ forEachDriver(driver => {
     });
 
     if (mikroOrmMajor === 7) {
+      test.each(['onCreateConnection', 'onReserveConnection'])(
+        "a prepared statement on a new connection follows the application's `%s`",
+        async hook => {
+          const setName = (connection: RawConnection) =>
+            connection.executeQuery({ sql: "set application_name = 'shop'", parameters: [] });
+          const session = await sessionAt(new ManualClock(), { [hook]: setName, pool: { min: 0, max: 3 } });
+          const read = () => session.read(prepared(sql`select current_setting('application_name') as name`));
+          await read();
+
+          const rows = await Promise.all([read(), read(), read()]);
+
+          expect(rows.flat()).toEqual([{ name: 'shop' }, { name: 'shop' }, { name: 'shop' }]);
+        },
+      );
+
+      test("an error of the application's type parser rejects the statement, and the connection stays usable", async () => {
+        const getTypeParser = (oid: number) => (oid === 1700 ? BigInt : pg.types.getTypeParser(oid));
+        const session = await sessionAt(new ManualClock(), { driverOptions: { types: { getTypeParser } } });
+        const read = (value: number) => session.read(prepared(sql`select ${value}::numeric as value`));
+
+        expect(await read(1)).toEqual([{ value: 1 }]);
+        await expect(read(1.5)).rejects.toThrow('Cannot convert 1.5 to a BigInt');
+        expect(await read(2)).toEqual([{ value: 2 }]);
+      });
+
       test('statements are replanned regularly, so that plans follow the table size', async () => {
         const clock = new ManualClock();
         const session = await sessionAt(clock);

@@ -35,7 +35,9 @@ export class OwnConnections {
   readonly #groupCommits = new WeakMap<object, GroupCommit>();
   /** Schema-qualified table names. Keyed by client, because a new client may have a different `search_path`. */
   readonly #located = new WeakMap<object, Map<Tables, Tables>>();
+  readonly #run: Run;
   #setup: DatabaseSetup | undefined;
+  #patchedClient: object | undefined;
   #sessionTransactions: SessionTransactions | undefined;
 
   constructor(em: EntityManager, dialect: SqlDialect, prepared: PreparedStatements | null, logger?: Logger) {
@@ -43,6 +45,7 @@ export class OwnConnections {
     this.dialect = dialect;
     this.prepared = prepared;
     this.logger = logger;
+    this.#run = runOn(em, undefined, prepared);
   }
 
   /**
@@ -50,11 +53,17 @@ export class OwnConnections {
    * the promise, which may hang forever on a closed client.
    */
   async setup(): Promise<DatabaseSetup> {
-    // Runs on every call, because a reopened ORM has a new client.
+    const client = this.#openClient;
     await freeLostConnections(this.em);
     this.#setup ??= await this.dialect.setup(statement => this.run(statement));
+    this.#patchedClient = client;
 
     return this.#setup;
+  }
+
+  /** The result of `setup()`, unless that must be called: at first, and when a reopened ORM has a new client to patch. */
+  get knownSetup(): DatabaseSetup | undefined {
+    return this.#patchedClient !== undefined && this.#patchedClient === this.#openClient ? this.#setup : undefined;
   }
 
   /** Resolves schema-qualified table names. Caches the result once all tables exist. */
@@ -72,11 +81,7 @@ export class OwnConnections {
 
   /** @param onAcquired called once a connection is acquired */
   run(statement: Command, onAcquired?: () => void): Promise<Row[]> {
-    const run =
-      onAcquired === undefined
-        ? runOn(this.em, undefined, this.prepared)
-        : runWithAcquireHook(this.em, onAcquired, this.prepared);
-
+    const run = onAcquired === undefined ? this.#run : runWithAcquireHook(this.em, onAcquired, this.prepared);
     return run(statement);
   }
 
@@ -108,6 +113,11 @@ export class OwnConnections {
     this.#groupCommits.set(client, groupCommit);
 
     return groupCommit;
+  }
+
+  /** Asking a closed ORM for its client would create one. */
+  get #openClient(): object | undefined {
+    return isConnected(this.em) ? this.#client : undefined;
   }
 
   get #client(): object {

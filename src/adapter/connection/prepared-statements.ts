@@ -51,17 +51,35 @@ export interface SendOptions {
   readonly sendUnprepared: () => Promise<Row[]>;
 }
 
-/**
- * The low-level methods of MikroORM 7's connection. Its `execute` inlines parameter values into the SQL, so it can't
- * send prepared statements.
- */
-interface KyselyConnection {
+/** The low-level methods of the ORM's connection. Its `execute` inlines the values, so it can't prepare statements. */
+interface OrmConnection {
+  readonly connected?: boolean;
+  readonly options: ConnectionHooks;
   ensureConnection(): Promise<void>;
+  /** Runs `work` and logs it like one of the ORM's own queries. */
+  executeQuery<T>(query: string, work: () => Promise<T>, context: object): Promise<T>;
+}
+
+/** MikroORM 7 */
+interface KyselyConnection extends OrmConnection {
   getClient(): Kysely;
   /** The driver's native client. Rejects for an application-supplied Kysely. Missing before 7.2. */
   getNativeClient?(): Promise<unknown>;
-  /** Runs `work` and logs it like one of the ORM's own queries. */
-  executeQuery<T>(query: string, work: () => Promise<T>, context: object): Promise<T>;
+}
+
+/** MikroORM 6 */
+interface KnexConnection extends OrmConnection {
+  getKnex(): {
+    readonly client: {
+      readonly driver?: Pick<PgPool, 'Client'>;
+      acquireConnection(): Promise<PgClient>;
+      releaseConnection(client: PgClient): unknown;
+    };
+  };
+}
+
+function isKnex(connection: OrmConnection): connection is KnexConnection {
+  return 'getKnex' in connection;
 }
 
 /** Null unless the connection has `getNativeClient` (MikroORM 7.2 and later). */
@@ -88,24 +106,32 @@ export async function onConnection<T>(
   em: EntityManager,
   connection: KyselyConnection,
   statement: Statement | (() => Statement),
-  { on, onAcquired = () => {} }: Pick<SendOptions, 'on' | 'onAcquired'>,
+  { on, onAcquired }: Pick<SendOptions, 'on' | 'onAcquired'>,
   work: (connection: RawConnection, statement: Statement) => Promise<T>,
 ): Promise<T> {
-  await connection.ensureConnection();
+  if (on === undefined) await connection.ensureConnection();
   const executor = (on ?? connection.getClient()).getExecutor();
-  const showsValues = em.config.getLogger().isEnabled('query-params');
 
   try {
     return await executor.provideConnection(raw => {
       // `onAcquired` throws if the wait for the connection timed out. The statement is then neither sent nor logged.
-      onAcquired();
-      const { sql, params } = typeof statement === 'function' ? statement() : statement;
-      const query = showsValues ? em.getPlatform().formatQuery(sql, params) : sql;
-      return connection.executeQuery(query, () => work(raw, { sql, params }), { query: sql, params });
+      onAcquired?.();
+      const built = typeof statement === 'function' ? statement() : statement;
+      return logged(em, connection, built, () => work(raw, built));
     });
   } catch (error) {
     throw em.getDriver().convertException(error as Error);
   }
+}
+
+function logged<T>(
+  em: EntityManager,
+  connection: OrmConnection,
+  { sql, params }: Statement,
+  work: () => Promise<T>,
+): Promise<T> {
+  const query = em.config.getLogger().isEnabled('query-params') ? em.getPlatform().formatQuery(sql, params) : sql;
+  return connection.executeQuery(query, work, { query: sql, params });
 }
 
 /**
@@ -128,16 +154,6 @@ const maxStatements = 100;
 
 const backendPid = sql`select pg_backend_pid() as pid`;
 
-/** The part of a `pg` pool used here: its clients, the backend PID reported to each, and the `Query` class. */
-interface Pool {
-  readonly _clients?: ReadonlyArray<{ readonly processID?: number | null }>;
-  readonly Client?: { readonly Query?: QueryClass };
-}
-
-type QueryClass = new (query: NamedQuery & { values: Statement['params']; callback: QueryCallback }) => object;
-
-type QueryCallback = (error: Error | null, result: { readonly rows: Row[] }) => void;
-
 /** When a connection's cached plans were last reset, how long they are kept, and when its last statement ended. */
 interface PlanCache {
   resetAt: Micros;
@@ -145,6 +161,8 @@ interface PlanCache {
   usedAt: Micros;
   /** The names of the statements that were prepared for batches. */
   readonly batched: Set<string>;
+  /** How to read the rows of each statement. The server refuses a prepared statement whose columns have changed. */
+  readonly readers: Map<NamedQuery, RowReader>;
 }
 
 interface NamedQuery {
@@ -153,30 +171,39 @@ interface NamedQuery {
 }
 
 /**
- * Uses named `pg` prepared statements on MikroORM 7.2 and later, because the statement that claims ten jobs takes
- * longer to parse and plan than to execute. Falls back to plain SQL if they are unavailable, behind a connection pooler
- * such as PgBouncer, or after the server has rejected one (a connection no longer knew it).
+ * Uses named `pg` prepared statements, because the statement that claims ten jobs takes longer to parse and plan than
+ * to execute. Falls back to plain SQL if they are unavailable, behind a connection pooler such as PgBouncer, or after
+ * the server has rejected one (a connection no longer knew it).
  */
 export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;
-  readonly #connection: KyselyConnection | null;
+  readonly #connection: KyselyConnection | KnexConnection;
   readonly #clock: Clock;
   readonly #isTrusted: boolean;
   readonly #queries = new Map<string, NamedQuery>();
-  readonly #plans = new WeakMap<RawConnection, PlanCache>();
+  readonly #plans = new WeakMap<object, PlanCache>();
   /** Null if statements can't be prepared; undefined until that has been checked. */
   #Query: QueryClass | null | undefined;
+  /** Keyed by the ORM's Kysely or knex instance, because a reopened ORM has a new pool. */
+  readonly #pools = new WeakMap<object, DirectPool | null>();
 
   /** @param isTrusted skips pooler detection: any pooler is assumed to support prepared statements */
   constructor(em: EntityManager, clock: Clock, isTrusted = false) {
     this.#em = em;
-    this.#connection = kyselyConnectionOf(em);
+    this.#connection = em.getConnection('write') as unknown as KyselyConnection | KnexConnection;
     this.#clock = clock;
     this.#isTrusted = isTrusted;
-    this.#Query = this.#connection === null ? null : undefined;
+    this.#Query = isKnex(this.#connection) || kyselyConnectionOf(em) !== null ? undefined : null;
   }
 
   async send(statement: Statement, options: SendOptions): Promise<Row[]> {
+    const connection = this.#connection;
+    if (isKnex(connection)) {
+      // In a transaction, knex must see every statement.
+      if (options.on !== undefined) return options.sendUnprepared();
+      // The pool's own timeout applies, as it does to the other statements.
+      options.onAcquired?.();
+    }
     if (this.#Query === undefined) {
       this.#Query = await this.#queryClass(options.on);
     }
@@ -187,15 +214,30 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     }
 
     try {
-      return await onConnection(this.#em, this.#connection!, statement, options, connection =>
-        this.#execute(connection, Query, query, statement.params),
-      );
+      let pool = options.on === undefined ? this.#knownPool() : null;
+      if (pool === undefined) {
+        pool = await this.#findPool();
+      }
+      if (pool === null) {
+        return await onConnection(this.#em, connection as KyselyConnection, statement, options, raw =>
+          this.#execute(raw, Query, query, statement.params),
+        );
+      }
+
+      const client = await pool.acquire();
+      try {
+        options.onAcquired?.();
+        const execute = () => this.#execute(client, Query, query, statement.params);
+        return await logged(this.#em, connection, statement, execute);
+      } finally {
+        pool.release(client);
+      }
     } catch (error) {
       // A rejected prepared statement wasn't executed. Its retry and all later statements are sent as plain SQL.
       if (isPreparedStatementRejected(error)) {
         this.#Query = null;
       }
-      throw error;
+      throw this.#em.getDriver().convertException(error as Error);
     }
   }
 
@@ -242,10 +284,13 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     return sql`execute ${new Raw(name)}(${list(statement.params)})`;
   }
 
-  #plansOf(connection: RawConnection): PlanCache {
-    const now = this.#clock.now();
-    const plans = this.#plans.get(connection) ?? { resetAt: now, ttl: initialPlanTtl, usedAt: now, batched: new Set() };
-    this.#plans.set(connection, plans);
+  #plansOf(connection: RawConnection | PgClient): PlanCache {
+    let plans = this.#plans.get(connection);
+    if (plans === undefined) {
+      const now = this.#clock.now();
+      plans = { resetAt: now, ttl: initialPlanTtl, usedAt: now, batched: new Set(), readers: new Map() };
+      this.#plans.set(connection, plans);
+    }
 
     return plans;
   }
@@ -265,29 +310,45 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     return hasExpired;
   }
 
-  async #execute(
-    connection: RawConnection,
+  #execute(
+    connection: RawConnection | PgClient,
     Query: QueryClass,
     query: NamedQuery,
     values: Statement['params'],
   ): Promise<Row[]> {
     const plans = this.#plansOf(connection);
+    const send = (name: string) =>
+      new Promise<Row[]>((resolve, reject) => {
+        const reader = name === '' ? undefined : plans.readers.get(query);
+        const callback: QueryCallback = (error, result) => {
+          plans.usedAt = this.#clock.now();
+          if (error) return reject(error);
+
+          try {
+            resolve(sent.unparsedRows?.map(fields => reader!.parseRow!(fields)) ?? result.rows);
+          } catch (thrown) {
+            // The application may have its own type parsers.
+            reject(thrown as Error);
+          }
+          if (name !== '' && reader === undefined && result.parseRow !== undefined) {
+            plans.readers.set(query, Object.assign(result, { rows: [] }));
+          }
+        };
+        const sent = new Query(query.text, values, callback, name, reader !== undefined);
+        // Kysely resolves without rows once the query is sent.
+        sendOn(connection, sent).catch?.(reject);
+      });
+
+    if (!this.#hasExpired(plans)) {
+      return send(query.name);
+    }
     // The server plans an unnamed statement anew, in the same round trip.
-    const name = this.#hasExpired(plans) && this.#clock.now() - plans.usedAt > idleAfter ? '' : query.name;
-    if (name !== '' && this.#resetIfExpired(plans)) {
-      await connection.executeQuery({ sql: 'discard plans', parameters: [] });
+    if (this.#clock.now() - plans.usedAt > idleAfter) {
+      return send('');
     }
 
-    return new Promise((resolve, reject) => {
-      // Pass the callback to the constructor. Otherwise `pg` assigns one to the query later, and V8 retains a function
-      // assigned that way, along with the rows, until the next full garbage collection. `executeQuery` resolves without
-      // rows once the query is sent.
-      const callback: QueryCallback = (error, result) => {
-        plans.usedAt = this.#clock.now();
-        return error ? reject(error) : resolve(result.rows);
-      };
-      connection.executeQuery({ sql: new Query({ ...query, name, values, callback }), parameters: [] }).catch(reject);
-    });
+    this.#resetIfExpired(plans);
+    return (sendOn(connection, 'discard plans') as Promise<unknown>).then(() => send(query.name));
   }
 
   /**
@@ -311,21 +372,201 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
   }
 
   /**
-   * Returns `pg`'s `Query` class, or null behind a pooler, which may route the next statement to a backend that hasn't
-   * prepared it. A pooler is detected by its made-up backend PID, which differs from `pg_backend_pid()`.
+   * Returns the class of prepared queries, or null behind a pooler, which may route the next statement to a backend that
+   * hasn't prepared it. A pooler is detected by its made-up backend PID, which differs from `pg_backend_pid()`.
    */
   async #queryClass(on: Kysely | undefined): Promise<QueryClass | null> {
-    const pool = (await nativeClientOf(this.#em)) as Pool | undefined;
-    const Query = pool?.Client?.Query ?? null;
+    const connection = this.#connection;
+    if (isKnex(connection)) {
+      return this.#queryClassOfKnex(connection).catch((error: Error) => {
+        throw this.#em.getDriver().convertException(error);
+      });
+    }
+
+    const pool = (await nativeClientOf(this.#em)) as PgPool | undefined;
+    const Query = queryClassOf(pool);
     if (Query === null || this.#isTrusted) {
       return Query;
     }
 
-    const [row] = await onConnection(this.#em, this.#connection!, backendPid, { on }, async connection => {
-      return (await connection.executeQuery({ sql: backendPid.sql, parameters: [] })).rows;
-    });
-    return pool!._clients?.some(({ processID }) => processID === row!.pid) ? Query : null;
+    const { rows } = await onConnection(this.#em, connection, backendPid, { on }, raw =>
+      raw.executeQuery({ sql: backendPid.sql, parameters: [] }),
+    );
+    return pool!._clients?.some(({ processID }) => processID === rows[0]!.pid) ? Query : null;
   }
+
+  async #queryClassOfKnex(connection: KnexConnection): Promise<QueryClass | null> {
+    await connection.ensureConnection();
+    const knex = connection.getKnex().client;
+    const Query = queryClassOf(knex.driver);
+    if (Query === null || this.#isTrusted) {
+      return Query;
+    }
+
+    const client = await knex.acquireConnection();
+    try {
+      const { rows } = await logged(this.#em, connection, backendPid, () => client.query(backendPid.sql));
+      return client.processID === rows[0]!.pid ? Query : null;
+    } finally {
+      knex.releaseConnection(client);
+    }
+  }
+
+  #knownPool(): DirectPool | null | undefined {
+    const connection = this.#connection;
+    if (connection.connected === false) {
+      return undefined;
+    }
+
+    return this.#pools.get(isKnex(connection) ? connection.getKnex() : connection.getClient());
+  }
+
+  async #findPool(): Promise<DirectPool | null> {
+    const connection = this.#connection;
+    await connection.ensureConnection();
+    const key = isKnex(connection) ? connection.getKnex() : connection.getClient();
+    const pool = await directPoolOf(this.#em, connection);
+    this.#pools.set(key, pool);
+
+    return pool;
+  }
+}
+
+/** The part of `pg` that is used here. */
+interface PgPool {
+  readonly _clients?: readonly PgClient[];
+  readonly Client?: { readonly Query?: PgQueryClass };
+  connect(): Promise<PgClient>;
+}
+
+interface PgClient {
+  /** The backend PID that the server, or a pooler, has reported. */
+  readonly processID?: number | null;
+  query(query: string): Promise<{ readonly rows: Row[] }>;
+  query(query: object): object;
+  release(): void;
+}
+
+/** The ORM's pool without the query builder, whose layers cost more than a claim's own work. */
+interface DirectPool {
+  acquire(): Promise<PgClient>;
+  release(client: PgClient): unknown;
+}
+
+interface ConnectionHooks {
+  readonly onCreateConnection?: unknown;
+  readonly onReserveConnection?: unknown;
+}
+
+/** Null if Kysely must acquire the connections, because it calls hooks of the application for them. */
+async function directPoolOf(em: EntityManager, connection: OrmConnection): Promise<DirectPool | null> {
+  if (isKnex(connection)) {
+    const knex = connection.getKnex().client;
+    return { acquire: () => knex.acquireConnection(), release: client => knex.releaseConnection(client) };
+  }
+
+  const config = em.config.getAll() as ConnectionHooks & { readonly sessionContext?: unknown };
+  const hasHooks = [config, connection.options].some(each => each.onCreateConnection ?? each.onReserveConnection);
+  const pool = (await nativeClientOf(em)) as PgPool | undefined;
+
+  return pool === undefined || hasHooks || config.sessionContext === 'connection'
+    ? null
+    : { acquire: () => pool.connect(), release: client => client.release() };
+}
+
+/** @returns a promise, except for a `Query` on a `pg` client */
+function sendOn(connection: RawConnection | PgClient, query: object | string): Partial<Promise<unknown>> {
+  return 'executeQuery' in connection
+    ? connection.executeQuery({ sql: query, parameters: [] })
+    : connection.query(query as object);
+}
+
+/** `pg`'s `Result`, which knows the columns and their parsers. */
+interface RowReader {
+  parseRow?(fields: Fields): Row;
+}
+
+type Fields = ReadonlyArray<string | null>;
+type QueryCallback = (error: Error | null, result: RowReader & { readonly rows: Row[] }) => void;
+type QueryArguments = [text: string, values: Statement['params'], callback: QueryCallback];
+
+type QueryClass = new (...query: [...QueryArguments, name: string, isDescribed: boolean]) => {
+  /** Set instead of the result's rows, if the columns weren't asked for. */
+  readonly unparsedRows: readonly Fields[] | undefined;
+};
+
+/** The methods with which a query takes part in the protocol, as those of pg-cursor do. */
+type PgQueryClass = new (...query: QueryArguments) => {
+  name: string;
+  readonly values: Statement['params'];
+  readonly binary?: boolean;
+  prepare(protocol: Protocol): void;
+  handleDataRow(message: { readonly fields: Fields }): void;
+};
+
+interface Protocol {
+  bind(config: { readonly statement: string; readonly values: Fields }): void;
+  execute(): void;
+  sync(): void;
+}
+
+const queryClasses = new WeakMap<PgQueryClass, QueryClass>();
+
+/**
+ * Extends `pg`'s `Query`, which asks the server for the columns of each execution, and looks up their parsers. For a
+ * claim of ten jobs, that takes longer than reading the rows. So only a connection's first execution does it.
+ */
+function queryClassOf(pg: Pick<PgPool, 'Client'> | undefined): QueryClass | null {
+  const Query = pg?.Client?.Query;
+  if (Query === undefined) {
+    return null;
+  }
+
+  const known = queryClasses.get(Query);
+  if (known !== undefined) {
+    return known;
+  }
+
+  class PreparedQuery extends Query {
+    unparsedRows: Fields[] | undefined;
+    readonly #isDescribed: boolean;
+
+    // `pg` would otherwise assign a callback later, which V8 retains with the rows until a full garbage collection.
+    constructor(
+      text: string,
+      values: Statement['params'],
+      callback: QueryCallback,
+      name: string,
+      isDescribed: boolean,
+    ) {
+      super(text, values, callback);
+      this.name = name;
+      this.#isDescribed = isDescribed;
+    }
+
+    override prepare(protocol: Protocol): void {
+      if (!this.#isDescribed || this.binary) {
+        return super.prepare(protocol);
+      }
+
+      this.unparsedRows = [];
+      protocol.bind({ statement: this.name, values: this.values.map(toText) });
+      protocol.execute();
+      protocol.sync();
+    }
+
+    override handleDataRow(message: { readonly fields: Fields }): void {
+      if (this.unparsedRows === undefined) super.handleDataRow(message);
+      else this.unparsedRows.push(message.fields);
+    }
+  }
+
+  queryClasses.set(Query, PreparedQuery);
+  return PreparedQuery;
+}
+
+function toText(value: Value): string | null {
+  return value === null ? null : String(value);
 }
 
 /** The part of better-sqlite3 that the library uses. libsql has the same API. */

@@ -36,7 +36,7 @@ export function runWithAcquireHook(
 
 function send(statement: Statement, prepared: PreparedStatements | null, options: SendOptions): Promise<Row[]> {
   return statement.isPrepared && prepared !== null
-    ? withErrorMapping(() => prepared.send(statement, options))
+    ? prepared.send(statement, options).then(withNumbers, throwMapped)
     : options.sendUnprepared();
 }
 
@@ -118,8 +118,12 @@ export async function withErrorMapping(send: () => Promise<Row[]>): Promise<Row[
   try {
     return withNumbers(await send());
   } catch (error) {
-    throw isSchemaMissing(error) ? new SchemaMissingError({ cause: error }) : error;
+    return throwMapped(error);
   }
+}
+
+function throwMapped(error: unknown): never {
+  throw isSchemaMissing(error) ? new SchemaMissingError({ cause: error }) : error;
 }
 
 /**

@@ -131,29 +131,35 @@ export class OwnSession implements Session {
   }
 
   #send(statement: Command, inTransaction: (setup: DatabaseSetup) => boolean): Promise<Row[]> {
-    return this.#withRetry(async onAcquired => {
-      const setup = await this.#connections.setup();
-      return inTransaction(setup)
-        ? this.#connections.transaction(run => run(statement), setup, onAcquired)
-        : this.#connections.run(statement, onAcquired);
+    const connections = this.#connections;
+
+    return this.#withRetry(onAcquired => {
+      const send = (setup: DatabaseSetup) =>
+        inTransaction(setup)
+          ? connections.transaction(run => run(statement), setup, onAcquired)
+          : connections.run(statement, onAcquired);
+      const setup = connections.knownSetup;
+
+      return setup === undefined ? connections.setup().then(send) : send(setup);
     });
   }
 
   #withRetry<T>(work: (onAcquired?: () => void) => Promise<T>): Promise<T> {
-    return retryTransient(() => this.#withTimeout(work), this.#random);
+    return retryTransient(() => {
+      assertOrmOpen(this.#connections.em);
+      return this.#acquireTimeout === undefined ? work() : withinAcquireTimeout(this.#acquireTimeout, work);
+    }, this.#random);
   }
+}
 
-  async #withTimeout<T>(start: (onAcquired?: () => void) => Promise<T>): Promise<T> {
-    assertOrmOpen(this.#connections.em);
-    if (this.#acquireTimeout === undefined) {
-      return start();
-    }
-
-    try {
-      return await withAcquireTimeout(this.#acquireTimeout, start);
-    } catch (error) {
-      throw isPoolTimeout(error) ? new ConnectionTimeoutError(this.#acquireTimeout.operation, { cause: error }) : error;
-    }
+async function withinAcquireTimeout<T>(
+  timeout: AcquireTimeout,
+  start: (onAcquired: () => void) => Promise<T>,
+): Promise<T> {
+  try {
+    return await withAcquireTimeout(timeout, start);
+  } catch (error) {
+    throw isPoolTimeout(error) ? new ConnectionTimeoutError(timeout.operation, { cause: error }) : error;
   }
 }
 
@@ -293,7 +299,7 @@ const maxDelayMs = 200;
  * @param random returns a number from 0 to 1, as jitter that keeps competing transactions from colliding again
  */
 async function retryTransient<T>(work: () => Promise<T>, random: () => number): Promise<T> {
-  const backoff = new Backoff(2 * baseDelayMs, maxDelayMs);
+  let backoff: Backoff | undefined;
   for (let attempt = 1; ; attempt++) {
     try {
       return await work();
@@ -303,6 +309,7 @@ async function retryTransient<T>(work: () => Promise<T>, random: () => number): 
       }
     }
 
+    backoff ??= new Backoff(2 * baseDelayMs, maxDelayMs);
     await sleep(random() * backoff.next());
   }
 }
