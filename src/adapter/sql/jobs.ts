@@ -6,7 +6,7 @@ import {
   snapshotColumns,
   type NewJobRow,
 } from './job-row.ts';
-import { list, prepared, Raw, sql, type Command, type Statement } from './statement.ts';
+import { prepared, preparedOnce, Raw, sql, type Command, type Statement } from './statement.ts';
 import { joined } from './syntax.ts';
 import type { Tables } from './tables.ts';
 
@@ -15,14 +15,16 @@ import type { Tables } from './tables.ts';
  * of `insertJobs`, which halves PostgreSQL's planning time.
  */
 export function insertJob(t: Tables, row: NewJobRow): Statement {
-  return prepared(sql`
+  const hasKey = row.unique_hash !== null;
+
+  return preparedOnce(t, hasKey ? 'insertJob with key' : 'insertJob', row, job => sql`
     insert into ${t.job} (${insertedColumns})
-    select ${list(insertedValues(row))}
-    where not exists (select 1 from ${t.job} j where j.scope_hash = ${row.scope_hash} and j.id = ${row.id})
-      ${row.unique_hash === null ? sql`` : sql`and not exists (select 1 from ${t.job} j where j.unique_hash = ${row.unique_hash})`}
+    select ${joined(insertedNames.map(name => job[name]), ', ')}
+    where not exists (select 1 from ${t.job} j where j.scope_hash = ${job.scope_hash} and j.id = ${job.id})
+      ${hasKey ? sql`and not exists (select 1 from ${t.job} j where j.unique_hash = ${job.unique_hash})` : sql``}
     on conflict do nothing
     returning scope_hash, id
-  `);
+  `); // prettier-ignore
 }
 
 /** Batches up to this size are prepared, as one statement per size. */

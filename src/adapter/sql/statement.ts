@@ -81,6 +81,40 @@ export function prepared<C extends Command>(command: C): C {
     : ({ sql: command.sql, params: command.params, isPrepared: true } as C);
 }
 
+/** A placeholder for each value of a statement. */
+export type Placeholders<V> = { readonly [K in keyof V]: Statement };
+
+interface CachedText {
+  readonly sql: string;
+  /** The name of each parameter's value, or the value if it is the same in every call. */
+  readonly params: ReadonlyArray<{ readonly name: string } | Value>;
+}
+
+const cachedTexts = new WeakMap<object, Map<string, CachedText>>();
+
+/**
+ * A prepared statement whose SQL is built only once for these tables, because building and hashing the text of a claim
+ * takes longer than sending it.
+ *
+ * @param variant identifies the text, so it must cover everything that `build` reads besides its placeholders
+ */
+export function preparedOnce<V extends Readonly<Record<string, Value>>>(
+  tables: object,
+  variant: string,
+  values: V,
+  build: (placeholders: Placeholders<V>) => Statement,
+): Statement {
+  let text = cachedTexts.get(tables)?.get(variant);
+  if (text === undefined) {
+    const placeholders = Object.keys(values).map(name => [name, { sql: '?', params: [{ name }] }]);
+    text = build(Object.fromEntries(placeholders) as Placeholders<V>);
+    cachedTexts.set(tables, (cachedTexts.get(tables) ?? new Map<string, CachedText>()).set(variant, text));
+  }
+
+  const params = text.params.map(param => (typeof param === 'object' && param !== null ? values[param.name]! : param));
+  return { sql: text.sql, params, isPrepared: true };
+}
+
 /** See `Statement.isCounted`. */
 export function counted({ sql, params }: Statement): Statement {
   return { sql, params, isCounted: true };

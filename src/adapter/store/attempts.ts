@@ -75,7 +75,13 @@ export class AttemptWriter {
 
   async settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
     try {
-      return await this.#settle(settlements);
+      const settled = await this.#settleSuccesses(settlements);
+      if (settled.length < settlements.length) {
+        return await this.#settleRest(settlements, settled);
+      }
+
+      this.#forgetEnded(settlements);
+      return settlements.map(() => succeeded);
     } catch (error) {
       if (!this.#deps.session.isTransaction) {
         this.#deps.held.doubt(settlements);
@@ -84,13 +90,8 @@ export class AttemptWriter {
     }
   }
 
-  async #settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
-    const settled = await this.#settleSuccesses(settlements);
-    if (settled.length === settlements.length) {
-      this.#forgetEnded(settlements);
-      return settlements.map(() => succeeded);
-    }
-
+  /** @param settled the tokens that the fast path has settled */
+  async #settleRest(settlements: readonly Settlement[], settled: readonly string[]): Promise<SettleAnswer[]> {
     const isSettled = hasTokenOf(settled);
     const answers = await this.#settleByKey(settlements.filter(settlement => !isSettled(settlement)));
     // Remove these attempts from `held` only now: after an error the whole batch is retried, and for a job deleted on
@@ -115,9 +116,13 @@ export class AttemptWriter {
         now,
       );
       settled = settled.concat(tokens);
-      await this.#continuations.afterRelease(dedupeHashes);
-      const awaited = settlements.filter(hasTokenOf(parents));
-      await this.#continuations.afterFinish(awaited.map(parent => ({ ...attemptKey(parent), state: 'succeeded' })));
+      if (dedupeHashes.length > 0) {
+        await this.#continuations.afterRelease(dedupeHashes);
+      }
+      if (parents.length > 0) {
+        const awaited = settlements.filter(hasTokenOf(parents));
+        await this.#continuations.afterFinish(awaited.map(parent => ({ ...attemptKey(parent), state: 'succeeded' })));
+      }
     }
 
     return settled;

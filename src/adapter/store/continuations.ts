@@ -148,6 +148,10 @@ export class Continuations {
       await this.#merges.afterCommit(unmerged, released);
     }
 
+    if (awaiting.length + ended.length === 0) {
+      return;
+    }
+
     try {
       await this.#resolveNewChildren(awaiting);
       await this.#resolveChildren(ended);

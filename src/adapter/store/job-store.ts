@@ -167,7 +167,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return { ...leases, recovered: recoveredOf(orphans, answers), ...(hasUnmergedKeys && { hasUnmergedKeys }) };
   }
 
-  async claim(request: ClaimRequest): Promise<ClaimAnswer> {
+  claim(request: ClaimRequest): Promise<ClaimAnswer> {
     return this.#dueJobs.claim(request, this.#clock.now());
   }
 
@@ -184,7 +184,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return this.#attempts.status(attempts);
   }
 
-  async settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+  settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
     return this.#attempts.settle(settlements);
   }
 

@@ -78,7 +78,12 @@ export class CrashIsolation {
   async claim(request: ClaimRequest): Promise<ClaimAnswer> {
     const deciding = this.#claim(request);
     undecided.add(deciding);
-    const answer = await deciding.finally(() => undecided.delete(deciding));
+    let answer: ClaimAnswer;
+    try {
+      answer = await deciding;
+    } finally {
+      undecided.delete(deciding);
+    }
 
     if (undecided.size > 0 && answer.attempts.some(({ isAfterCrash }) => isAfterCrash)) {
       await settlesWithin(Promise.allSettled(undecided), isolationMs);
@@ -100,11 +105,8 @@ export class CrashIsolation {
   async #claim(request: ClaimRequest): Promise<ClaimAnswer> {
     const maxSuspicion = this.#maxSuspicion(this.#parts.isBusy());
     const isProbe = this.#isSuspectNext && request.lanes === undefined && !isAtMost(maxSuspicion, 'crashed_once');
-    const answer = await this.#parts.claim({
-      ...request,
-      ...(isProbe && { limit: 1 }),
-      ...(maxSuspicion !== 'last_start' && { maxSuspicion }),
-    });
+    const limited = isProbe ? { ...request, limit: 1 } : request;
+    const answer = await this.#parts.claim(maxSuspicion === 'last_start' ? limited : { ...limited, maxSuspicion });
 
     if (isProbe) {
       this.#isSuspectNext = false;
@@ -124,6 +126,10 @@ export class CrashIsolation {
   }
 
   #maxSuspicion(isBusy: boolean): Suspicion {
+    if (suspects.size === 0 && this.#foundAt === null) {
+      return 'last_start';
+    }
+
     const running = [...suspects.values()];
     if (running.some(({ suspicion }) => suspicion === 'last_start')) {
       return 'none';

@@ -4,7 +4,7 @@ import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { hasState } from '../conditions.ts';
 import { isParent } from '../dependencies.ts';
 import type { ResultRow, Successes } from '../dialect.ts';
-import { prepared, sql, type Statement } from '../statement.ts';
+import { prepared, preparedOnce, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { inScope, keyLimit } from './locks.ts';
 
@@ -17,16 +17,35 @@ import { inScope, keyLimit } from './locks.ts';
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
   const { keep, results, json } = attempts;
-  const locked = results === null ? lockedByRowId(t, attempts) : lockedByKey(t, results);
+  if (results !== null) {
+    const locked = lockedByKey(t, results);
+    return prepared(
+      endLocked(t, locked, keep, sql`${now}`, sql`${storeResultRef}${storeJson(json && sql`${jsonOf(json)}`)}`),
+    );
+  }
+
+  const values = {
+    rowIds: `{"${attempts.rowIds.join('","')}"}`,
+    tokens: `{${attempts.tokens.join()}}`,
+    json: json && jsonOf(json),
+    now,
+  };
+  return preparedOnce(t, `settleSuccesses ${keep} ${json !== null}`, values, given =>
+    endLocked(t, lockedByRowId(t, given, keep), keep, given.now, storeJson(json && given.json)),
+  );
+}
+
+/** @param also further assignments, each ending with a comma */
+function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, also: Statement): Statement {
   if (keep === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
-    return prepared(sql`
+    return sql`
       with ended as (
         delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked))
         returning j.attempt_token as token, j.dedupe_hash
       )
       select string_agg(token, ',') as tokens, null as parents, string_agg(dedupe_hash, ',') as dedupe_hashes from ended
-    `);
+    `;
   }
 
   const tokens = sql`
@@ -37,14 +56,14 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   const ended = sql`
     update ${t.job} j
     set state = 'succeeded', attempt_token = null, ${keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
-        ${results === null ? sql`` : storeResultRef}${storeJson(json)} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
+        ${also} finished_at = ${now}, unique_hash = null, revision = j.revision + 1
     from (${locked}) locked
     where j.ctid = locked.row_id
     returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
               coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash
   `;
   if (keep === 'job') {
-    return prepared(sql`with ended as (${ended}) ${tokens}`);
+    return sql`with ended as (${ended}) ${tokens}`;
   }
 
   const rows = sql`
@@ -53,17 +72,16 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     from ended
   `;
 
-  return prepared(sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`);
+  return sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`;
 }
 
 /** A lookup by token needs no join, which would change the plan. The subquery parses the parameter once. */
-function storeJson(json: Successes['json']): Statement {
-  if (json === null) {
-    return sql``;
-  }
+function storeJson(byToken: Statement | null): Statement {
+  return byToken === null ? sql`` : sql`result = (select ${byToken}::text::jsonb) ->> locked.token,`;
+}
 
-  const members = Array.from(json, ([token, result]) => `"${token}":${JSON.stringify(result)}`);
-  return sql`result = (select ${`{${members.join()}}`}::text::jsonb) ->> locked.token,`;
+function jsonOf(results: NonNullable<Successes['json']>): string {
+  return `{${Array.from(results, ([token, result]) => `"${token}":${JSON.stringify(result)}`).join()}}`;
 }
 
 const storeResultRef = sql`
@@ -77,12 +95,12 @@ const storeResultRef = sql`
  * The subquery hides the number of row ids from the planner, which would otherwise scan a table of tens of thousands of
  * jobs. `is true` keeps the tokens in a hashed subplan: a join would loop over them for each job.
  */
-function lockedByRowId(t: Tables, { rowIds, tokens, keep }: Successes): Statement {
+function lockedByRowId(t: Tables, { rowIds, tokens }: Record<'rowIds' | 'tokens', Statement>, keep: Keep): Statement {
   return sql`
     select l.ctid as row_id, l.attempt_token as token, l.executor_id
     from ${t.job} l
-    where l.ctid = any((select ${`{"${rowIds.join('","')}"}`}::tid[])::tid[])
-      and (l.attempt_token in (select unnest(${`{${tokens.join()}}`}::text[]))) is true
+    where l.ctid = any((select ${rowIds}::tid[])::tid[])
+      and (l.attempt_token in (select unnest(${tokens}::text[]))) is true
       and ${hasState('l.state', 'running')} and l.cancel_requested_at is null ${andNoRowIsLeft(t, keep)}
     for update of l skip locked
   `;
