@@ -47,6 +47,8 @@ const sections: Record<string, (dialect: SqlDialect, session: Session, rowId: st
   'Claim from one lane (claimJobs)': (dialect, session) => dialect.claimJobs(session, claim),
   'Claim from several lanes (claimJobs)': (dialect, session) =>
     dialect.claimJobs(session, { ...claim, lanes: [lane, { ...lane, name: 'invoice.print' }] }),
+  'Claim from several queues, each with its own slots (claimFromQueues)': (dialect, session) =>
+    dialect.claimFromQueues(session, [claim, { ...claim, lanes: [{ ...lane, queue: 'reports' }], limit: 2 }]),
   'Settlement of successes (settleSuccesses)': (dialect, session, rowId) =>
     dialect.settleSuccesses(
       session,

@@ -167,6 +167,103 @@ values(result_ref), ended_at =
 values(ended_at), limit_key =
 values(limit_key);
 
+-- ==== Claim from several queues, each with its own slots (claimFromQueues) ====
+
+select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
+  attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
+from durable_job j force index (durable_job_claim)
+where j.state = 'queued'
+  and j.queue = 'default'
+  and j.name = 'mail.send'
+  and j.version = '1'
+  and j.priority = 0
+  and j.next_run_at <= 1800000000000000
+  and (j.next_run_at > 0 or (j.next_run_at = 0 and j.created_at >= 0))
+  and not exists (
+    select 1
+    from durable_job_queue q
+    where q.name = 'default' and (q.paused or (q.max_running is not null and not (false)))
+  )
+  and j.state = 'queued'
+  and j.next_run_at <= 1800000000000000
+  and (j.cancel_requested_at is null and j.attempt_count < j.attempt_limit)
+  and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
+order by j.next_run_at, j.created_at
+limit 10
+for update skip locked;
+
+select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
+  attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
+from durable_job j force index (durable_job_claim)
+where j.state = 'queued'
+  and j.queue = 'reports'
+  and j.name = 'mail.send'
+  and j.version = '1'
+  and j.priority = 0
+  and j.next_run_at <= 1800000000000000
+  and (j.next_run_at > 0 or (j.next_run_at = 0 and j.created_at >= 0))
+  and not exists (
+    select 1
+    from durable_job_queue q
+    where q.name = 'reports' and (q.paused or (q.max_running is not null and not (false)))
+  )
+  and j.state = 'queued'
+  and j.next_run_at <= 1800000000000000
+  and (j.cancel_requested_at is null and j.attempt_count < j.attempt_limit)
+  and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
+order by j.next_run_at, j.created_at
+limit 2
+for update skip locked;
+
+update durable_job j force index (primary)
+set state = 'running',
+  attempt_token = concat(
+    '<random token prefix>',
+    lpad(
+      field(
+        concat(scope_hash, id), '0000000000000000000000000000000000000000000000000000000000000000job-1',
+        '0000000000000000000000000000000000000000000000000000000000000000job-1'
+      ),
+      12, '0'
+    )
+  ),
+  executor_id = 'executor-1', attempt_count = attempt_count + 1, started_at = 1800000000000000,
+  finished_at = null, progress = 0, progress_message = null, revision = revision + 1
+where (
+  j.scope_hash = '0000000000000000000000000000000000000000000000000000000000000000'
+  and j.id in ('job-1', 'job-1')
+);
+
+insert into durable_job_attempt (
+  scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error,
+  result_ref, started_at, ended_at, limit_key
+)
+select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null,
+  null, j.started_at, null, nullif(j.limit_key, '')
+from durable_job j force index (primary)
+where (
+  j.scope_hash = '0000000000000000000000000000000000000000000000000000000000000000'
+  and j.id in ('job-1', 'job-1')
+)
+  and (j.keep is null or j.attempt_count > 1)
+on duplicate key update started_at = case when durable_job_attempt.token =
+values(token) then durable_job_attempt.started_at else
+values(started_at) end, token =
+values(token), executor_id =
+values(executor_id), state =
+values(state), progress =
+values(progress), progress_message =
+values(progress_message), failure_reason =
+values(failure_reason), error =
+values(error), result_ref =
+values(result_ref), ended_at =
+values(ended_at), limit_key =
+values(limit_key);
+
 -- ==== Settlement of successes (settleSuccesses) ====
 
 select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, j.progress, j.progress_message,

@@ -127,7 +127,7 @@ with due as (
             order by j.next_run_at, j.created_at
             limit 100
           ) due
-          limit 10 - lane.rank + 1
+          limit (select 10::bigint) - lane.rank + 1
         ) more
         where lane.rank < (select 10::bigint)
       )
@@ -161,6 +161,148 @@ with due as (
     limit 100
   ) due
   limit (select 10::bigint)
+),
+started as (
+  update durable_job j
+  set state = 'running', attempt_token = '<random token prefix>' || encode(tidsend(j.ctid), 'hex'),
+    executor_id = 'executor-1', attempt_count = j.attempt_count + 1, started_at = 1800000000000000,
+    finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1
+  where j.ctid = any(array(select ctid from due))
+    and (j.state in ('queued')) is true
+    and (j.cancel_requested_at is null and j.attempt_count < j.attempt_limit)
+    and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
+  returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
+    attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
+    trace_parent, trace_state, created_at, keep, failure_reason, failure,
+    coalesce(payload_override, payload) as payload, scope_hash, executor_id, started_at, limit_key,
+    ctid as row_id
+),
+attempts as (
+  insert into durable_job_attempt as stored (
+    scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error,
+    result_ref, started_at, ended_at, limit_key
+  )
+  select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null,
+    null, j.started_at, null, nullif(j.limit_key, '')
+  from started j
+  where true and (j.keep is null or j.attempt_count > 1)
+  on conflict (scope_hash, job_id, ordinal) do update
+  set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+    token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
+    progress = excluded.progress, progress_message = excluded.progress_message,
+    failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
+    ended_at = excluded.ended_at, limit_key = excluded.limit_key
+)
+select scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts, attempt_limit,
+  failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent,
+  trace_state, created_at, keep, failure_reason, failure, payload, limit_key, row_id
+from started;
+
+-- ==== Claim from several queues, each with its own slots (claimFromQueues) ====
+
+with due as (
+  select ctid
+  from (
+    select due.ctid
+    from json_to_recordset(
+      '[{"slots":10,"levels":[{"priority":0,"depth":10,"lanes":[{"queue":"default","name":"mail.send","version":"1","has_limit":false,"next_run_at":0,"created_at":0}]}]},{"slots":2,"levels":[{"priority":0,"depth":2,"lanes":[{"queue":"reports","name":"mail.send","version":"1","has_limit":false,"next_run_at":0,"created_at":0}]}]}]'::json
+    ) as queues(slots bigint, levels json)
+    cross join lateral (
+      select ctid
+      from (
+        select locked.ctid
+        from json_to_recordset(queues.levels) as levels(priority integer, depth bigint, lanes json)
+        cross join lateral (
+          with heads as (
+            select lane.queue, lane.name, lane.version, head.*,
+              row_number() over (order by head.next_run_at, head.created_at) as rank
+            from json_to_recordset(levels.lanes) as lane(
+              queue varchar, name varchar, version varchar, has_limit boolean, next_run_at bigint,
+              created_at bigint
+            )
+            cross join lateral (
+              select due.*, row_number() over (rows unbounded preceding) as depth
+              from (
+                select j.ctid, j.next_run_at, j.created_at
+                from durable_job j
+                where j.queue = lane.queue
+                  and j.name = lane.name
+                  and j.version = lane.version
+                  and j.priority = levels.priority
+                  and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at)
+                  and j.state = 'queued'
+                  and j.next_run_at <= (select 1800000000000000::bigint)
+                order by j.next_run_at, j.created_at
+                limit 100
+              ) due
+              limit levels.depth
+            ) head
+            where not exists (
+              select 1
+              from durable_job_queue q
+              where q.name = lane.queue and (q.paused or (q.max_running is not null and not (lane.has_limit)))
+            )
+          ),
+          open_lanes as (select * from heads where heads.depth = levels.depth),
+          candidates as (
+            select ctid, next_run_at, created_at
+            from heads
+            union
+            select more.*
+            from open_lanes lane
+            cross join lateral (
+              select *
+              from (
+                select j.ctid, j.next_run_at, j.created_at
+                from durable_job j
+                where j.queue = lane.queue
+                  and j.name = lane.name
+                  and j.version = lane.version
+                  and j.priority = levels.priority
+                  and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at)
+                  and j.state = 'queued'
+                  and j.next_run_at <= (select 1800000000000000::bigint)
+                order by j.next_run_at, j.created_at
+                limit 100
+              ) due
+              limit queues.slots - lane.rank + 1
+            ) more
+            where lane.rank < queues.slots
+          )
+          select job.ctid
+          from (select ctid from candidates order by next_run_at, created_at) candidate
+          cross join lateral (
+            select j.ctid
+            from durable_job j
+            where j.ctid = candidate.ctid and (j.state in ('queued')) is true
+            for update skip locked
+          ) job
+          union all
+          select job.ctid
+          from (select * from open_lanes order by rank) lane
+          cross join lateral (
+            select j.ctid, j.next_run_at, j.created_at
+            from durable_job j
+            where j.queue = lane.queue
+              and j.name = lane.name
+              and j.version = lane.version
+              and j.priority = levels.priority
+              and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at)
+              and j.state = 'queued'
+              and j.next_run_at <= (select 1800000000000000::bigint)
+              and j.ctid <> all(array(select ctid from candidates))
+            order by j.next_run_at, j.created_at
+            limit 100
+            for update of j skip locked
+          ) job
+        ) locked
+        limit 100
+      ) due
+      limit queues.slots
+    ) due
+    limit 100
+  ) due
+  limit (select 12::bigint)
 ),
 started as (
   update durable_job j

@@ -129,6 +129,86 @@ set started_at = case when stored.token = excluded.token then stored.started_at 
   failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
   ended_at = excluded.ended_at, limit_key = excluded.limit_key;
 
+-- ==== Claim from several queues, each with its own slots (claimFromQueues) ====
+
+update durable_job
+set state = 'running',
+  attempt_token = printf(
+    '%08x-%04x-4%03x-%04x-%012x', random() & 0xffffffff, random() & 0xffff, random() & 0xfff,
+    random() & 0x3fff | 0x8000, random() & 0xffffffffffff
+  ),
+  executor_id = 'executor-1', attempt_count = attempt_count + 1, started_at = 1800000000000000, progress = 0,
+  progress_message = null, revision = revision + 1
+where rowid in (
+  select j.rowid
+  from durable_job j
+  where j.queue = case when not exists (
+    select 1
+    from durable_job_queue q
+    where q.name = 'default' and (q.paused or (q.max_running is not null and not (false)))
+  ) then 'default' end
+    and j.name = +'mail.send'
+    and j.version = +'1'
+    and j.priority = +0
+    and j.state = 'queued'
+    and j.next_run_at <= +1800000000000000
+  order by j.next_run_at, j.created_at
+  limit (select 10)
+)
+  and (cancel_requested_at is null and attempt_count < attempt_limit)
+  and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
+returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
+  attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
+
+update durable_job
+set state = 'running',
+  attempt_token = printf(
+    '%08x-%04x-4%03x-%04x-%012x', random() & 0xffffffff, random() & 0xffff, random() & 0xfff,
+    random() & 0x3fff | 0x8000, random() & 0xffffffffffff
+  ),
+  executor_id = 'executor-1', attempt_count = attempt_count + 1, started_at = 1800000000000000, progress = 0,
+  progress_message = null, revision = revision + 1
+where rowid in (
+  select j.rowid
+  from durable_job j
+  where j.queue = case when not exists (
+    select 1
+    from durable_job_queue q
+    where q.name = 'reports' and (q.paused or (q.max_running is not null and not (false)))
+  ) then 'reports' end
+    and j.name = +'mail.send'
+    and j.version = +'1'
+    and j.priority = +0
+    and j.state = 'queued'
+    and j.next_run_at <= +1800000000000000
+  order by j.next_run_at, j.created_at
+  limit (select 2)
+)
+  and (cancel_requested_at is null and attempt_count < attempt_limit)
+  and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
+returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
+  attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
+
+insert into durable_job_attempt as stored (
+  scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error,
+  result_ref, started_at, ended_at, limit_key
+)
+select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'running', 0, null, null, null,
+  null, j.started_at, null, nullif(j.limit_key, '')
+from json_each('["1","1"]') as x
+cross join durable_job j
+where j.rowid = x.value and (j.keep is null or j.attempt_count > 1)
+on conflict (scope_hash, job_id, ordinal) do update
+set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+  token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
+  progress = excluded.progress, progress_message = excluded.progress_message,
+  failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
+  ended_at = excluded.ended_at, limit_key = excluded.limit_key;
+
 -- ==== Settlement of successes (settleSuccesses) ====
 
 insert into durable_job_attempt as stored (

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import type { ClaimRequest } from '../../src/core/contracts/job-store.ts';
+import type { QueueClaimRequest } from '../../src/core/contracts/store.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
 import { aClaim, anExecutor, ManualClock } from '../support/builders.ts';
@@ -63,6 +63,17 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     },
   );
 
+  test('a claim from 20 queues costs about as much as one from each', async () => {
+    await addJobs(orm, 'due', 4000, { queue: `'queue-' || (i % 20)` });
+    await database.analyze(orm);
+
+    const one = await claim({ ...slotsIn(1), limit: 2 });
+    const all = await claim({ ...slotsIn(20), limit: 40 });
+
+    expect(all.ids).toHaveLength(40);
+    expect(all.claim).toBeLessThan(20 * 1.5 * one.claim);
+  });
+
   if (driver === 'postgresql') {
     test('a poll reads the lanes that exist, not every definition in every queue', async () => {
       await addJobs(orm, 'due', 200, { name: `'work-' || (i % 200)`, queue: `'queue-' || (i % 20)` });
@@ -72,14 +83,17 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       expect(poll).toBeLessThan(10 * 200);
     });
 
-    test('a prepared claim of several lanes is not planned anew each time', async () => {
-      await addJobs(orm, 'due', 4000, { name: `'work-' || (i % 2)`, next_run_at: 'i' });
+    test.each([
+      ['lanes', {}],
+      ['queues', slotsIn(2)],
+    ])('a prepared claim of several %s is not planned anew each time', async (_, request) => {
+      await addJobs(orm, 'due', 4000, { name: `'work-' || (i % 2)`, queue: `'queue-' || (i % 2)`, next_run_at: 'i' });
       await database.analyze(orm);
       const { store } = new Jobs({ orm, clock: new ManualClock(), logger: new Log(), notifications: false });
       await store.register(anExecutor({ id: 'executor-1', leaseUntil: Number.MAX_SAFE_INTEGER }));
 
       for (let claims = 0; claims < 10; claims++) {
-        await store.claim(aClaim({ definitions: definitions(2), limit: 10 }));
+        await store.claim(aClaim({ definitions: definitions(2), limit: 10, ...request }));
       }
 
       // PostgreSQL 13 lacks the column.
@@ -124,7 +138,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
   }
 
   /** One claim through a new store, and the cost of its poll query and of its other statements. */
-  async function claim(request: Partial<ClaimRequest>) {
+  async function claim(request: Partial<QueueClaimRequest>) {
     const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
     const executor = anExecutor({ leaseUntil: Number.MAX_SAFE_INTEGER });
     await store.register(executor);
@@ -141,6 +155,12 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     };
   }
 });
+
+/** Two slots in each of `count` queues. */
+function slotsIn(count: number) {
+  const queues = Array.from({ length: count }, (_, index) => `queue-${index}`);
+  return { queues, slotsByQueue: new Map(queues.map(queue => [queue, 2])) };
+}
 
 function definitions(count: number) {
   return Array.from({ length: count }, (_, index) => ({ name: `work-${index}`, version: '1' }));

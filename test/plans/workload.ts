@@ -129,6 +129,15 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await sweepMerges(store as Partial<MergingStore>);
   },
 
+  async 'a concurrency per queue'({ jobs }) {
+    const queues = ['default', 'reports'];
+    const request = { ...aClaim({ queues }), slotsByQueue: new Map(queues.map(queue => [queue, 2])) };
+
+    await jobs.submit(someSubmissions(16, { queue: 'reports' }));
+    // PostgreSQL changes to a generic plan after five executions.
+    for (let round = 0; round < 8; round++) await jobs.store.release((await jobs.store.claim(request)).attempts);
+  },
+
   async 'a capped queue'({ jobs }) {
     await jobs.queues.limit('capped', 2);
     await jobs.submit(['a', 'b', 'c'].map(id => aSubmission({ id, queue: 'capped' })));

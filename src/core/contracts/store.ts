@@ -33,8 +33,8 @@ export interface InsertsFailureJobs {
 /** What the built-in stores accept in a claim, for executors with a concurrency per queue. */
 export interface QueueClaimRequest extends ClaimRequest {
   /**
-   * The free slots of each of `queues`. The claim starts jobs of one queue only: the first in this order that has any to
-   * start. If they fill its slots, `nextDueAt` may leave that queue out. Never combined with `lanes`.
+   * The free slots of each of `queues`. The claim starts jobs of the first queue in this order that has any to start,
+   * and may go on to the next ones. `nextDueAt` may leave out the queues that it fills. Never combined with `lanes`.
    */
   readonly slotsByQueue?: ReadonlyMap<string, number>;
 }

@@ -123,11 +123,11 @@ export class QueueSlots {
       return null;
     }
 
-    const answer = await send(narrowed(request, open));
-    const queue = answer.attempts[0]?.queue;
-    if (queue !== undefined) {
-      this.#take(queue, answer.attempts.length, open.get(queue)!);
-    }
+    const answer = await send(this.#narrowed(request, open));
+    const counts = new Map<string, number>();
+    answer.attempts.forEach(({ queue }) => counts.set(queue, (counts.get(queue) ?? 0) + 1));
+    counts.forEach((count, queue) => this.#take(queue, count, open.get(queue)!));
+
     const postponed = request.lanes?.filter(lane => !open.has(lane.queue) && !this.isFull(lane.queue)) ?? [];
     if (postponed.length > 0) {
       this.#wake(postponed);
@@ -152,6 +152,17 @@ export class QueueSlots {
     return new Map(lanes === undefined ? open : open.filter(isNotified).slice(0, 1));
   }
 
+  /** With notified lanes, or if the executor has a single queue, the result is an ordinary request. */
+  #narrowed(request: ClaimRequest, open: ReadonlyMap<string, number>): QueueClaimRequest {
+    const queues = [...open.keys()];
+    if (request.lanes === undefined && this.#free.size > 1) {
+      return { ...request, queues, slotsByQueue: open };
+    }
+
+    const lanes = request.lanes?.filter(({ queue }) => open.has(queue));
+    return { ...request, queues, limit: Math.min(request.limit, open.get(queues[0]!)!), ...(lanes && { lanes }) };
+  }
+
   #take(queue: string, count: number, offered: number): void {
     const free = this.#free.get(queue)! - count;
     this.#free.delete(queue);
@@ -161,15 +172,4 @@ export class QueueSlots {
       this.#wake('anywhere');
     }
   }
-}
-
-/** For a single queue, the result is an ordinary request, which the store can serve without its poll query. */
-function narrowed(request: ClaimRequest, open: ReadonlyMap<string, number>): QueueClaimRequest {
-  const queues = [...open.keys()];
-  if (queues.length > 1) {
-    return { ...request, queues, slotsByQueue: open };
-  }
-
-  const lanes = request.lanes?.filter(({ queue }) => open.has(queue));
-  return { ...request, queues, limit: Math.min(request.limit, open.get(queues[0]!)!), ...(lanes && { lanes }) };
 }

@@ -19,11 +19,14 @@ import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './fragments.ts';
 import { readRooms } from './read-keys.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
-/** Starts due jobs of the given lanes, skipping locked ones. Call it in a transaction. */
-export async function claimJobs(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
-  const jobs = await (claim.lanes.length === 1 ? lockInLane : lockInLanes)(run, t, claim);
+/** Starts due jobs of the lanes of each claim, skipping locked ones. Call it in a transaction. */
+export async function claimJobs(run: Run, t: Tables, claims: readonly Claim[]): Promise<Row[]> {
+  const jobs: Row[] = [];
+  for (const claim of claims) {
+    jobs.push(...(await (claim.lanes.length === 1 ? lockInLane : lockInLanes)(run, t, claim)));
+  }
 
-  return startJobs(run, t, jobs, claim);
+  return startJobs(run, t, jobs, claims[0]!);
 }
 
 function lockInLane(run: Run, t: Tables, claim: Claim): Promise<Row[]> {

@@ -56,7 +56,8 @@ export const mysqlDialect: SqlDialect = {
     run(
       sql`select name, paused, max_running from ${tables.queue} ${byPrimaryKey} where name in (${list(names)}) for update`,
     ),
-  claimJobs: ({ write, tables }, claim) => write(run => claimJobs(run, tables, claim)),
+  claimJobs: ({ write, tables }, claim) => write(run => claimJobs(run, tables, [claim])),
+  claimFromQueues: ({ write, tables }, claims) => write(run => claimJobs(run, tables, claims)),
   startJob: async ({ write, tables }, start) => (await write(run => startJob(run, tables, start)))[0],
   readJobs,
   writeJobs: async (run, tables, batch) => (await run(within => writeJobs(within, tables, batch))) as WrittenRow[],

@@ -23,6 +23,29 @@ const plannedFor = [100, 500];
  * @param freeCapacity a query for a further limit on the number of jobs
  */
 export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): Statement {
+  return lockAndStart(t, claim, atMost => lockDueJobs(t, claim, atMost), freeCapacity);
+}
+
+/** See `SqlDialect.claimFromQueues`. The text doesn't depend on the number of queues, so it is prepared once. */
+export function claimFromQueues(t: Tables, claims: readonly Claim[]): Statement {
+  const all = { ...claims[0]!, limit: claims.reduce((sum, { limit }) => sum + limit, 0) };
+  const queues = JSON.stringify(claims.map(claim => ({ slots: claim.limit, levels: levelsOf(claim) })));
+  const lock = (atMost: Raw) => sql`
+    select ctid from (
+      select due.ctid
+      from json_to_recordset(${queues}::json) as queues(slots bigint, levels json)
+      cross join lateral (
+        select ctid from (${lockInLanes(t, all, sql`queues.levels`, sql`queues.slots`, atMost)}) due limit queues.slots
+      ) due
+      limit ${atMost}
+    ) due limit ${hidden(all.limit)}
+  `;
+
+  return lockAndStart(t, all, lock);
+}
+
+/** @param lock a query that locks the jobs and selects their `ctid`, given a literal that is at least `claim.limit` */
+function lockAndStart(t: Tables, claim: Claim, lock: (atMost: Raw) => Statement, freeCapacity?: Statement): Statement {
   const planned = plannedFor.find(most => claim.limit <= most);
   const update = startDueJobs(
     t,
@@ -30,7 +53,7 @@ export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): St
     sql`select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`,
   );
   const statement = sql`
-    with due as (${lockDueJobs(t, claim, new Raw(String(planned ?? Number(claim.limit))))}),
+    with due as (${lock(new Raw(String(planned ?? Number(claim.limit))))}),
     ${startedJobs(t, update)}
   `;
 
@@ -75,9 +98,13 @@ function claimToken(): Statement {
  * @param atMost a literal that is at least `limit`, for the planner's row estimates
  */
 function lockDueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
-  return claim.lanes.length === 1
-    ? sql`select ctid from (${lockInLane(t, claim, atMost)}) due limit ${claim.limit}`
-    : sql`select ctid from (${lockInLanes(t, claim, atMost)}) due limit ${hidden(claim.limit)}`;
+  if (claim.lanes.length === 1) {
+    return sql`select ctid from (${lockInLane(t, claim, atMost)}) due limit ${claim.limit}`;
+  }
+
+  const levels = sql`${JSON.stringify(levelsOf(claim))}::json`;
+  const limit = hidden(claim.limit);
+  return sql`select ctid from (${lockInLanes(t, claim, levels, limit, atMost)}) due limit ${limit}`;
 }
 
 /** Most claims have a single lane, which needs no merge and a fraction of the planning work. */
@@ -105,8 +132,10 @@ function lockInLane(t: Tables, claim: Claim, atMost: Raw): Statement {
  *
  * If other transactions hold so many candidates that the claim isn't full, it continues in the open lanes, one after
  * the other. It must pass over the candidates there, because SKIP LOCKED doesn't skip a transaction's own locks.
+ *
+ * @param levels the result of `levelsOf`, as JSON
  */
-function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
+function lockInLanes(t: Tables, claim: Claim, levels: Statement, limit: Statement, atMost: Raw): Statement {
   const dueInLane = (condition = sql``) => sql`
     select j.ctid, j.next_run_at, j.created_at from ${t.job} j
     where j.queue = lane.queue and j.name = lane.name and j.version = lane.version and j.priority = levels.priority
@@ -118,7 +147,7 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
 
   return sql`
     select locked.ctid
-    from json_to_recordset(${JSON.stringify(levelsOf(claim))}::json) as levels(priority integer, depth bigint, lanes json)
+    from json_to_recordset(${levels}) as levels(priority integer, depth bigint, lanes json)
     cross join lateral (
       with heads as (
         select lane.queue, lane.name, lane.version, head.*,
@@ -136,8 +165,8 @@ function lockInLanes(t: Tables, claim: Claim, atMost: Raw): Statement {
         select ctid, next_run_at, created_at from heads
         union
         select more.* from open_lanes lane
-        cross join lateral (select * from (${dueInLane()}) due limit ${claim.limit} - lane.rank + 1) more
-        where lane.rank < ${hidden(claim.limit)}
+        cross join lateral (select * from (${dueInLane()}) due limit ${limit} - lane.rank + 1) more
+        where lane.rank < ${limit}
       )
       select job.ctid
       from (select ctid from candidates order by next_run_at, created_at) candidate

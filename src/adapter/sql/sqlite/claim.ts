@@ -111,11 +111,14 @@ function dueInLane(
 /**
  * Starts jobs and writes their attempts in one transaction.
  *
- * @param start an update that returns each job's rowid as `row_id`
+ * @param starts updates that return each job's rowid as `row_id`
  */
-export function startWithAttempts({ atomically, tables }: Session, start: Statement): Promise<Row[]> {
+export function startWithAttempts({ atomically, tables }: Session, ...starts: Statement[]): Promise<Row[]> {
   return atomically(async run => {
-    const started = await run(start);
+    let started: Row[] = [];
+    for (const start of starts) {
+      started = started.concat(await run(start));
+    }
     if (started.length > 0) {
       const rowids = JSON.stringify(started.map(row => row.row_id));
       const jobs = sql`json_each(${rowids}) as x cross join ${tables.job} j where j.rowid = x.value`;

@@ -26,12 +26,12 @@ import {
   isRequestedBy,
   lanesOfNext,
   maxLanes,
-  QueueLaneCache,
   toLane,
   type LaneCache,
   type PolledLane,
 } from './lanes.ts';
 import { KeyedClaims } from './keyed-claims.ts';
+import { QueueClaims } from './queue-claims.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { applyTransitions, FailureJobs, isWritten, writtenRows } from '../transitions.ts';
 import { LaneClaims, LimitedQueues, type Claimed } from './lane-claims.ts';
@@ -59,7 +59,7 @@ export class DueJobs {
   readonly #limited: LimitedQueues;
   readonly #unblock: (lanes: readonly PolledLane[], now: Micros) => Promise<boolean>;
   readonly #laneCaches = new Map<string, LaneCache>();
-  readonly #queueCaches = new Map<string, QueueLaneCache>();
+  readonly #byQueue = new Map<string, QueueClaims>();
 
   constructor(deps: StoreDeps, continuations: Continuations) {
     this.#deps = deps;
@@ -82,7 +82,7 @@ export class DueJobs {
    */
   forget(executorId: string): void {
     this.#laneCaches.delete(executorId);
-    this.#queueCaches.delete(executorId);
+    this.#byQueue.delete(executorId);
     this.#keyed.delete(executorId);
     this.#deps.held.forget(executorId);
   }
@@ -99,13 +99,11 @@ export class DueJobs {
       return this.#claimNotified(request, request.lanes, now);
     }
     if (request.slotsByQueue !== undefined) {
-      const cache = this.#queueCaches.get(executorId);
-      const answer = await cache?.claim(request, now, (one, due) => this.#claimDue(one, due, now, true));
-      return answer ?? this.#pollAndClaim(request, now);
+      return (await this.#queueClaimsOf(request).claimCached(request, now)) ?? this.#pollAndClaim(request, now);
     }
 
     const cache = this.#laneCaches.get(executorId);
-    if (cache === undefined || limit < 1 || !isFresh(cache, now) || !cache.lanes.every(isRequestedBy(request))) {
+    if (cache === undefined || limit < 1 || !isFresh(cache, now) || !isRequestedBy(cache, request)) {
       return this.#pollAndClaim(request, now);
     }
 
@@ -193,10 +191,7 @@ export class DueJobs {
       return { attempts: [], nextDueAt: due.length > 0 ? now : earliest(lanes), ...limits };
     }
     if (request.slotsByQueue !== undefined) {
-      const cache = this.#queueCaches.get(executorId) ?? new QueueLaneCache();
-      this.#queueCaches.set(executorId, cache);
-      cache.polled(queues!, seen, now, until);
-      const answer = await claimFromOneQueue(request, lanes, now, (one, due) => this.#claimDue(one, due, now, false));
+      const answer = await this.#queueClaimsOf(request).claimPolled(request, seen, now, until);
       if (answer === null) {
         return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
       }
@@ -209,7 +204,7 @@ export class DueJobs {
       return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
     }
     if (attempts.length === limit && (last === null || isCacheable(due))) {
-      const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until };
+      const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until, polledFor: request };
       this.#laneCaches.set(executorId, cacheAfter(cache, last));
     }
 
@@ -264,41 +259,20 @@ export class DueJobs {
     };
   }
 
+  #queueClaimsOf({ executorId }: ClaimRequest): QueueClaims {
+    const claims =
+      this.#byQueue.get(executorId) ?? new QueueClaims(this.#lanes, this.#limits, (...args) => this.#claimDue(...args));
+    this.#byQueue.set(executorId, claims);
+
+    return claims;
+  }
+
   #keyedClaimsOf({ executorId }: ClaimRequest): KeyedClaims {
     const claims = this.#keyed.get(executorId) ?? new KeyedClaims(this.#deps, this.#lanes, this.#limits);
     this.#keyed.set(executorId, claims);
 
     return claims;
   }
-}
-
-/**
- * Claims from the first queue of `slotsByQueue` that yields jobs. One queue per claim keeps the claim atomic: no job is
- * `running` while the statement for another queue waits for a lock, or fails.
- *
- * @param lanes the poll query's lanes that have capacity, of all requested queues
- * @returns null if a queue yielded nothing, but the poll query left out its lower priorities
- */
-async function claimFromOneQueue(
-  request: QueueClaimRequest,
-  lanes: readonly PolledLane[],
-  now: Micros,
-  claim: (request: ClaimRequest, due: readonly PolledLane[]) => Promise<Pick<ClaimAnswer, 'attempts'>>,
-): Promise<Pick<ClaimAnswer, 'attempts' | 'nextDueAt'> | null> {
-  let isCutoff = false;
-
-  for (const [queue, slots] of request.slotsByQueue!) {
-    const limit = Math.min(request.limit, slots);
-    const isInQueue = (lane: PolledLane) => lane.queue === queue;
-    const due = dueInOrder(lanes.filter(isInQueue), now, limit);
-    const { attempts } = due.length === 0 ? { attempts: [] } : await claim({ ...request, limit }, due);
-    if (attempts.length > 0) {
-      return { attempts, nextDueAt: attempts.length < slots ? now : earliest(lanes.filter(lane => !isInQueue(lane))) };
-    }
-    isCutoff ||= due.some(lane => lane.isCutoff);
-  }
-
-  return isCutoff ? null : { attempts: [], nextDueAt: earliest(lanes) };
 }
 
 const maxLoggedJobs = 10;

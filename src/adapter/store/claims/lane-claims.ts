@@ -28,6 +28,14 @@ export interface Claimed {
   readonly last: FirstJob | null;
 }
 
+/** A queue's part of a claim. */
+export interface QueueShare {
+  readonly queue: string;
+  /** In `byFirstJob` order. */
+  readonly lanes: readonly PolledLane[];
+  readonly limit: number;
+}
+
 /** Claims the jobs of given lanes by priority and due time, regardless of limit keys. */
 export class LaneClaims {
   readonly #deps: StoreDeps;
@@ -73,10 +81,26 @@ export class LaneClaims {
       capped.size > 0
         ? await claimWithinLimits(this.#deps.session, this.#deps.dialect, claim)
         : (await this.#deps.dialect.claimJobs(this.#deps.session, claim)).sort(byClaimOrder);
+
+    return this.#started(rows, claim, capped);
+  }
+
+  /** Claims from several queues without a concurrency limit at once. Returns the jobs of each. */
+  async fromQueues(request: ClaimRequest, shares: readonly QueueShare[], now: Micros): Promise<Claimed[]> {
+    const { executorId, maxSuspicion } = request;
+    const claims = shares.map(({ lanes, limit }) => ({ lanes, executorId, limit, maxSuspicion, now }));
+    const rows = await this.#deps.dialect.claimFromQueues(this.#deps.session, claims);
+    const byQueue = new Map(shares.map(({ queue }) => [queue, [] as Row[]]));
+    rows.sort(byClaimOrder).forEach(row => byQueue.get(row.queue as string)!.push(row));
+
+    return Array.from(byQueue.values(), inQueue => this.#started(inQueue, claims[0]!));
+  }
+
+  #started(rows: readonly Row[], claim: Claim, capped?: ReadonlySet<string>): Claimed {
     const last = rows.at(-1);
 
     return {
-      attempts: rows.map(row => this.#deps.held.start(row, { executorId, now }, capped.has(row.queue as string))),
+      attempts: rows.map(row => this.#deps.held.start(row, claim, capped?.has(row.queue as string) ?? false)),
       last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
     };
   }
