@@ -72,6 +72,13 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
 
     expect(all.ids).toHaveLength(40);
     expect(all.claim).toBeLessThan(20 * 1.5 * one.claim);
+    expect(readings.filter(({ isCompiled }) => isCompiled)).toEqual([]);
+  });
+
+  test("a poll of listed queues doesn't read their backlog", async () => {
+    await addJobs(orm, 'due', 5000, {});
+
+    expect((await claim({ queues: ['default', 'idle'] })).poll).toBeLessThan(60);
   });
 
   if (driver === 'postgresql') {
@@ -100,6 +107,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       const customPlans = `select max((to_json(p) ->> 'custom_plans')::integer) as custom from pg_prepared_statements p`;
       const plans = await orm.em.fork().execute(customPlans, [], 'all');
       expect(Number(plans[0]!.custom)).toBeLessThanOrEqual(5);
+      expect(readings.filter(({ isCompiled }) => isCompiled)).toEqual([]);
     });
 
     test.each([

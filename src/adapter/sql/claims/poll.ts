@@ -21,7 +21,8 @@ type JoinFirstQueued = (tables: Tables, ranges: readonly QueuedRange[]) => State
  */
 export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Poll): Statement {
   const { definitions, queues, depth, now } = poll;
-  const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = queues.queue`;
+  // If the right side is a bare column, SQLite sorts all jobs of the queue instead of reading the first in index order.
+  const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = (queues.queue || '')`;
   const isDue = sql`case when j.next_run_at <= ${now} then 1 else 0 end`;
 
   return sql`
