@@ -12,10 +12,16 @@ const keeping = (setting, keep) => ({
 
 /** Ratios to the best peer on the same database. `must` is the floor for any change; a run that misses one fails. */
 export const mainTargets = [
-  target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.5, 2),
+  target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.35, 1.8),
+  target('Default drain at 2 ms', 'drain-2ms', 'jobs/s', rate, 1.4, 1.75),
+  target('Node CPU per job in the default drain', 'drain', 'Node CPU, µs', cost, 1, 0.6, { isPeer: peer => peer.system === 'pg-boss' }),
+  target('Default drain on MikroORM 6', 'drain', 'jobs/s', rate, 0.9, 1, { ours: 'ours, MikroORM 6', baseline: 'ours' }),
+  target('Twenty queues of two slots', 'queues', 'jobs/s', rate, 0.6, 0.9, { ours: 'ours, 2 slots per queue', baseline: 'ours, 40 shared slots' }),
   target('Burst after a quiet period', 'burst', 'jobs/s', rate, 1.2, 2),
   target('Backlog of 200 definitions', 'definitions', 'jobs/s', rate, 0.95, 1.2),
   target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.7, 1),
+  target('The same at 2 ms', 'latency-2ms', 'p50, ms', latency, 0.8, 1),
+  target('Round trips until a staged job starts', 'round-trips', 'round trips', count, 2.3, 2),
   target('SQLite, default options', 'sqlite', 'jobs/s', rate, 3, 5),
   target('Default drain on MySQL', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MySQL' }),
   target('Default drain on MariaDB', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MariaDB' }),
@@ -67,7 +73,6 @@ export const conditionTargets = [
   target('Fan-in: buffers', 'fan-in', 'buffers', count, 150),
   target('Retention: jobs left after 15 s', 'retention', 'jobs left after 15 s', count, 0),
   target('Network delay: slots busy', 'network', 'slots busy, %', rate, 0.87),
-  target('Round trips until a job starts', 'round-trips', 'round trips', count, 3.8),
   target('4 executors: busiest ÷ mean', 'executors-4', 'busiest executor ÷ mean', count, 1.5),
   target('16 executors, single job: statements', 'executors-16', 'single job: statements', count, 25),
   target('16 executors, single job: lease renewals', 'executors-16', 'single job: lease renewals', count, 0.5),

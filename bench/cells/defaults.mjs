@@ -16,7 +16,8 @@ export const defaultCells = {
     shape: { hasOwnIds: true, hasApplication: true },
     variants: [
       ...tenAtOnce,
-      variant('bullmq'),
+      variant('ours', 'default', { note: 'MikroORM 6', mikroOrm: 6 }),
+      variant('bullmq', 'default', { isMeasuredOnce: true }),
       variant('bullmq', 'default', {
         note: 'on Redis',
         database: 'redis',
@@ -40,6 +41,17 @@ export const defaultCells = {
     },
   },
 
+  'drain-2ms': {
+    title: 'Default drain at 2 ms',
+    description: 'The default drain, with a backlog of 10,000 jobs. A proxy adds a round-trip time of 2 ms.',
+    shape: { hasOwnIds: true, hasApplication: true, rttMs: 2 },
+    variants: tenAtOnce,
+    async run(rig, { keep }) {
+      await addAnalyzed(rig, 10_000);
+      return rateAndCpu(await drainBacklog(rig, keep, 10_000, { limitMs: 3000 }));
+    },
+  },
+
   latency: {
     title: 'Start latency',
     description:
@@ -49,6 +61,18 @@ export const defaultCells = {
     async run(rig) {
       await rig.sql('vacuum analyze');
       const { p50, p95, statements } = await rig.trickle(200, { gapMs: 10, warmUps: 400 });
+      return { 'p50, ms': p50, 'p95, ms': p95, statements };
+    },
+  },
+
+  'latency-2ms': {
+    title: 'Start latency at 2 ms',
+    description: 'The same with a job every 30 ms on average. A proxy adds a round-trip time of 2 ms.',
+    shape: { hasOwnIds: true, stages: true, rttMs: 2 },
+    variants: tenAtOnce,
+    async run(rig) {
+      await rig.sql('vacuum analyze');
+      const { p50, p95, statements } = await rig.trickle(100, { gapMs: 30, warmUps: 200 });
       return { 'p50, ms': p50, 'p95, ms': p95, statements };
     },
   },

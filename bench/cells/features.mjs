@@ -1,8 +1,7 @@
-import { rateAndCpu } from './steps.mjs';
+import { addAnalyzed, rateAndCpu } from './steps.mjs';
 import { ours, variant } from './variants.mjs';
 
 const using = (feature, note) => variant('ours', 'default', { feature, note });
-const manyQueues = { kinds: 200, queues: 20, connections: 44, note: '200 definitions in 20 queues' };
 
 export const featureCells = {
   features: {
@@ -16,8 +15,6 @@ export const featureCells = {
       using('active', 'dedupe while active'),
       using('waiting', 'dedupe while waiting'),
       variant('ours', 'concurrency per queue'),
-      variant('ours', '40 shared slots', manyQueues),
-      variant('ours', '2 slots per queue', manyQueues),
     ],
     async run(rig) {
       await rig.add(10_000);
@@ -26,6 +23,19 @@ export const featureCells = {
       const drained = await rig.drain(10_000);
 
       return { 'submits/s': submitted.rate, ...rateAndCpu(drained), statements: drained.statements };
+    },
+  },
+
+  queues: {
+    title: 'Concurrency per queue',
+    description: 'One executor with a pool of 44 runs a backlog of 20,000 empty jobs, of 200 definitions in 20 queues.',
+    shape: { kinds: 200, queues: 20, connections: 44 },
+    variants: [variant('ours', '40 shared slots'), variant('ours', '2 slots per queue')],
+    async run(rig) {
+      await addAnalyzed(rig, 20_000);
+      const drained = await rig.drain(20_000);
+
+      return { ...rateAndCpu(drained), statements: drained.statements, buffers: drained.buffers };
     },
   },
 };

@@ -39,9 +39,9 @@ export function verdicts(rows) {
 function summary(judged) {
   return [
     '### Summary',
-    "Each ratio is our speed divided by the best peer's, so above 1 we are faster. For memory, it is ours divided by the lowest peer's.",
+    "Each value is our speed divided by that of the best peer or the named variant, so above 1 we are faster. Where the `must` is a ceiling, it is our cost divided by the peer's, or a count.",
     table(
-      ['scenario', 'best peer', 'ratio: median (range)', 'must', 'goal', 'result'],
+      ['scenario', 'compared with', 'median (range)', 'must', 'goal', 'result'],
       judged.map(each => [
         each.name,
         each.peer ?? '–',
