@@ -54,6 +54,7 @@ const rest = [
   'test/adapter/staging/submit-waits.test.ts',
   // These have tests on one database only.
   'test/adapter/lost-connections.test.ts',
+  'test/adapter/staging/notify-with-commit.test.ts',
   'test/adapter/tables/tenants.test.ts',
   'test/adapter/time-limited.test.ts',
   'test/entities/tenants.test.ts',
@@ -138,7 +139,7 @@ const ofMajor = [
 const oldest = [
   'test/adapter/{handler-context,patches}.test.ts',
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints}.test.ts',
-  'test/adapter/staging/{staged-events,unhandled-rejections,with-the-transaction}.test.ts',
+  'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{entities,replay,transactions}.test.ts',
 ];

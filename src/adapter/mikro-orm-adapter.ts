@@ -5,7 +5,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
-import type { NotificationChannel } from '../core/stores/notification-channel.ts';
+import { dueHint, type NotificationChannel } from '../core/stores/notification-channel.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { emitStaged, resolvedEmitter, type EventStream } from '../core/events/event-stream.ts';
 import type { DedupeKey } from '../core/job/dedupe.ts';
@@ -20,7 +20,7 @@ import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts'
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
 import { MikroOrmTestBench } from './handlers/test-bench.ts';
 import { withContext } from './handlers/lazy-forks.ts';
-import { createHintChannel } from './notifications/notifications.ts';
+import { createHintChannel, type Notifications } from './notifications/notifications.ts';
 import type { SqlDialect } from './sql/dialect.ts';
 import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';
@@ -44,6 +44,7 @@ import { MikroOrmOutboxStore } from './store/outbox-store.ts';
 import { mikroOrmStores, type MikroOrmStores } from './store/stores.ts';
 import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits.ts';
+import { followCommit, followInsert } from './patches/follow-up.ts';
 import { guardTransactions } from './patches/guard-transactions.ts';
 import { missingPatches } from './patches/missing-patches.ts';
 import { refuseLostCommits } from './patches/refuse-after-rollback.ts';
@@ -109,12 +110,13 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
       random,
     );
+    const { hints, remote } = createHintChannel(em, session, dialect.hasNotifications && notifications, logger);
     const parts = {
       session,
       dialect,
       clock,
       creationClock: new CreationClock(clock),
-      hints: createHintChannel(em, session, dialect.hasNotifications && notifications, logger),
+      hints,
       logger,
       held: new HeldAttempts(),
       emitResolved: resolvedEmitter(events),
@@ -129,9 +131,19 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.stores = mikroOrmStores(parts);
 
     const afterCommit = this.#sessionWithTimeout('The dependency check or merge after a commit');
-    const commits = new CommitWatch(em, (staged, tables) => {
-      return new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(staged);
-    });
+    const commits = new CommitWatch(
+      em,
+      async (work, tables) => {
+        const { awaiting, ended, unmerged, released, lanes } = work;
+        if (awaiting.length + ended.length + unmerged.length + released.length > 0) {
+          await new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(work);
+        } else if (lanes === 'anywhere' || lanes.length > 0) {
+          hints.send(dueHint(lanes));
+        }
+      },
+      (transaction, lanes) =>
+        remote?.isReady ? followCommit(em, transaction, () => remote.followUpFor(lanes)) : undefined,
+    );
     this.#callers = { em, parts, commits, events };
     this.environment = this.#environmentFor('executor.start()');
     this.testBench = new MikroOrmTestBench({
@@ -145,7 +157,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       clock,
       logger,
     });
-    this.#submitter = this.#makeSubmitter();
+    this.#submitter = this.#makeSubmitter(remote);
     this.#sharedKeys = new SharedKeyWarning(logger);
   }
 
@@ -238,7 +250,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     );
   }
 
-  #makeSubmitter(): Submitter {
+  #makeSubmitter(remote: Notifications | null): Submitter {
     const { em, connectionTimeoutMs, events } = this.#options;
     const ofSubmits = { emitStaged: (jobs: readonly JobSnapshot[]) => emitStaged(events, jobs) };
 
@@ -248,6 +260,11 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       session: this.session,
       connectionTimeoutMs,
       storeOn: (session: Session) => new MikroOrmJobStore({ ...this.#parts, ...ofSubmits, session }),
+      withNotification: (insert, lanes) => {
+        return remote?.isReady && typeof insert !== 'function'
+          ? followInsert(em, insert, () => remote.followUpFor(lanes))
+          : insert;
+      },
       canBatch: !hasSessionContext(em),
     });
   }

@@ -163,6 +163,7 @@ function recorded() {
   const sent: string[] = [];
   const notifications = new Notifications({
     run: () => runnerOf(async statement => (sent.push(String(statement.params[1])), [])),
+    format: ({ sql }) => sql,
     connect: async () => null,
     sender: 'here',
     onHint: () => {},

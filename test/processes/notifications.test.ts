@@ -318,17 +318,15 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(told).toEqual([]);
     });
 
-    test("is sent after the commit, on a different connection from the caller's", async () => {
+    test('is sent after the commit', async () => {
       const em = submitting.em.fork();
       await em.begin();
       await other.stage(em, step.create({ n: 1 }));
-      const [{ pid }] = (await em.execute('select pg_backend_pid() as pid')) as [{ pid: number }];
       await em.commit();
 
       await eventually(() => told.length > 0);
 
       expect(told).toMatchObject([{ due: true }]);
-      expect(pid).toBeGreaterThan(0);
     });
 
     test('is sent at most once per four milliseconds for a thousand submits', async () => {

@@ -220,14 +220,14 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
       }
       if (pool === null) {
         return await onConnection(this.#em, connection as KyselyConnection, statement, options, raw =>
-          this.#execute(raw, Query, query, statement.params),
+          this.#execute(raw, Query, query, statement.params, options.on ? undefined : statement.aroundAutocommit),
         );
       }
 
       const client = await pool.acquire();
       try {
         options.onAcquired?.();
-        const execute = () => this.#execute(client, Query, query, statement.params);
+        const execute = () => this.#execute(client, Query, query, statement.params, statement.aroundAutocommit);
         return await logged(this.#em, connection, statement, execute);
       } finally {
         pool.release(client);
@@ -315,6 +315,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     Query: QueryClass,
     query: NamedQuery,
     values: Statement['params'],
+    around: Statement['aroundAutocommit'],
   ): Promise<Row[]> {
     const plans = this.#plansOf(connection);
     const send = (name: string) =>
@@ -336,7 +337,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
         };
         const sent = new Query(query.text, values, callback, name, reader !== undefined);
         // Kysely resolves without rows once the query is sent.
-        sendOn(connection, sent).catch?.(reject);
+        (around === undefined ? sendOn(connection, sent) : around(() => sendOn(connection, sent))).catch?.(reject);
       });
 
     if (!this.#hasExpired(plans)) {

@@ -11,6 +11,7 @@ import { dueHint, NotificationChannel } from '../../core/stores/notification-cha
 import { isConnected } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import type { PostgresqlClient } from '../patches/client-pool.ts';
+import type { FollowUp } from '../patches/follow-up.ts';
 import { nativeClientOf } from '../patches/native-client.ts';
 import { runnerOf, sql, type Row, type Run, type Statement } from '../sql/statement.ts';
 import { connectListener, Listener } from './listener.ts';
@@ -35,31 +36,33 @@ interface Pool {
  * all `Jobs` instances on the ORM and, with LISTEN/NOTIFY, other processes.
  *
  * @param notifications false if LISTEN/NOTIFY is unsupported or disabled
+ * @returns the channel, and its sender to other processes if there is one
  */
 export function createHintChannel(
   em: EntityManager,
   session: OwnSession,
   notifications: { readonly connectionString: string | null } | false,
   logger: Logger,
-): NotificationChannel {
+): { readonly hints: NotificationChannel; readonly remote: Notifications | null } {
   const { listeners, sender } = localHintsOf(em);
   const hints = new NotificationChannel(logger, listeners);
-
-  if (notifications !== false) {
-    hints.connect(
-      new Notifications({
-        run: () => (isConnected(em) ? onPool(em, session.read) : null),
-        connect: stopped => connectListener(em, notifications.connectionString, stopped),
-        sender,
-        onHint: hint => hints.deliver(hint),
-        // Inside the committing code's context, finding the ORM's own tables would fork an EntityManager.
-        table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
-        logger,
-      }),
-    );
+  if (notifications === false) {
+    return { hints, remote: null };
   }
 
-  return hints;
+  const remote = new Notifications({
+    format: statement => formatted(em, statement),
+    run: () => (isConnected(em) ? onPool(em, session.read) : null),
+    connect: stopped => connectListener(em, notifications.connectionString, stopped),
+    sender,
+    onHint: hint => hints.deliver(hint),
+    // Inside the committing code's context, finding the ORM's own tables would fork an EntityManager.
+    table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
+    logger,
+  });
+  hints.connect(remote);
+
+  return { hints, remote };
 }
 
 function localHintsOf(em: EntityManager): LocalHints {
@@ -78,8 +81,6 @@ function localHintsOf(em: EntityManager): LocalHints {
  * @param otherwise the fallback if the driver exposes no pool (MikroORM 6, an application-supplied Kysely)
  */
 function onPool(em: EntityManager, otherwise: Run): Run {
-  const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };
-
   return runnerOf(async statement => {
     const pool = (await nativeClientOf(em)) as Pool | undefined;
 
@@ -88,7 +89,7 @@ function onPool(em: EntityManager, otherwise: Run): Run {
     }
 
     try {
-      return (await pool.query(platform.formatQuery(statement.sql, statement.params))).rows;
+      return (await pool.query(formatted(em, statement))).rows;
     } catch (error) {
       if (pool.ending) {
         return [];
@@ -98,7 +99,14 @@ function onPool(em: EntityManager, otherwise: Run): Run {
   });
 }
 
+function formatted(em: EntityManager, { sql, params }: Statement): string {
+  const platform = em.getPlatform() as unknown as { formatQuery(sql: string, params: readonly unknown[]): string };
+  return platform.formatQuery(sql, params);
+}
+
 interface NotificationsDeps {
+  /** Inlines a statement's values. */
+  readonly format: (statement: Statement) => string;
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
   readonly run: () => Run | null;
   readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
@@ -136,6 +144,8 @@ export class Notifications {
   #pending: Hint[] = [];
   /** The last channel name, because hashing it for each notification is a measurable part of an enqueue. */
   #named: { readonly table: string; readonly channel: string } | null = null;
+  /** The lanes whose notification has followed their commit, and that `send` therefore skips once. */
+  readonly #announced = new WeakSet<object>();
   #isCoalescing = false;
   #room: 'idle' | 'pausing' | 'pending' = 'idle';
   #isSendingBroken = false;
@@ -158,10 +168,33 @@ export class Notifications {
       return;
     }
 
-    this.#pending.push(hint);
-    if (!this.#isCoalescing) {
-      this.#flush(firstPauseMs);
+    if (hint.kind !== 'due' || hint.lanes === undefined || !this.#announced.delete(hint.lanes)) {
+      this.#enqueue(hint);
     }
+  }
+
+  /** Whether a notification could go out now: no hints are being collected, and an earlier one has named the channel. */
+  get isReady(): boolean {
+    return !this.#isCoalescing && this.#named !== null;
+  }
+
+  /** The notification for the round trip that commits jobs in these lanes. Pass the same array to `send` afterwards. */
+  followUpFor(lanes: readonly NotifiedLane[]): FollowUp | null {
+    if (!this.isReady) {
+      return null;
+    }
+
+    const { channel } = this.#named!;
+    const hint = dueHint(lanes);
+    const select = notify(channel, payloadOf(this.#deps.sender, [hint]));
+    this.#collectFor(firstPauseMs);
+
+    return {
+      // The connection's next user waits for this statement, and another session may hold the lock of NOTIFY for long.
+      sql: this.#deps.format(sql`${select}, set_config('lock_timeout', '10ms', true), pg_backend_pid() as pid`),
+      onCommit: () => void this.#announced.add(lanes),
+      onEnd: error => (error ? this.#enqueue(hint) : void this.#repeatIfRenamed(channel, hint)),
+    };
   }
 
   /** Starts listening in the background. */
@@ -189,6 +222,21 @@ export class Notifications {
     return false;
   }
 
+  /** A reopened ORM may have another `search_path`, and so another channel. */
+  async #repeatIfRenamed(channel: string, hint: Hint): Promise<void> {
+    const run = this.#deps.run();
+    if (run !== null && (await this.#channel(run).catch(() => null)) !== channel) {
+      this.#enqueue(hint);
+    }
+  }
+
+  #enqueue(hint: Hint): void {
+    this.#pending.push(hint);
+    if (!this.#isCoalescing) {
+      this.#flush(firstPauseMs);
+    }
+  }
+
   #flush(pauseMs: number): void {
     const pending = this.#pending;
     const run = this.#deps.run();
@@ -197,12 +245,16 @@ export class Notifications {
       return;
     }
 
+    this.#collectFor(pauseMs);
+    void this.#notify(run, payloadOf(this.#deps.sender, pending));
+  }
+
+  #collectFor(pauseMs: number): void {
     this.#isCoalescing = true;
     setTimeout(() => {
       this.#isCoalescing = false;
       this.#flush(busyPauseMs);
     }, pauseMs).unref();
-    void this.#notify(run, payloadOf(this.#deps.sender, pending));
   }
 
   async #notify(run: Run, payload: string): Promise<void> {

@@ -3,6 +3,7 @@ import type { TransactionControl } from '../../control/control.ts';
 import { jobControlOf } from '../../control/jobs/job-control.ts';
 import { recurringControlOf } from '../../control/recurring.ts';
 import type { ControlStores, WithStores } from '../../control/with-stores.ts';
+import type { NotifiedLane } from '../../core/contracts/claims.ts';
 import { emitStaged, type EventStream } from '../../core/events/event-stream.ts';
 import type { DedupeKey } from '../../core/job/dedupe.ts';
 import { createdOf, type JobSnapshot, type StageResult } from '../../core/job/snapshot.ts';
@@ -284,6 +285,9 @@ export function transactionParts(
  */
 type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
 
+/** Lets the notification of these lanes share the round trip of the transaction's commit. Must not reject. */
+type BeforeCommit = (transaction: DriverTransaction, lanes: readonly NotifiedLane[]) => Promise<void> | undefined;
+
 /**
  * Runs callbacks after the outermost commit of a transaction, and not after a flush, a savepoint release or a rollback.
  *
@@ -293,6 +297,7 @@ type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
  */
 export class CommitWatch implements EventSubscriber {
   readonly #onCommit: OnCommit;
+  readonly #beforeCommit: BeforeCommit;
   /** What `onCommit` will receive for each outermost transaction, by the tables that it wrote to. */
   readonly #work = new WeakMap<DriverTransaction, Map<Tables, PostCommitWork>>();
   /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
@@ -301,7 +306,8 @@ export class CommitWatch implements EventSubscriber {
   readonly #parents = new WeakMap<EntityManager, DriverTransaction>();
   readonly #watched = new WeakSet<object>();
 
-  constructor(em: EntityManager, onCommit: OnCommit) {
+  constructor(em: EntityManager, onCommit: OnCommit, beforeCommit: BeforeCommit) {
+    this.#beforeCommit = beforeCommit;
     this.#onCommit = onCommit;
     this.watch(em);
     em.config.set('subscribers', [...em.config.get('subscribers'), this]);
@@ -379,6 +385,12 @@ export class CommitWatch implements EventSubscriber {
    * be half committed.
    */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
+    // First, because a call that began during this wait must be waited for, too.
+    const [work] = this.#work.get(transaction as DriverTransaction)?.values() ?? [];
+    if (work !== undefined && work.lanes !== 'anywhere' && work.lanes.length > 0) {
+      await this.#beforeCommit(transaction as DriverTransaction, work.lanes);
+    }
+
     await pendingCalls(transaction as DriverTransaction);
     await throwUnhandled(transaction as DriverTransaction);
     if (!isSavepoint(transaction)) {

@@ -1,5 +1,6 @@
 import { dateOf, type CreationClock } from '../../core/basics/clock.ts';
 import { compareTexts } from '../../core/basics/text.ts';
+import type { NotifiedLane } from '../../core/contracts/claims.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
@@ -13,7 +14,7 @@ import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
 import { newJobRow, rowKey, snapshotOfNew, type NewJobRow } from '../sql/job-row.ts';
 import { insertNewJobs } from '../sql/jobs.ts';
 import type { Session } from '../sql/session.ts';
-import type { Run } from '../sql/statement.ts';
+import type { Command, Run } from '../sql/statement.ts';
 import { chunksOf, payloadChunksOf } from './inserts.ts';
 
 interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
@@ -82,6 +83,8 @@ interface SubmitBatcherDeps {
   readonly session: () => Session;
   readonly creationClock: CreationClock;
   readonly hints: Pick<Hints, 'send'>;
+  /** Lets the notification of these lanes share the insert's round trip, if it can. */
+  readonly withNotification: (insert: Command, lanes: readonly NotifiedLane[]) => Command | Promise<Command>;
   readonly emitStaged: (jobs: readonly JobSnapshot[]) => void;
   /** Submits one job without batching. */
   readonly alone: (submission: Submission) => Promise<StageResult>;
@@ -146,11 +149,10 @@ class SubmitBatcher {
 
   async #send(group: readonly Entry[]): Promise<void> {
     try {
-      const inserted = await this.#insert(group);
+      const { inserted, lanes } = await this.#insert(group);
       if (inserted.size > 0) {
-        const created = [...inserted.values()];
-        this.#deps.emitStaged(created);
-        this.#deps.hints.send(dueHint(dueLanesOf(created)));
+        this.#deps.emitStaged([...inserted.values()]);
+        this.#deps.hints.send(dueHint(lanes));
       }
       group.forEach(entry => this.#answer(entry, inserted));
     } catch (error) {
@@ -158,13 +160,17 @@ class SubmitBatcher {
     }
   }
 
-  async #insert(group: readonly Entry[]): Promise<Map<NewJobRow, JobSnapshot>> {
+  async #insert(group: readonly Entry[]): Promise<{ inserted: Map<NewJobRow, JobSnapshot>; lanes: NotifiedLane[] }> {
     // If a batch contains the same submission twice, the first is inserted and the second finds the existing job.
     const rows = new Map([...group].reverse().map(({ row }) => [rowKey(row), row]));
+    const jobs = new Map(Array.from(rows.values(), row => [row, snapshotOfNew(row)]));
+    const lanes = dueLanesOf([...jobs.values()]);
     const { tables, write } = this.#deps.session();
-    const inserted = (await write(insertNewJobs(tables, [...rows.values()]))) as JobKeyRow[];
+    const insert = await this.#deps.withNotification(insertNewJobs(tables, [...rows.values()]), lanes);
+    const keys = (await write(insert)) as JobKeyRow[];
+    const inserted = new Map(keys.map(key => rows.get(rowKey(key))!).map(row => [row, jobs.get(row)!]));
 
-    return new Map(inserted.map(key => rows.get(rowKey(key))!).map(row => [row, snapshotOfNew(row)]));
+    return { inserted, lanes: inserted.size === jobs.size ? lanes : dueLanesOf([...inserted.values()]) };
   }
 
   #answer({ submission, row, answer }: Entry, inserted: ReadonlyMap<NewJobRow, JobSnapshot>): void {

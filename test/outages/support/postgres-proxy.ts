@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { postgresUrl } from '../../support/orm.ts';
 
+const readyOutsideTransaction = 'Z\0\0\0\x05I';
+
 /** A proxy between a process and PostgreSQL, or MySQL for a `mysql:` URL, that simulates network and server outages. */
 export class PostgresProxy {
   /** The number of connection attempts, successful or not. */
@@ -10,6 +12,10 @@ export class PostgresProxy {
    * Called for each reply that ends a transaction, including an implicit one. If true, the connection is cut instead.
    */
   losesCommitReply = () => false;
+  /** Called for each reply of PostgreSQL that ends a transaction. If true, the connection is cut right behind it. */
+  cutsAfterCommitReply = () => false;
+  /** Called with each chunk that a client sends. */
+  onRequest: (data: Buffer) => void = () => {};
   readonly #target: URL;
   readonly #server: net.Server;
   readonly #pairs = new Set<readonly [near: net.Socket, far: net.Socket | null]>();
@@ -89,10 +95,13 @@ export class PostgresProxy {
     const pair = [near, far] as const;
     this.#pairs.add(pair);
     far.on('error', () => {});
+    near.on('data', (data: Buffer) => this.onRequest(data));
     near.on('data', data => this.#state === 'there' && far.write(data));
     far.on('data', (data: Buffer) => {
-      if (this.#state !== 'there') return;
+      if (this.#state !== 'there' || near.writableEnded) return;
+      const idleAt = data.indexOf(readyOutsideTransaction, 0, 'latin1');
       if (isCommitReply(data) && this.losesCommitReply()) far.destroy();
+      else if (idleAt >= 0 && this.cutsAfterCommitReply()) near.end(data.subarray(0, idleAt + 6));
       else near.write(data);
     });
     for (const socket of pair) {
@@ -115,7 +124,7 @@ export class PostgresProxy {
 
 /** Ends with ReadyForQuery outside a transaction, and isn't the reply to the login. */
 function isPostgresCommitReply(data: Buffer): boolean {
-  return data.subarray(-6).toString('latin1') === 'Z\0\0\0\x05I' && data.toString('latin1', 0, 1) !== 'R';
+  return data.subarray(-6).toString('latin1') === readyOutsideTransaction && data.toString('latin1', 0, 1) !== 'R';
 }
 
 /** An OK packet outside a transaction. The reply to the login has a higher sequence number. */

@@ -1,0 +1,217 @@
+import type { EntityManager } from '@mikro-orm/core';
+import type { Row, Statement } from '../sql/statement.ts';
+import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+
+/** A statement that follows a commit on the same connection, in a transaction of its own. Nobody waits for it. */
+export interface FollowUp {
+  /** Must select `pg_backend_pid() as pid`. */
+  readonly sql: string;
+  /** Called if the commit has returned no error, before its caller resumes. */
+  readonly onCommit: () => void;
+  /** Called after `onCommit`, when the statement has ended. */
+  readonly onEnd: (error: Error | null) => void;
+}
+
+/** Called once the commit is sent. Null leaves the connection alone. */
+type FollowUpOf = () => FollowUp | null;
+
+interface Query {
+  readonly text?: string;
+  submit(connection: Client['connection']): unknown;
+}
+
+type QueryClass = new (query: {
+  readonly text: string;
+  readonly callback: (error: Error | null, result?: { readonly rows: Row[] }) => void;
+}) => Query;
+
+/** The part of a `pg` client that is used here. `pg` 8.16 has `queryQueue` and `activeQuery` without the underscore. */
+interface Client {
+  readonly constructor: { readonly Query?: QueryClass };
+  readonly processID?: number | null;
+  readonly readyForQuery?: boolean;
+  readonly pipeline?: boolean;
+  readonly _queryQueue?: Query[];
+  readonly queryQueue?: Query[];
+  readonly _activeQuery?: Query | null;
+  readonly activeQuery?: Query | null;
+  readonly connection: {
+    readonly stream?: { cork?(): void; uncork?(): void };
+    once(event: 'errorMessage', listener: () => void): void;
+    off(event: 'errorMessage', listener: () => void): void;
+    prependOnceListener(event: 'readyForQuery', listener: () => void): void;
+  };
+}
+
+interface Pool {
+  /** MikroORM 7 */
+  readonly _clients?: readonly Client[];
+  /** MikroORM 6 */
+  readonly used?: ReadonlyArray<{ readonly resource: Client }>;
+}
+
+const patched = new WeakSet<DriverTransaction>();
+/**
+ * Whether a client talks to the server itself, which a pooler's made-up backend PID rules out. Some poolers hand the
+ * server to another client after the first reply, and that client would get the second.
+ */
+const isDirect = new WeakMap<Client, boolean>();
+
+/**
+ * Sends a statement in the round trip of this transaction's commit. `pg` 8 sends a query only after the reply to the
+ * previous one, and neither Kysely nor knex can add a statement to a commit. Does nothing if a target is missing.
+ */
+export async function followCommit(
+  em: EntityManager,
+  transaction: DriverTransaction,
+  followUpOf: FollowUpOf,
+): Promise<void> {
+  const commit = transaction.commit?.bind(transaction);
+  if (commit === undefined || patched.has(transaction)) {
+    return;
+  }
+
+  patched.add(transaction);
+  const pool = await poolOf(em);
+  const sendCommit = <T>(send: () => T) => sendFollowed(pool, /^commit;?$/i, followUpOf, send);
+  if (pool?.used !== undefined) {
+    transaction.commit = value => sendCommit(() => commit(value));
+    return;
+  }
+
+  const connection = pool && (await connectionOf(transaction as Kysely));
+  if (connection !== undefined) {
+    transaction.commit = () => {
+      const command = commit() as { execute(): Promise<unknown> };
+      return { execute: () => whileIntercepting(connection, sendCommit, () => command.execute()) };
+    };
+  }
+}
+
+/** Like `followCommit`, for an insert that commits by itself. */
+export async function followInsert(em: EntityManager, insert: Statement, followUpOf: FollowUpOf): Promise<Statement> {
+  const pool = await poolOf(em);
+
+  return { ...insert, aroundAutocommit: send => sendFollowed(pool, /^\s*insert /, followUpOf, send) };
+}
+
+async function poolOf(em: EntityManager): Promise<Pool | undefined> {
+  const connection = em.getConnection('write') as { getKnex?(): { readonly client: { readonly pool?: Pool } } };
+
+  return connection.getKnex === undefined ? nativeClientOf(em) : connection.getKnex().client.pool;
+}
+
+async function connectionOf(transaction: Kysely): Promise<RawConnection | undefined> {
+  try {
+    return await transaction.getExecutor().provideConnection(async connection => connection);
+  } catch {
+    // The transaction has ended, which its commit reports.
+    return undefined;
+  }
+}
+
+/** Kysely sends a commit asynchronously, after the statements that are queued on its connection. */
+async function whileIntercepting(
+  connection: RawConnection,
+  sendCommit: <T>(send: () => T) => T,
+  commit: () => Promise<unknown>,
+): Promise<unknown> {
+  // eslint-disable-next-line @typescript-eslint/unbound-method
+  const { executeQuery } = connection;
+  const intercept: typeof executeQuery = (query, options) => {
+    const send = () => executeQuery.call(connection, query, options);
+    if (query.sql !== 'commit') {
+      return send();
+    }
+
+    restore();
+    return sendCommit(send);
+  };
+  // After the commit, the connection may belong to another transaction.
+  const restore = () => {
+    if (connection.executeQuery === intercept) connection.executeQuery = executeQuery;
+  };
+
+  connection.executeQuery = intercept;
+  try {
+    return await commit();
+  } finally {
+    restore();
+  }
+}
+
+/**
+ * Kysely hides its `pg` client, so the client is recognized by the query that `send` starts on it. That also rules out
+ * instrumentation that sends something else first: the follow-up would then run inside the transaction.
+ */
+function sendFollowed<T>(pool: Pool | undefined, expected: RegExp, followUpOf: FollowUpOf, send: () => T): T {
+  const idle = (pool?._clients ?? pool?.used?.map(({ resource }) => resource) ?? []).filter(canFollow);
+
+  // One write for both. A server that exits with unread input resets the connection, which can discard its last reply.
+  idle.forEach(({ connection }) => connection.stream!.cork!());
+  try {
+    const result = send();
+    const client = idle.find(each => expected.test(activeQueryOf(each)?.text ?? '') && queueOf(each)!.length === 0);
+    const followUp = client && followUpOf();
+    if (followUp) {
+      follow(client, followUp);
+    }
+
+    return result;
+  } finally {
+    idle.forEach(({ connection }) => connection.stream!.uncork!());
+  }
+}
+
+function canFollow(client: Client): boolean {
+  return (
+    client.readyForQuery === true &&
+    isDirect.get(client) !== false &&
+    !client.pipeline &&
+    client.constructor.Query !== undefined &&
+    client.connection?.stream?.cork !== undefined &&
+    queueOf(client) !== undefined
+  );
+}
+
+/**
+ * The follow-up is a message of its own, so the server flushes the commit's reply before it begins. It bypasses
+ * `client.query()`, whose `query_timeout` could remove it from the queue although its reply is still to come.
+ */
+function follow(client: Client, { sql, onCommit, onEnd }: FollowUp): void {
+  const { connection } = client;
+  let hasFailed = false;
+  const onError = () => void (hasFailed = true);
+  const query = new client.constructor.Query!({
+    text: sql,
+    callback: (error, result) => {
+      if (!error) isDirect.set(client, Number(result?.rows[0]?.pid) === client.processID);
+      if (!hasFailed) onEnd(error);
+    },
+  });
+
+  // A connection's first follow-up waits for the commit's reply, and finds out whether later ones have to.
+  const isPipelined = isDirect.has(client);
+  if (isPipelined) {
+    query.submit(connection);
+    query.submit = () => null;
+  }
+
+  connection.once('errorMessage', onError);
+  connection.prependOnceListener('readyForQuery', () => {
+    connection.off('errorMessage', onError);
+    // At the front, because the rollback of a failed commit may be queued already.
+    if (isPipelined || !hasFailed) queueOf(client)!.unshift(query);
+    if (!hasFailed) onCommit();
+  });
+}
+
+/** Newer versions of `pg` warn if the old names are read. */
+function queueOf(client: Client): Query[] | undefined {
+  return client._queryQueue ?? client.queryQueue;
+}
+
+function activeQueryOf(client: Client): Query | null | undefined {
+  return client._queryQueue === undefined ? client.activeQuery : client._activeQuery;
+}
