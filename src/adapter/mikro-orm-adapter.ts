@@ -185,7 +185,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
   async stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
-    return this.#sharedKeys.check(submissions, await stage(this.#callers, em, submissions));
+    return this.#warnOfSharedKeys(submissions, await stage(this.#callers, em, submissions));
   }
 
   listByKeyIn(em: EntityManager, key: DedupeKey): Promise<readonly JobSnapshot[]> {
@@ -211,7 +211,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
     return submissions.length === 0
       ? []
-      : this.#sharedKeys.check(submissions, await this.#submitter.submit(submissions));
+      : this.#warnOfSharedKeys(submissions, await this.#submitter.submit(submissions));
   }
 
   /** `jobs.scope(…).in(em)`: job operations such as `cancel()` that run in the open transaction of `em`. */
@@ -223,6 +223,10 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   async check(operation: string): Promise<readonly string[]> {
     assertOrmOpen(this.#options.em);
     return this.#schema.forHealth(this.#sessionWithTimeout(operation));
+  }
+
+  #warnOfSharedKeys(submissions: readonly Submission[], results: StageResult[]): StageResult[] {
+    return results.every(({ created }) => created) ? results : this.#sharedKeys.check(submissions, results);
   }
 
   /**

@@ -9,7 +9,7 @@ import type { DedupeKey } from '../../core/job/dedupe.ts';
 import { createdOf, type JobSnapshot, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
-import { mergedLanes } from '../../core/stores/claim-rules.ts';
+import { dueLanesOf, mergedLanes } from '../../core/stores/claim-rules.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { guardCall } from '../patches/guard-transactions.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
@@ -58,7 +58,8 @@ export async function stage(
     const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {
-      commits.addPostCommitWork(em, tables, postCommitWorkOf(created));
+      const isAwaiting = created.some(({ state }) => state === 'awaiting');
+      commits.addPostCommitWork(em, tables, isAwaiting ? postCommitWorkOf(created) : { lanes: dueLanesOf(created) });
       commits.afterCommit(em, () => emitStaged(events, created));
     }
 
@@ -191,7 +192,7 @@ export function callInTransaction<T>(
 
   commits.watch(em);
   const transaction = em.getTransactionContext<DriverTransaction>()!;
-  watchSavepoint(transaction);
+  if (transaction.parentTransaction !== undefined) watchSavepoint(transaction);
 
   return trackCall(transaction, call());
 }
@@ -339,7 +340,7 @@ export class CommitWatch implements EventSubscriber {
   afterCommit(em: EntityManager, callback: () => void): void {
     this.watch(em);
     const transaction = em.getTransactionContext() as DriverTransaction;
-    watchSavepoint(transaction);
+    if (transaction.parentTransaction !== undefined) watchSavepoint(transaction);
     const root = rootOf(transaction);
     const all = this.#callbacks.get(root) ?? [];
     all.push({ transaction, callback });

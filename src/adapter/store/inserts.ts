@@ -45,11 +45,13 @@ export async function insertOrGet(
   submissions: readonly Submission[],
   clock: CreationClock,
 ): Promise<StageResult[]> {
-  const orderedKeys = orderedKeysOf(submissions);
+  const orderedKeys = submissions.some(({ limitKey }) => limitKey !== undefined) ? orderedKeysOf(submissions) : [];
   const newest = orderedKeys.length === 0 ? new Map<string, Micros>() : await newestOfKeys(to, orderedKeys);
   const items = deduplicate(submissions, clock, newest, to.recurringIdOf ?? (() => null));
   const distinct = [...items.values()];
-  refuseCircle(submissions);
+  if (submissions.some(({ after }) => after.length > 0)) {
+    refuseCircle(submissions);
+  }
 
   try {
     for (const chunk of insertsOf(distinct)) {
@@ -85,8 +87,9 @@ function deduplicate(
     const key = keyText(submission);
     const first = items.get(key);
     if (first === undefined) {
-      const times = { now: clock.now(), createdAt: creationTimeOf(submission, clock.next(), newest) };
-      const row = newJobRow(submission, times, recurringIdOf(submission));
+      const [now, next] = [clock.now(), clock.next()];
+      const createdAt = submission.limitKey === undefined ? next : creationTimeOf(submission, next, newest);
+      const row = newJobRow(submission, { now, createdAt }, recurringIdOf(submission));
       items.set(key, { submission, row, result: null });
     } else {
       checkSameRequest(first.submission, submission);
@@ -103,7 +106,9 @@ async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
 
   for (let round = 1; chunk.some(isPending); round++) {
     await insert(to, chunk.filter(isPending));
-    await findDuplicates(to, chunk.filter(isPending));
+    if (chunk.some(isPending)) {
+      await findDuplicates(to, chunk.filter(isPending));
+    }
 
     const refused = chunk.find(isPending);
     if (refused !== undefined && round === maxRounds) {
