@@ -33,14 +33,18 @@ export interface LanePosition {
  *
  * @param isLocked whether this transaction has locked the queue's row `q` and counted its running jobs
  */
-export function queueMayStart(t: Tables, queue: string | Raw, isLocked: boolean | Raw | Statement): Statement {
+export function queueMayStart(
+  t: Tables,
+  queue: string | Raw | Statement,
+  isLocked: boolean | Raw | Statement,
+): Statement {
   return sql`not exists (
     select 1 from ${t.queue} q where q.name = ${queue} and (q.paused or (q.max_running is not null and not (${isLocked})))
   )`;
 }
 
 /** Whether an executor may start jobs: it has neither stopped nor lost its lease. */
-export function executorMayStart(t: Tables, executorId: string): Statement {
+export function executorMayStart(t: Tables, executorId: string | Statement): Statement {
   return sql`exists (select 1 from ${t.executor} e where e.id = ${executorId} and e.state = 'active')`;
 }
 
@@ -51,7 +55,7 @@ export function isStartable(job?: string): Raw {
 }
 
 /** An `and` condition for the jobs `j` that have no limit key and became due at `since` or later. Empty without `since`. */
-export function andUnkeyed(since: Micros | undefined): Statement {
+export function andUnkeyed(since: Micros | Statement | undefined): Statement {
   return since === undefined ? sql`` : sql` and j.next_run_at >= ${since} and (j.limit_key is null) is true`;
 }
 

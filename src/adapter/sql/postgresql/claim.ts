@@ -5,7 +5,7 @@ import { andSuspicionAtMost, andUnkeyed, executorMayStart, isStartable, queueMay
 import { hasState } from '../conditions.ts';
 import type { Claim, Lane, LanePosition } from '../dialect.ts';
 import { attemptColumnNames, attemptColumns } from '../job-row.ts';
-import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
+import { preparedOnce, Raw, sql, values, type Placeholders, type Statement, type Value } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 
 /**
@@ -18,46 +18,108 @@ const plannedFor = [100, 500];
 
 /**
  * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). Rows are locked with
- * SKIP LOCKED, so concurrent claims neither collide nor wait.
+ * SKIP LOCKED, so concurrent claims neither collide nor wait. They are locked as they are fetched, so only those that
+ * the claim takes. It starts fewer than `limit` only if the lanes have no other unlocked due job.
  *
- * @param freeCapacity a query for a further limit on the number of jobs
+ * @param limitedQueue a locked queue, whose free capacity also limits the number of jobs
  */
-export function claimJobs(t: Tables, claim: Claim, freeCapacity?: Statement): Statement {
-  return lockAndStart(t, claim, atMost => lockDueJobs(t, claim, atMost), freeCapacity);
+export function claimJobs(t: Tables, claim: Claim, limitedQueue?: string): Statement {
+  if (claim.lanes.length !== 1) {
+    return lockAndStart(t, claim, 'lanes', { levels: JSON.stringify(levelsOf(claim)) }, limitedQueue, lock => {
+      const limit = hidden(lock.limit);
+      return sql`select ctid from (${lockInLanes(t, lock, sql`${lock.levels}::json`, limit)}) due limit ${limit}`;
+    });
+  }
+
+  // Most claims have a single lane, which needs no merge and a fraction of the planning work.
+  const { queue, name, version, priority, hasConcurrencyLimit, first } = claim.lanes[0]!;
+  const { nextRunAt, createdAt } = claim.from ?? first ?? beginning;
+  const lane = { queue, name, version, priority, hasConcurrencyLimit, nextRunAt, createdAt };
+
+  return lockAndStart(t, claim, 'lane', lane, limitedQueue, lock => sql`
+    select ctid from (
+      select j.ctid from ${t.job} j
+      where j.queue = ${lock.queue} and j.name = ${lock.name} and j.version = ${lock.version} and j.priority = ${lock.priority}
+        and (j.next_run_at, j.created_at) >= (${lock.nextRunAt}, ${lock.createdAt}) and ${isDue(lock.now, lock)}
+        and ${queueMayStart(t, lock.queue, lock.hasConcurrencyLimit)}
+      order by j.next_run_at, j.created_at
+      limit ${lock.atMost}
+      for update of j skip locked
+    ) due limit ${lock.limit}
+  `); // prettier-ignore
 }
 
 /** See `SqlDialect.claimFromQueues`. The text doesn't depend on the number of queues, so it is prepared once. */
 export function claimFromQueues(t: Tables, claims: readonly Claim[]): Statement {
   const all = { ...claims[0]!, limit: claims.reduce((sum, { limit }) => sum + limit, 0) };
   const queues = JSON.stringify(claims.map(claim => ({ slots: claim.limit, levels: levelsOf(claim) })));
-  const lock = (atMost: Raw) => sql`
+
+  return lockAndStart(t, all, 'queues', { queues }, undefined, lock => sql`
     select ctid from (
       select due.ctid
-      from json_to_recordset(${queues}::json) as queues(slots bigint, levels json)
+      from json_to_recordset(${lock.queues}::json) as queues(slots bigint, levels json)
       cross join lateral (
-        select ctid from (${lockInLanes(t, all, sql`queues.levels`, sql`queues.slots`, atMost)}) due limit queues.slots
+        select ctid from (${lockInLanes(t, lock, sql`queues.levels`, sql`queues.slots`)}) due limit queues.slots
       ) due
-      limit ${atMost}
-    ) due limit ${hidden(all.limit)}
-  `;
-
-  return lockAndStart(t, all, lock);
+      limit ${lock.atMost}
+    ) due limit ${hidden(lock.limit)}
+  `); // prettier-ignore
 }
 
-/** @param lock a query that locks the jobs and selects their `ctid`, given a literal that is at least `claim.limit` */
-function lockAndStart(t: Tables, claim: Claim, lock: (atMost: Raw) => Statement, freeCapacity?: Statement): Statement {
-  const planned = plannedFor.find(most => claim.limit <= most);
-  const update = startDueJobs(
-    t,
-    claim,
-    sql`select ctid from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`,
-  );
-  const statement = sql`
-    with due as (${lock(new Raw(String(planned ?? Number(claim.limit))))}),
-    ${startedJobs(t, update)}
-  `;
+/** What the query that locks the jobs of a claim is built from. */
+interface Lock {
+  readonly now: Statement;
+  readonly limit: Statement;
+  /** A literal that is at least `limit`, for the planner's row estimates. */
+  readonly atMost: Raw;
+  /** Further `and` conditions on the job `j`. */
+  readonly conditions: Statement;
+}
 
-  return planned === undefined ? statement : prepared(statement);
+/**
+ * @param shape names the text of `lock`
+ * @param lock builds a query that locks the jobs and selects their `ctid`, with placeholders for `own`
+ */
+function lockAndStart<V extends Record<string, Value>>(
+  t: Tables,
+  { executorId, now, limit, maxSuspicion, unkeyedSince }: Claim,
+  shape: string,
+  own: V,
+  limitedQueue: string | undefined,
+  lock: (parts: Lock & Placeholders<V>) => Statement,
+): Statement {
+  const planned = plannedFor.find(most => limit <= most);
+  const atMost = planned ?? 2 ** Math.ceil(Math.log2(limit));
+  const [isUnkeyed, isLimited] = [unkeyedSince !== undefined, limitedQueue !== undefined];
+  const variant = `claim ${shape} ${atMost} ${maxSuspicion} ${isUnkeyed} ${isLimited}`;
+  const common = {
+    executorId,
+    now,
+    limit,
+    token: tokenPrefix(),
+    since: unkeyedSince ?? 0,
+    limited: limitedQueue ?? '',
+  };
+
+  const statement = preparedOnce(t, variant, Object.assign(common, own), placeholders => {
+    const given: Placeholders<typeof common> = placeholders;
+    const conditions = sql`${andSuspicionAtMost(maxSuspicion)}${andUnkeyed(isUnkeyed ? given.since : undefined)}`;
+    const due = sql`select ctid from due${isLimited ? sql` limit (${freeCapacityOf(t, given.limited)})` : sql``}`;
+
+    return sql`
+      with due as (${lock({ ...placeholders, atMost: new Raw(String(atMost)), conditions })}),
+      ${startedJobs(t, startDueJobs(t, given, due))}
+    `;
+  });
+
+  return planned === undefined || isLimited ? { ...statement, isPrepared: false } : statement;
+}
+
+interface Starter {
+  readonly executorId: string | Statement;
+  readonly now: Micros | Statement;
+  /** @default a new `tokenPrefix` */
+  readonly token?: string | Statement;
 }
 
 /**
@@ -68,13 +130,14 @@ function lockAndStart(t: Tables, claim: Claim, lock: (atMost: Raw) => Statement,
  */
 export function startDueJobs(
   t: Tables,
-  { executorId, now }: Pick<Claim, 'executorId' | 'now'>,
+  { executorId, now, token = tokenPrefix() }: Starter,
   due: Statement,
   also = sql``,
 ): Statement {
   return sql`
     update ${t.job} j
-    set state = 'running', attempt_token = ${claimToken()}, executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
+    set state = 'running', attempt_token = ${token} || encode(tidsend(j.ctid), 'hex'),
+        executor_id = ${executorId}, attempt_count = j.attempt_count + 1,
         started_at = ${now}, finished_at = null, progress = 0, progress_message = null, revision = j.revision + 1${also}
     where j.ctid = any(array(${due}))
       and ${hasState('j.state', 'queued')} and ${isStartable('j')}
@@ -83,44 +146,11 @@ export function startDueJobs(
 }
 
 /**
- * A fencing token in UUIDv4 format for each job `j` of a claim: 24 random characters shared by the claim, then 12
- * hex digits of the row's `ctid`. Takes a third of the time of `gen_random_uuid` per row.
+ * Each job `j` of a claim gets a fencing token in UUIDv4 format: these 24 random characters, then 12 hex digits of the
+ * row's `ctid`. That takes a third of the time of `gen_random_uuid` per row.
  */
-function claimToken(): Statement {
-  return sql`${uuidV4().slice(0, 24)} || encode(tidsend(j.ctid), 'hex')`;
-}
-
-/**
- * Locks up to `limit` due jobs of the given lanes with SKIP LOCKED,
- * and selects their `ctid`. Rows are locked as they are fetched, so only those that the claim takes are locked. It
- * returns fewer only if the lanes have no other unlocked due job.
- *
- * @param atMost a literal that is at least `limit`, for the planner's row estimates
- */
-function lockDueJobs(t: Tables, claim: Claim, atMost: Raw): Statement {
-  if (claim.lanes.length === 1) {
-    return sql`select ctid from (${lockInLane(t, claim, atMost)}) due limit ${claim.limit}`;
-  }
-
-  const levels = sql`${JSON.stringify(levelsOf(claim))}::json`;
-  const limit = hidden(claim.limit);
-  return sql`select ctid from (${lockInLanes(t, claim, levels, limit, atMost)}) due limit ${limit}`;
-}
-
-/** Most claims have a single lane, which needs no merge and a fraction of the planning work. */
-function lockInLane(t: Tables, claim: Claim, atMost: Raw): Statement {
-  const { queue, name, version, priority, hasConcurrencyLimit, first } = claim.lanes[0]!;
-  const { nextRunAt, createdAt } = claim.from ?? first ?? beginning;
-
-  return sql`
-    select j.ctid from ${t.job} j
-    where j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}
-      and (j.next_run_at, j.created_at) >= (${nextRunAt}, ${createdAt}) and ${isDue(claim.now, claim)}
-      and ${queueMayStart(t, queue, hasConcurrencyLimit)}
-    order by j.next_run_at, j.created_at
-    limit ${atMost}
-    for update of j skip locked
-  `;
+function tokenPrefix(): string {
+  return uuidV4().slice(0, 24);
 }
 
 /**
@@ -135,14 +165,14 @@ function lockInLane(t: Tables, claim: Claim, atMost: Raw): Statement {
  *
  * @param levels the result of `levelsOf`, as JSON
  */
-function lockInLanes(t: Tables, claim: Claim, levels: Statement, limit: Statement, atMost: Raw): Statement {
+function lockInLanes(t: Tables, lock: Lock, levels: Statement, limit: Statement): Statement {
   const dueInLane = (condition = sql``) => sql`
     select j.ctid, j.next_run_at, j.created_at from ${t.job} j
     where j.queue = lane.queue and j.name = lane.name and j.version = lane.version and j.priority = levels.priority
       and (j.next_run_at, j.created_at) >= (lane.next_run_at, lane.created_at)
-      and ${isDue(hidden(claim.now), claim)} ${condition}
+      and ${isDue(hidden(lock.now), lock)} ${condition}
     order by j.next_run_at, j.created_at
-    limit ${atMost}
+    limit ${lock.atMost}
   `;
 
   return sql`
@@ -181,7 +211,7 @@ function lockInLanes(t: Tables, claim: Claim, levels: Statement, limit: Statemen
         ${dueInLane(sql`and j.ctid <> all(array(select ctid from candidates))`)} for update of j skip locked
       ) job
     ) locked
-    limit ${atMost}
+    limit ${lock.atMost}
   `;
 }
 
@@ -191,12 +221,12 @@ const beginning: LanePosition = { nextRunAt: 0, createdAt: 0 };
  * Hides a value from the planner. A custom plan that knows it looks cheaper than the generic plan, so PostgreSQL would
  * plan the prepared statement anew for each claim, which takes longer than running it.
  */
-function hidden(value: number): Statement {
+function hidden(value: Statement): Statement {
   return sql`(select ${value}::bigint)`;
 }
 
-function isDue(now: Micros | Statement, { maxSuspicion, unkeyedSince }: Claim): Statement {
-  return sql`j.state = 'queued' and j.next_run_at <= ${now} ${andSuspicionAtMost(maxSuspicion)}${andUnkeyed(unkeyedSince)}`;
+function isDue(now: Statement, { conditions }: Lock): Statement {
+  return sql`j.state = 'queued' and j.next_run_at <= ${now} ${conditions}`;
 }
 
 /**
@@ -253,11 +283,7 @@ export function startedJobs(t: Tables, update: Statement): Statement {
  * never began. So a long wait for the lock fails with a lock timeout.
  */
 export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
-  return [
-    ...batchSettings,
-    lockQueues(t, [queue]),
-    { ...claimJobs(t, claim, freeCapacityOf(t, queue)), isPrepared: false },
-  ];
+  return [...batchSettings, lockQueues(t, [queue]), claimJobs(t, claim, queue)];
 }
 
 export const batchSettings = [
@@ -266,7 +292,7 @@ export const batchSettings = [
 ];
 
 /** How many more jobs of a locked queue may run. Null, which is no limit, if the concurrency limit has been removed. */
-export function freeCapacityOf(t: Tables, queue: string): Statement {
+export function freeCapacityOf(t: Tables, queue: string | Statement): Statement {
   return sql`
     select greatest(0, q.max_running - (select count(*) from ${t.job} j where j.queue = q.name and j.state = 'running'))
     from ${t.queue} q
