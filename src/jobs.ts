@@ -34,7 +34,7 @@ import { acceptedBy, oneOrSeveral, Tracing, type Submission } from './core/job/s
 import { enqueueWithSuccessors } from './core/job/successors.ts';
 import { sleep } from './core/loops/waiting.ts';
 import type { Message, OutboxOptions } from './core/messages/message.ts';
-import { measured, type JobsTelemetry } from './core/telemetry/telemetry.ts';
+import type { JobsTelemetry } from './core/telemetry/telemetry.ts';
 import type { RunningHost } from './executor/executor-host.ts';
 import { Executor } from './executor/executor.ts';
 import { checkedOptions, knownOfExecutor, type ExecutorOptions, type JobsOptions } from './jobs-options.ts';
@@ -307,4 +307,16 @@ export interface JobsOutbox extends OutboxControl {
    * @throws MessageContractError if a different message has this id; roll back your transaction
    */
   add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
+}
+
+type Store<T> = (submissions: readonly Submission[]) => Promise<T>;
+
+/**
+ * Wraps `store`, the function that inserts submitted jobs, in the `send` telemetry hook. Without telemetry it returns
+ * `store` itself, which adds no allocation or await per job.
+ */
+function measured<T>(telemetry: JobsTelemetry | undefined, operation: 'stage' | 'submit', store: Store<T>): Store<T> {
+  return telemetry === undefined
+    ? store
+    : submissions => telemetry.send(operation, submissions, () => store(submissions));
 }

@@ -108,7 +108,7 @@ export class OwnSession implements Session {
   }
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
-    return new TransactionSession(em, this.#connections.prepared, tables);
+    return new TransactionSession(em, this.#connections.prepared, tables, this.#connections.dialect);
   }
 
   /**
@@ -172,25 +172,32 @@ export class TransactionSession implements Session {
   readonly tables: Tables;
   readonly isTransaction = true;
   readonly #em: EntityManager;
+  readonly #dialect: SqlDialect;
   readonly #prepared: PreparedStatements | null;
   readonly #run: Run;
   readonly #transaction: DriverTransaction;
 
-  constructor(em: EntityManager, prepared: PreparedStatements | null, tables = tablesOf(em)) {
+  constructor(
+    em: EntityManager,
+    prepared: PreparedStatements | null,
+    tables = tablesOf(em),
+    dialect = sqlDialectOf(em),
+  ) {
     this.tables = tables;
     this.#em = em;
+    this.#dialect = dialect;
     this.#prepared = prepared;
     this.#transaction = em.getTransactionContext() as DriverTransaction;
     this.#run = runOn(em, this.#transaction, prepared);
     // A transaction without a guard began before `new Jobs()`, at an unknown isolation level.
-    if (sqlDialectOf(em).mayEndTransaction !== undefined && guardOf(this.#transaction)?.hasSnapshot !== false) {
+    if (dialect.mayEndTransaction !== undefined && guardOf(this.#transaction)?.hasSnapshot !== false) {
       Object.assign(this.write, { currentRead: shareLock, readCommitted: (read: Statement) => readAside(em, read) });
     }
   }
 
   readonly write: Run = runnerOf(async statement => {
     assertNotAborted(this.#em);
-    const guard = guardOf(this.#transaction);
+    const guard = this.#dialect.mayEndTransaction && guardOf(this.#transaction);
     guard?.assertNotAborted();
     if (!isOpen(this.#transaction)) {
       throw new TransactionEndedError('The statement was not executed. Await every call before the transaction ends.');
@@ -211,7 +218,7 @@ export class TransactionSession implements Session {
   readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> => work(this.write);
 
   inTransaction(em: EntityManager, tables?: Tables): TransactionSession {
-    return new TransactionSession(em, this.#prepared, tables);
+    return new TransactionSession(em, this.#prepared, tables, this.#dialect);
   }
 }
 

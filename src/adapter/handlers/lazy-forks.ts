@@ -6,7 +6,7 @@ import {
   type EventSubscriber,
 } from '@mikro-orm/core';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import { hasReplicas, OrmOverrides } from '../patches/orm-overrides.ts';
+import { OrmOverrides } from '../patches/orm-overrides.ts';
 import { hasOpenTransaction } from '../transactions/open-transaction.ts';
 
 /** A MikroORM context class. Versions 6 and 7 keep the context in an AsyncLocalStorage and have no API to exit it. */
@@ -59,11 +59,12 @@ class LazyForks extends Map<string, EntityManager> {
   #override<T>({ config, name }: EntityManager, work: () => T): T {
     const known = overridesOf.get(config);
     const { inherited, usesRequestContext } = probe(known?.configuredContext ?? config.get('context'), name);
-    if (known === undefined && usesRequestContext && inherited === undefined && !hasReplicas(config)) {
+    const hasReplicas = (config.get('replicas')?.length ?? 0) > 0;
+    if (known === undefined && usesRequestContext && inherited === undefined && !hasReplicas) {
       return work();
     }
 
-    const overrides = known ?? new OrmOverrides(config);
+    const overrides = known ?? new OrmOverrides(config, hasReplicas);
     overridesOf.set(config, overrides);
 
     return overrides.run(current => (current === undefined || current === inherited ? this.get(name) : current), work);

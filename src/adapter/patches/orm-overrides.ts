@@ -16,7 +16,7 @@ export class OrmOverrides {
   readonly configuredContext: Resolve;
   readonly #choose = new AsyncVariable<Choose>();
 
-  constructor(config: Configuration) {
+  constructor(config: Configuration, hasReplicas: boolean) {
     this.configuredContext = config.get('context');
     config.set('context', (name: string) => {
       const choose = this.#choose.get();
@@ -25,7 +25,7 @@ export class OrmOverrides {
       return choose === undefined ? configured : choose(configured);
     });
 
-    if (hasReplicas(config)) {
+    if (hasReplicas) {
       this.#preferPrimary(config);
     }
   }
@@ -46,8 +46,4 @@ export class OrmOverrides {
       set: (value: boolean) => void (configured = value),
     });
   }
-}
-
-export function hasReplicas(config: Configuration): boolean {
-  return (config.get('replicas')?.length ?? 0) > 0;
 }

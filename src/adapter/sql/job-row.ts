@@ -5,12 +5,11 @@ import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clo
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { BriefJob } from '../../core/contracts/job-queries.ts';
 import { dedupeHashOf, isMergeable, storedDedupeOf } from '../../core/job/dedupe.ts';
-import { storedFailureOf } from '../../core/job/failure-job.ts';
 import type { AttemptState, FailureReason, JobState, OnInterrupt } from '../../core/job/states.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
-import { noLabels, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
+import { noLabels, storedFailureOf, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
 import { isCrash } from '../../core/stores/claim-rules.ts';
@@ -163,7 +162,9 @@ export function newJobRow(
     metadata: submission.metadata === null ? null : JSON.stringify(submission.metadata),
     recurring_id: recurringId,
     trace_parent: submission.trace?.traceParent ?? null,
-    trace_state: packTraceState(submission.trace?.traceState ?? null, submission.trace?.baggage),
+    trace_state: submission.trace
+      ? packTraceState(submission.trace.traceState ?? null, submission.trace.baggage)
+      : null,
     revision: 1,
     created_at: createdAt,
     limit_key: submission.limitKey ?? null,

@@ -138,7 +138,7 @@ function definitionOf(options: GivenOptions, schema: StandardSchema | undefined)
   const stepFields = stepFieldsOf(options);
   const defaults = defaultsOf(options, stepFields);
   const { fields, keysOf } = limitsOf(options, schema);
-  const make = (text: string, given: SubmissionOptions & Identity = {}, payload?: unknown): Submission => {
+  const make = (text: string, given?: SubmissionOptions & Identity, payload?: unknown): Submission => {
     return createSubmission(defaults, text, given, systemClock.now(), submission => keysOf(submission, payload));
   };
   const lifetimeMs = defaults.retryPolicy === false ? null : defaults.retryPolicy.lifetimeMs;

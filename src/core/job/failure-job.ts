@@ -1,7 +1,6 @@
 import { InvalidOptionError } from '../basics/errors.ts';
 import type { FailureReason, OnInterrupt } from './states.ts';
 import type { Keep } from './option-checks.ts';
-import { readStored } from './stored-fields.ts';
 
 /** Which job a failure job (`onFailure`) was enqueued for, and how that job ended. It is in the same scope. */
 export interface JobFailure {
@@ -63,16 +62,4 @@ export function failureFields(own: FailureJobOptions, onFailure: unknown): objec
 /** The options of a definition's failure job; undefined if it has no `onFailure`. */
 export function failureJobOptionsOf(definition: object): FailureJobOptions | undefined {
   return (definition as WithFailureFields)[failureOptions];
-}
-
-/** Parses the `failure` column. Returns null if it is empty, or if a manual edit has made it unreadable. */
-export function storedFailureOf(text: unknown): JobFailure | null {
-  return readStored(text, failureOf) ?? null;
-}
-
-function failureOf(value: unknown): JobFailure | null {
-  const { id, name, state, reason, message } = value as JobFailure;
-  return typeof id === 'string' && typeof name === 'string'
-    ? Object.freeze({ id, name, state, reason, message })
-    : null;
 }

@@ -1,4 +1,5 @@
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
+import type { JobFailure } from './failure-job.ts';
 import { storedRetryPolicy, type ResolvedRetryPolicy } from './retry-policy.ts';
 
 interface StoredFields {
@@ -25,6 +26,11 @@ export function storedFieldsOf(metadataText: unknown, retryPolicyText: unknown):
 /** Parses stored metadata. Returns an empty object if it is missing or unreadable. */
 export function storedMetadataOf(text: unknown): Readonly<Record<string, string>> {
   return readStored(text, labelsOf) ?? noLabels;
+}
+
+/** Parses the `failure` column. Returns null if it is empty, or if a manual edit has made it unreadable. */
+export function storedFailureOf(text: unknown): JobFailure | null {
+  return readStored(text, failureOf) ?? null;
 }
 
 /** @throws PayloadInvalidError naming the unreadable field, if there is one */
@@ -54,4 +60,11 @@ function labelsOf(value: unknown): Readonly<Record<string, string>> {
   }
 
   return Object.freeze(value) as Readonly<Record<string, string>>;
+}
+
+function failureOf(value: unknown): JobFailure | null {
+  const { id, name, state, reason, message } = value as JobFailure;
+  return typeof id === 'string' && typeof name === 'string'
+    ? Object.freeze({ id, name, state, reason, message })
+    : null;
 }

@@ -163,11 +163,11 @@ const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
 export function createSubmission<Name extends string>(
   defaults: SubmissionDefaults<Name>,
   payload: string,
-  options: SubmissionOptions & Identity,
+  given: (SubmissionOptions & Identity) | undefined,
   now: Micros,
   keysOf?: KeysOf,
 ): Submission<Name> {
-  checkOptions(options);
+  const options = given === undefined ? {} : checkedOptions(given);
   // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
   const { scope = '', queue = defaults.queue, priority = defaults.priority } = options;
   const { maxAttempts = defaults.maxAttempts, onInterrupt = defaults.onInterrupt } = options;
@@ -194,7 +194,7 @@ export function createSubmission<Name extends string>(
     uniqueKey: uniqueKey === undefined ? null : checkedName('uniqueKey', uniqueKey),
     metadata: metadata === undefined ? null : checkedMetadata(metadata),
     after: after === undefined ? noParents : checkedParents(key, after),
-    trace: traceContextOf(trace),
+    trace: trace === undefined ? null : traceContextOf(trace),
   };
 
   if (after !== undefined) {
@@ -263,7 +263,7 @@ export function checkedSubmission(value: unknown): Submission {
   return value as unknown as Submission;
 }
 
-function checkOptions(options: SubmissionOptions & Identity): void {
+function checkedOptions(options: SubmissionOptions & Identity): SubmissionOptions & Identity {
   asSubmission('options', () => checkKnown(options, knownOptions));
   if (options.id !== undefined && options.delay !== undefined) {
     const message =
@@ -273,6 +273,8 @@ function checkOptions(options: SubmissionOptions & Identity): void {
   if (options.notBefore != null && options.delay !== undefined) {
     throw new InvalidSubmissionError('delay', 'be omitted when `notBefore` is set');
   }
+
+  return options;
 }
 
 /** Returns the earliest start time in epoch ms; null for immediately. */
@@ -335,7 +337,8 @@ export class Tracing {
 
   /** Adds the current trace context to the submissions that have none of their own. */
   applied(submissions: readonly Submission[]): readonly Submission[] {
-    const trace = submissions.some(submission => submission.trace === null) ? this.#current().trace : null;
+    const isWanted = this.#hook !== undefined && submissions.some(submission => submission.trace === null);
+    const trace = isWanted ? this.#current().trace : null;
 
     return trace === null
       ? submissions

@@ -1,6 +1,6 @@
 import { dateOf, type Micros } from '../../../core/basics/clock.ts';
 import type { JobFilter, JobOrder } from '../../../core/contracts/job-queries.ts';
-import { storedFailureOf } from '../../../core/job/failure-job.ts';
+import { storedFailureOf } from '../../../core/job/stored-fields.ts';
 import type { JobDetails } from '../../../core/job/snapshot.ts';
 import { scopeHash, type Keep } from '../../../core/job/option-checks.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
