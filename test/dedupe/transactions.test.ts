@@ -54,6 +54,23 @@ forEachDriver(driver => {
     expect(await q.jobs.admin.count({ states: ['succeeded'] })).toMatchObject({ count: 2 });
   });
 
+  test("a job's own key and payload stay a duplicate although their `stage()` isn't awaited", async () => {
+    await q.submit(1, active);
+    let runs = 0;
+    const handler = q.jobs.handler(reindex, job =>
+      job.transactional(async em => {
+        if (++runs > 3) return;
+        // The earlier calls delay the last one until after the flush.
+        [1, 2, 3].forEach(() => void q.jobs.stage(em, sendMail.create({})));
+        void q.jobs.stage(em, change(1, active));
+      }),
+    );
+
+    await q.jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect(runs).toBe(1);
+  });
+
   test('a job that is rolled back replaces nothing', async () => {
     await q.submit(1, replacing);
     const stageAndFail = async (em: Parameters<Jobs['in']>[0]) => {

@@ -11,7 +11,7 @@ import { forgetDeleted, reloadRawValues, unschedule } from '../patches/entity-st
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { markOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
-import { assertNoSavepointConflict, recordFinalWrites } from '../transactions/pending-calls.ts';
+import { assertNoSavepointConflict, recordFinalWrites, trackedCalls } from '../transactions/pending-calls.ts';
 import { changedIn } from './pending-changes.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
@@ -75,6 +75,8 @@ class FinalFlush implements EventSubscriber {
     [em, this.#parent].forEach(each => unschedule(each, deleted));
     forgetDeleted(em, deleted);
     await flushHookChanges(em);
+    // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
+    await trackedCalls(em.getTransactionContext<DriverTransaction>()!);
     await this.#settle();
     this.#state = 'settled';
   }

@@ -56,6 +56,11 @@ export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): 
   return promise;
 }
 
+/** Resolves when the calls that `trackCall` has tied to the transaction so far have settled. */
+export function trackedCalls(transaction: DriverTransaction): Promise<unknown> | undefined {
+  return callsOf.get(rootOf(transaction))?.settled;
+}
+
 /**
  * Call this before a transaction or savepoint commits.
  *
