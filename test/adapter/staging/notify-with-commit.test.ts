@@ -205,6 +205,27 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     expect(await app.execute('select 7 as n')).toEqual([{ n: 7 }]);
   });
 
+  test('a statement that is queued as soon as the commit has failed gets its own result', async () => {
+    const app = await application();
+    let next: Promise<pg.QueryResult> | undefined;
+    await instrument(app.orm, (client, send) => {
+      client.connection.once('errorMessage', () => void (next = client.query('select 7 as n')));
+      return send();
+    });
+
+    const em = app.orm.em.fork();
+    await em.begin();
+    await app.jobs.stage(em, step.create({}));
+    await em.execute('insert into once values (1), (1)');
+
+    await expect(em.commit()).rejects.toThrow('duplicate');
+    const { rows } = await next!;
+    await em.rollback().catch(() => {});
+
+    expect(app.notifications()).toEqual(['pipelined']);
+    expect(rows).toEqual([{ n: 7 }]);
+  });
+
   test('a commit that exceeds query_timeout fails with that error, and later statements get their own results', async () => {
     const timeout = { query_timeout: 1000 };
     const app = await application({ orm: { driverOptions: mikroOrmMajor === 6 ? { connection: timeout } : timeout } });
@@ -218,12 +239,12 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     expect(await app.execute('select 7 as n')).toEqual([{ n: 7 }]);
   });
 
-  test('a submit() that is retried after a deadlock notifies after its last try', async () => {
+  test('a submit() that is retried as plain SQL notifies after its last try', async () => {
     const app = await application();
     await observer.query(`
       create sequence tries;
       create function refuse() returns trigger language plpgsql as $$
-        begin if nextval('tries') = 1 then raise deadlock_detected; end if; return new; end $$;
+        begin if nextval('tries') = 1 then raise invalid_sql_statement_name; end if; return new; end $$;
       create trigger refuse before insert on durable_job for each row execute function refuse()`);
     cleanUps.push(() => observer.query('drop function refuse cascade'));
 
@@ -318,16 +339,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
 
   test('nothing follows a statement that instrumentation sends ahead of the commit', async () => {
     const app = await application();
-    // The ORM may use another copy of `pg` than the tests.
-    const prototype = (await clientPoolOf(app.orm.em))!.Client.prototype as { query: (...args: unknown[]) => unknown };
-    const { query } = prototype;
-    prototype.query = function (...args) {
-      const text = (args[0] as { text?: string }).text ?? String(args[0]);
-      return /^commit/i.test(text)
-        ? (query.call(this, 'select 1') as Promise<unknown>).then(() => query.apply(this, args))
-        : query.apply(this, args);
-    };
-    cleanUps.push(async () => (prototype.query = query));
+    await instrument(app.orm, (client, send) => client.query('select 1').then(send));
 
     await app.stage('a');
     await until(() => notified.includes('a'));
@@ -408,6 +420,17 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     proxy.onRequest = data => void writes.push(data.toString('latin1'));
 
     return app;
+  }
+
+  /** Wraps each commit in the `Client.query()` of the ORM's own copy of `pg`, as instrumentation does. */
+  async function instrument(orm: TestOrm, wrap: (client: pg.Client, send: () => unknown) => unknown): Promise<void> {
+    const prototype = (await clientPoolOf(orm.em))!.Client.prototype as { query: (...args: unknown[]) => unknown };
+    const { query } = prototype;
+    prototype.query = function (this: pg.Client, ...args) {
+      const send = () => query.apply(this, args);
+      return /^commit;?$/i.test((args[0] as { text?: string }).text ?? String(args[0])) ? wrap(this, send) : send();
+    };
+    cleanUps.push(async () => (prototype.query = query));
   }
 
   async function failWith(statement: string): Promise<void> {
