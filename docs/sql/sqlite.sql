@@ -268,7 +268,7 @@ lanes(
   select j.queue, j.name, j.version, j.priority, j.next_run_at, j.created_at,
     (j.cancel_requested_at is null and j.attempt_count < j.attempt_limit),
     case when (j.name, j.version) in (select name, version from definitions) then true else false end,
-    case when j.next_run_at <= 1800000000000000 then 1 else 0 end
+    case when j.next_run_at > 1800000000000000 then 0 when j.priority <= null then 10 else 1 end
   from queues
   cross join durable_job j on j.rowid = coalesce(
     case when 1 = 1 then (
@@ -284,7 +284,7 @@ lanes(
   select j.queue, j.name, j.version, j.priority, j.next_run_at, j.created_at,
     (j.cancel_requested_at is null and j.attempt_count < j.attempt_limit),
     case when (j.name, j.version) in (select name, version from definitions) then true else false end,
-    case when j.next_run_at <= 1800000000000000 then 1 else 0 end + case when j.queue = lanes.queue
+    case when j.next_run_at > 1800000000000000 then 0 when j.priority <= null then 10 else 1 end + case when j.queue = lanes.queue
     and j.name = lanes.name
     and j.version = lanes.version then lanes.depth else 0 end
   from lanes

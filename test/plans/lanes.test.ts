@@ -75,6 +75,21 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     expect(readings.filter(({ isCompiled }) => isCompiled)).toEqual([]);
   });
 
+  test('a claim that shares a poll reads few lanes, although other executors have taken the first jobs of all', async () => {
+    await addJobs(orm, 'due', 2000, { name: `'work-' || (i % 100)`, next_run_at: 'i' });
+    await database.analyze(orm);
+    const request = { limit: 2, definitions: definitions(100) };
+    const executor = await newExecutor();
+    await executor.claim(request);
+    await claim({ ...request, limit: 200 });
+
+    const behind = await executor.claim(request);
+    const next = await executor.claim(request);
+
+    expect([behind.poll, next.poll, next.ids.length]).toEqual([0, 0, 2]);
+    expect(next.claim).toBeLessThan(2 * behind.claim);
+  });
+
   test("a poll of listed queues doesn't read their backlog", async () => {
     await addJobs(orm, 'due', 5000, {});
 
@@ -88,6 +103,19 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       const { poll } = await claim({ definitions: definitions(200) });
 
       expect(poll).toBeLessThan(10 * 200);
+    });
+
+    test("a busy executor's poll doesn't look for lower priorities in each of 200 definitions", async () => {
+      await addJobs(orm, 'due', 4000, { name: `'work-' || (i % 200)` });
+      const request = { limit: 10, definitions: definitions(200) };
+      const executor = await newExecutor();
+
+      const first = await executor.claim(request);
+      executor.clock.advance(50);
+      const busy = await executor.claim(request);
+
+      expect(busy.poll).toBeGreaterThan(0);
+      expect(busy.poll).toBeLessThan(0.9 * first.poll);
     });
 
     test.each([
@@ -145,14 +173,28 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     });
   }
 
-  /** One claim through a new store, and the cost of its poll query and of its other statements. */
   async function claim(request: Partial<QueueClaimRequest>) {
-    const { store } = new Jobs({ orm, logger: new Log(), notifications: false });
+    return (await newExecutor()).claim(request);
+  }
+
+  /** An executor with a new store, whose clock stands still. */
+  async function newExecutor() {
+    const clock = new ManualClock();
+    const { store } = new Jobs({ orm, clock, logger: new Log(), notifications: false });
     const executor = anExecutor({ leaseUntil: Number.MAX_SAFE_INTEGER });
     await store.register(executor);
+
+    return {
+      clock,
+      claim: (request: Partial<QueueClaimRequest>) => measured(store, { executorId: executor.id, ...request }),
+    };
+  }
+
+  /** One claim, and the cost of its poll query and of its other statements. */
+  async function measured(store: Jobs['store'], request: Partial<QueueClaimRequest>) {
     readings.length = 0;
 
-    const { attempts } = await store.claim(aClaim({ executorId: executor.id, ...request }));
+    const { attempts } = await store.claim(aClaim(request));
 
     const costOf = (pattern: RegExp) =>
       readings.filter(({ statement }) => pattern.test(statement)).reduce((sum, { cost }) => sum + cost, 0);

@@ -4,6 +4,7 @@ import type { Submission } from '../../../src/core/job/submission.ts';
 import { aClaim, anExecutor, aSubmission, buildReport, useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { dueJobs } from './given.ts';
+import { insertMany } from './many-jobs.ts';
 import { StatementLog } from './statement-log.ts';
 
 const windowMs = 50;
@@ -98,6 +99,20 @@ forEachDriver(driver => {
 
     expect(ids.slice(0, 3).sort()).toEqual(['a', 'b', 'c']);
     expect(ids.slice(3)).toEqual(['d', 'e', 'f']);
+  });
+
+  test('with many due lanes, higher priorities are next after 50 ms, and lower ones follow in order', async () => {
+    const queues = { queue: `'queue-' || i` };
+    await insertMany(on.orm, 'usual', 60, queues);
+    await insertMany(on.orm, 'low', 2, { ...queues, priority: '-i' });
+    const claim = async (limit: number) => (await on.store.claim({ ...twoJobs(), limit })).attempts.map(({ id }) => id);
+    await claim(2);
+    await on.store.submit([1, 2].map(priority => aSubmission({ id: `high-${priority}`, queue: 'queue-9', priority })));
+
+    on.clock.advance(windowMs);
+
+    expect(await claim(3)).toEqual(['high-2', 'high-1', 'usual-3']);
+    expect([...(await claim(100)), ...(await claim(100))].slice(56)).toEqual(['usual-60', 'low-1', 'low-2']);
   });
 
   test('setting the clock back does not extend the lane cache', async () => {

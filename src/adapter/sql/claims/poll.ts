@@ -20,10 +20,10 @@ type JoinFirstQueued = (tables: Tables, ranges: readonly QueuedRange[]) => State
  * The empty select gives `definitions` the columns' collation, so that its names sort as they do in the index.
  */
 export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Poll): Statement {
-  const { definitions, queues, depth, now } = poll;
+  const { definitions, queues, depth, floor, now } = poll;
   // If the right side is a bare column, SQLite sorts all jobs of the queue instead of reading the first in index order.
   const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = (queues.queue || '')`;
-  const isDue = sql`case when j.next_run_at <= ${now} then 1 else 0 end`;
+  const step = sql`case when j.next_run_at > ${now} then 0 when j.priority <= ${floor ?? null} then ${depth} else 1 end`;
 
   return sql`
     with recursive
@@ -34,10 +34,10 @@ export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Pol
       select * from (${values(definitions.map(({ name, version }) => [name, version]))}) as requested
     ),
     lanes(queue, name, version, priority, next_run_at, created_at, is_startable, is_requested, depth) as (
-      select ${laneColumns}, ${isDue}
+      select ${laneColumns}, ${step}
       from queues ${joinFirstQueued(t, [{ when: always, where: inQueue }])}
       union all
-      select ${laneColumns}, ${isDue} + case when ${inDefinition} then lanes.depth else 0 end
+      select ${laneColumns}, ${step} + case when ${inDefinition} then lanes.depth else 0 end
       from lanes ${joinFirstQueued(t, rangesAfterLane(poll))}
       where ${isAnyLane}
     )

@@ -38,7 +38,7 @@ import { LaneClaims, LimitedQueues, type Claimed } from './lane-claims.ts';
 
 type QueueLimits = Pick<PollAnswer, 'isHeldBack' | 'limitedDueAt'>;
 
-const nothing: Claimed = { attempts: [], last: null };
+const nothing: Claimed = { attempts: [], last: null, laneCount: 0 };
 
 /** How many priorities a poll lists per queue and definition beyond the claim's limit, for the claims that follow. */
 const sparePriorities = 50;
@@ -68,12 +68,35 @@ export class DueJobs {
     this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
 
-  async claim(request: ClaimRequest, now: Micros): Promise<ClaimAnswer> {
+  async claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {
+    const { executorId, limit } = request;
     if (request.definitions.length === 0 || request.queues?.length === 0) {
       return { attempts: [], nextDueAt: null, isHeldBack: false };
     }
+    if (request.lanes !== undefined && request.lanes.length <= maxLanes) {
+      return this.#claimNotified(request, request.lanes, now);
+    }
+    if (request.slotsByQueue !== undefined) {
+      return (await this.#queueClaimsOf(request).claimCached(request, now)) ?? this.#pollAndClaim(request, now);
+    }
 
-    return this.#claim(request, now);
+    const cache = this.#laneCaches.get(executorId);
+    if (cache === undefined || limit < 1 || !isFresh(cache, now) || !isRequestedBy(cache, request)) {
+      return this.#pollAndClaim(request, now);
+    }
+
+    const claimed = await this.#claimCached(request, cache, now);
+    const { attempts } = claimed;
+    if (attempts.length === 0) {
+      return this.#pollAndClaim(request, now);
+    }
+    if (attempts.length === limit) {
+      this.#laneCaches.set(executorId, cacheAfter(cache, claimed));
+    } else {
+      this.#laneCaches.delete(executorId);
+    }
+
+    return { attempts, nextDueAt: now, isHeldBack: cache.isHeldBack };
   }
 
   /**
@@ -93,34 +116,7 @@ export class DueJobs {
     this.#keyed.forEach(claims => claims.notified(hint));
   }
 
-  async #claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {
-    const { executorId, limit } = request;
-    if (request.lanes !== undefined && request.lanes.length <= maxLanes) {
-      return this.#claimNotified(request, request.lanes, now);
-    }
-    if (request.slotsByQueue !== undefined) {
-      return (await this.#queueClaimsOf(request).claimCached(request, now)) ?? this.#pollAndClaim(request, now);
-    }
-
-    const cache = this.#laneCaches.get(executorId);
-    if (cache === undefined || limit < 1 || !isFresh(cache, now) || !isRequestedBy(cache, request)) {
-      return this.#pollAndClaim(request, now);
-    }
-
-    const { attempts, last } = await this.#claimCached(request, cache, now);
-    if (attempts.length === 0) {
-      return this.#pollAndClaim(request, now);
-    }
-    if (attempts.length === limit) {
-      this.#laneCaches.set(executorId, cacheAfter(cache, last));
-    } else {
-      this.#laneCaches.delete(executorId);
-    }
-
-    return { attempts, nextDueAt: now, isHeldBack: cache.isHeldBack };
-  }
-
-  async #claimCached(request: ClaimRequest, cache: LaneCache, now: Micros): Promise<Claimed> {
+  #claimCached(request: ClaimRequest, cache: LaneCache, now: Micros): Claimed | Promise<Claimed> {
     if (this.#limits.includeAny(request.definitions, cache.lanes)) {
       return this.#claimDue(request, cache.lanes, now, true);
     }
@@ -163,10 +159,19 @@ export class DueJobs {
     depth = request.limit + sparePriorities,
   ): Promise<PollAnswer> {
     const { executorId, limit, definitions, queues } = request;
-    const statement = this.#deps.dialect.pollLanes(this.#deps.session.tables, { definitions, queues, depth, now });
+    const previous = this.#laneCaches.get(executorId);
+    // If the last poll found enough lanes down to some priority, the next claims won't need the lower ones.
+    const floor = previous?.lanes[depth]?.priority;
+    const statement = this.#deps.dialect.pollLanes(this.#deps.session.tables, {
+      definitions,
+      queues,
+      depth,
+      floor,
+      now,
+    });
     // Use a prepared statement only while draining a backlog. Cached plans expire within 5 s, so an idle executor would
     // pay an extra statement per poll to discard them.
-    const isBusy = this.#laneCaches.has(executorId) || this.#keyed.get(executorId)?.isBusy(now);
+    const isBusy = previous !== undefined || this.#keyed.get(executorId)?.isBusy(now);
     this.#laneCaches.delete(executorId);
     const seen = (await this.#deps.session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
@@ -198,14 +203,15 @@ export class DueJobs {
       return answer.attempts.length > 0 ? { ...answer, ...limits } : this.#nothingStarted(request, lanes, now, limits);
     }
 
-    const { attempts, last } = await this.#claimDue(request, due, now, false);
+    const claimed = await this.#claimDue(request, due, now, false);
+    const { attempts, last } = claimed;
     if (attempts.length === 0 && due.some(lane => lane.isCutoff)) {
       // Other callers hold or took all that the poll query listed, but it left out lower priorities.
       return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
     }
     if (attempts.length === limit && (last === null || isCacheable(due))) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until, polledFor: request };
-      this.#laneCaches.set(executorId, cacheAfter(cache, last));
+      this.#laneCaches.set(executorId, cacheAfter(cache, claimed));
     }
 
     // A lane that yielded jobs may have more than the poll query saw, so poll again immediately. A due job that wasn't
@@ -216,14 +222,10 @@ export class DueJobs {
   }
 
   /** Claims from lanes in `byFirstJob` order, with limits per key if their definitions have any. */
-  async #claimDue(
-    request: QueueClaimRequest,
-    due: readonly PolledLane[],
-    now: Micros,
-    isCached: boolean,
-  ): Promise<Claimed> {
+  #claimDue(request: QueueClaimRequest, due: readonly PolledLane[], now: Micros, isCached: boolean): Promise<Claimed> {
     if (this.#limits.includeAny(request.definitions, due)) {
-      return { attempts: await this.#keyedClaimsOf(request).claim(request, due, now, isCached), last: null };
+      const claiming = this.#keyedClaimsOf(request).claim(request, due, now, isCached);
+      return claiming.then(attempts => ({ ...nothing, attempts }));
     }
 
     return isCached ? this.#lanes.from(request, due, now) : this.#lanes.inSteps(request, due, now);

@@ -17,15 +17,14 @@ import {
   groupsByUrgency,
   maxLanes,
   positionOf,
+  type ClaimEnd,
   type FirstJob,
   type LaneGroup,
   type PolledLane,
 } from './lanes.ts';
 
-export interface Claimed {
+export interface Claimed extends ClaimEnd {
   readonly attempts: Attempt[];
-  /** The priority and position of the claimed job that sorts last. Null if there is none. */
-  readonly last: FirstJob | null;
 }
 
 /** A queue's part of a claim. */
@@ -64,7 +63,7 @@ export class LaneClaims {
       begun += lanes.length;
     }
 
-    return { attempts: claimed.sort(byDueTime), last };
+    return { attempts: claimed.sort(byDueTime), last, laneCount: begun };
   }
 
   /** Claims from the given lanes, in one statement unless some have a concurrency limit. */
@@ -74,15 +73,15 @@ export class LaneClaims {
     now: Micros,
     start: Pick<Claim, 'from' | 'unkeyedSince'> = {},
   ): Promise<Claimed> {
-    const capped = new Set(lanes.filter(({ hasConcurrencyLimit }) => hasConcurrencyLimit).map(({ queue }) => queue));
+    const { session, dialect } = this.#deps;
     const { executorId, limit, maxSuspicion } = request;
     const claim = { ...start, lanes, executorId, limit, maxSuspicion, now };
-    const rows =
-      capped.size > 0
-        ? await claimWithinLimits(this.#deps.session, this.#deps.dialect, claim)
-        : (await this.#deps.dialect.claimJobs(this.#deps.session, claim)).sort(byClaimOrder);
+    if (!lanes.some(isCapped)) {
+      return this.#started((await dialect.claimJobs(session, claim)).sort(byClaimOrder), claim);
+    }
 
-    return this.#started(rows, claim, capped);
+    const capped = new Set(lanes.filter(isCapped).map(({ queue }) => queue));
+    return this.#started(await claimWithinLimits(session, dialect, claim), claim, capped);
   }
 
   /** Claims from several queues without a concurrency limit at once. Returns the jobs of each. */
@@ -93,7 +92,7 @@ export class LaneClaims {
     const byQueue = new Map(shares.map(({ queue }) => [queue, [] as Row[]]));
     rows.sort(byClaimOrder).forEach(row => byQueue.get(row.queue as string)!.push(row));
 
-    return Array.from(byQueue.values(), inQueue => this.#started(inQueue, claims[0]!));
+    return Array.from(byQueue.values(), (inQueue, index) => this.#started(inQueue, claims[index]!));
   }
 
   #started(rows: readonly Row[], claim: Claim, capped?: ReadonlySet<string>): Claimed {
@@ -102,8 +101,13 @@ export class LaneClaims {
     return {
       attempts: rows.map(row => this.#deps.held.start(row, claim, capped?.has(row.queue as string) ?? false)),
       last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
+      laneCount: claim.lanes.length,
     };
   }
+}
+
+function isCapped(lane: Lane): boolean {
+  return lane.hasConcurrencyLimit;
 }
 
 /**

@@ -168,22 +168,30 @@ export function lanesOfNext({ lanes, begun }: LaneCache, limit: number): readonl
   return count > maxLanes ? null : lanes.slice(0, count);
 }
 
+/** How far a claim got in the lanes that it was given. */
+export interface ClaimEnd {
+  /** The claimed job that sorts last. Null if there is none, or if the jobs weren't claimed in the order of due times. */
+  readonly last: FirstJob | null;
+  /** How many of the first lanes it read. */
+  readonly laneCount: number;
+}
+
 /**
  * Updates the cache after a claim that got all the jobs it asked for. Lanes with a higher priority than its last job
- * must be empty, so they are dropped. Lanes whose first job comes after its last job are untouched.
- *
- * @param last null if the jobs weren't claimed in the order of their due times
+ * must be empty, so they are dropped. Lanes whose first job comes after its last job are untouched, and so are those
+ * that it didn't read: if other executors have taken the first jobs, its last job comes after those of most lanes.
  */
-export function cacheAfter(cache: LaneCache, last: FirstJob | null): LaneCache {
+export function cacheAfter(cache: LaneCache, { last, laneCount }: ClaimEnd): LaneCache {
   if (last === null) {
     return cache;
   }
 
   const lanes = cache.lanes.filter(({ priority }) => priority <= last.priority);
-  const begun = lanes.findLastIndex(lane => byFirstJob(lane, last) <= 0) + 1;
-  const stillBegun = cache.begun - (cache.lanes.length - lanes.length);
+  const dropped = cache.lanes.length - lanes.length;
+  const reached = lanes.findLastIndex(lane => byFirstJob(lane, last) <= 0) + 1;
+  const begun = Math.max(Math.min(reached, laneCount - dropped), cache.begun - dropped);
 
-  return { ...cache, lanes, begun: Math.max(begun, stillBegun), from: lanes.length === 1 ? last.first : null };
+  return { ...cache, lanes, begun, from: lanes.length === 1 ? last.first : null };
 }
 
 type Definition = Pick<LimitedDefinition, 'name' | 'version'>;

@@ -168,9 +168,12 @@ export class QueueClaims {
     }
   }
 
-  #claimed({ queue, limit }: QueueShare, { attempts, last }: Claimed): void {
+  #claimed({ queue, limit }: QueueShare, claimed: Claimed): void {
     const cache = this.#caches.get(queue)!;
-    this.#caches.set(queue, attempts.length === limit ? cacheAfter(cache, last) : { ...cache, until: cache.since });
+    this.#caches.set(
+      queue,
+      claimed.attempts.length === limit ? cacheAfter(cache, claimed) : { ...cache, until: cache.since },
+    );
   }
 }
 
