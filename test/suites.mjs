@@ -162,6 +162,7 @@ const onMysql = {
     mariadb: [
       'test/mysql/',
       'test/combinations/',
+      'test/adapter/store/queue-claims.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
       'test/limits/ordered.test.ts',
