@@ -39,7 +39,8 @@ export const deploymentCells = {
 
   'executors-4': {
     title: '4 executors',
-    description: 'With a round-trip time of 2 ms, the executors get single jobs every 30 ms, and then a backlog.',
+    description:
+      'With a round-trip time of 2 ms, the executors get single jobs every 30 ms, and then a backlog, which is measured after its first 3,000 jobs. Its handlers take 5 ms per executor on average.',
     ...fleet(4),
   },
   'executors-16': {
@@ -110,14 +111,17 @@ function fleet(executors, shape) {
     async run(rig) {
       await addHistory(rig, 2000);
       const single = await rig.trickle(60, { executors, gapMs: 30, warmUps: 20 });
-      await addAnalyzed(rig, 3000);
-      const backlog = await rig.drain(3000, { executors, sleepMs: 5 * executors });
+      await addAnalyzed(rig, 8000);
+      const backlog = await rig.drain(4000, { executors, sleepMs: 5 * executors, warmUps: 3000 });
 
       return {
         'single job: p50, ms': single.p50,
         'single job: statements': single.statements,
         'single job: lease renewals': rig.system === 'ours' ? single.renewals : NaN,
         'backlog: jobs/s': backlog.rate,
+        'backlog: Node CPU, µs': backlog.nodeMicros,
+        'backlog: server CPU, µs': backlog.serverMicros,
+        'backlog: statements': backlog.statements,
         'backlog: buffers': backlog.buffers,
         'busiest executor ÷ mean': imbalance(backlog),
       };

@@ -120,12 +120,17 @@ export class Rig {
   /**
    * Starts workers, and measures from the first handler's start until `count` jobs have run or `limitMs` is over. With
    * `isWholeBacklog`, it lasts until the database has recorded the last job, because some systems settle in large batches.
+   * With `warmUps`, it begins after so many jobs.
    */
-  async drain(count, { limitMs = 3000, isWholeBacklog = false, ...options } = {}) {
+  async drain(count, { limitMs = 3000, isWholeBacklog = false, warmUps = 0, ...options } = {}) {
     let isSettled = false;
     await this.#openWorkers(options);
-    const result = await this.measure(async () => {
+    if (warmUps > 0) {
       await this.#all('work', options);
+      await this.#expect(this.scaled(warmUps));
+    }
+    const result = await this.measure(async () => {
+      if (warmUps === 0) await this.#all('work', options);
       await this.#expect(1);
       const isDone = await this.until(this.scaled(count), Math.max(500, this.scaled(limitMs)));
       isSettled = isDone && isWholeBacklog;
