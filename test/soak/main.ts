@@ -6,7 +6,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { jobEntities } from '../../src/index.ts';
-import { createOrm, dbNameOf, dropOrm, isMysql } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm } from '../support/orm.ts';
 import { createJournal } from '../support/start-journal.ts';
 import { createLedger } from './app/ledger.ts';
 import { createAccounts } from './app/shop.ts';
@@ -21,8 +21,6 @@ import { RestartableBroker } from './restartable-broker.ts';
 import { RestartableDatabase } from './restartable-database.ts';
 import type { Release } from './worker-process.ts';
 
-/** Version 0.2.0, which doesn't support MySQL. */
-const previousCommit = 'f61a027';
 /** Covers a relay's lease, an inbox lease and an executor's lease, one after the other. */
 const drainMs = 300_000;
 /** Twice the retention of the inbox, which is the last table to level off. */
@@ -57,25 +55,28 @@ try {
 /** Follows docs/upgrading.md: migrate, deploy, and use the new features when no old process is left. */
 async function deploy(): Promise<void> {
   const current = await bundle(path.join(folder, 'current'));
-  const first =
-    options.upgrade && !isMysql(driver) ? await bundle(path.join(folder, 'previous'), previousCommit) : current;
+  const { previous } = options;
+  const first = previous === null ? current : await bundle(path.join(folder, 'previous'), previous.commit);
+  const hasNewFeatures = previous?.hasNewFeatures ?? true;
 
   await migrate(first);
   await createLedger(em, driver);
   await createAccounts(em);
   await createJournal(sql => em.execute(sql), driver);
-  await fleet.open(releaseOf(first, false), options.processes);
+  await fleet.open(releaseOf(first, hasNewFeatures), options.processes);
 
   if (first !== current) {
-    log(`running ${previousCommit}`);
+    log(`running ${options.from}`);
     await delay(15_000);
     await migrate(current);
     await delay(10_000);
     log('deploying the current library');
-    await fleet.deploy(releaseOf(current, false), 5000);
+    await fleet.deploy(releaseOf(current, hasNewFeatures), 5000);
   }
-  log('deploying the new features');
-  await fleet.deploy(releaseOf(current, true), 1000);
+  if (!hasNewFeatures) {
+    log('deploying the new features');
+    await fleet.deploy(releaseOf(current, true), 1000);
+  }
 }
 
 async function migrate(build: Bundle): Promise<void> {

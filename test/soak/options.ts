@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import type { Driver } from '../support/orm.ts';
+import { isMysql, type Driver } from '../support/orm.ts';
 
 const { values } = parseArgs({
   allowNegative: true,
@@ -11,6 +11,7 @@ const { values } = parseArgs({
     database: { type: 'string', default: 'postgresql' },
     sqlite: { type: 'boolean', default: false },
     broker: { type: 'string', default: 'nats' },
+    from: { type: 'string', default: '1.0.0' },
     upgrade: { type: 'boolean', default: true },
     freeze: { type: 'boolean', default: true },
     'restart-database': { type: 'boolean', default: true },
@@ -22,8 +23,19 @@ const databases = ['postgresql', 'mysql', 'mariadb', 'sqlite'];
 const driver = (values.sqlite ? 'sqlite' : values.database) as Driver;
 if (!databases.includes(driver)) throw new Error(`Unknown database ${driver}. Use ${databases.join(', ')}.`);
 
+const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolean }>> = {
+  '0.2.0': { commit: 'f61a027', hasNewFeatures: false },
+  '1.0.0': { commit: 'eacb75c7', hasNewFeatures: true },
+};
+if (!Object.hasOwn(releases, values.from)) {
+  throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);
+}
+if (values.from === '0.2.0' && isMysql(driver)) throw new Error("Version 0.2.0 doesn't support MySQL and MariaDB.");
+
 export const options = {
   ...values,
+  /** The release that is upgraded from. */
+  previous: values.upgrade ? releases[values.from]! : null,
   driver,
   kills: numberAbove(0, 'kills'),
   minutes: values.minutes === undefined ? null : numberAbove(0, 'minutes'),
