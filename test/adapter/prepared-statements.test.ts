@@ -222,6 +222,18 @@ forEachDriver(driver => {
         },
       );
 
+      test('closing a reopened ORM ends its pool, also if it has only sent prepared statements', async () => {
+        const jobs = await jobsWith();
+        await jobs.submit(sendMail.create({}));
+        await orm.reconnect();
+        await jobs.submit(sendMail.create({}));
+        const pool = await nativeClientOf(orm.em as never);
+
+        await orm.reconnect();
+
+        expect((pool as pg.Pool).ended).toBe(true);
+      });
+
       test("an error of the application's type parser rejects the statement, and the connection stays usable", async () => {
         const getTypeParser = (oid: number) => (oid === 1700 ? BigInt : pg.types.getTypeParser(oid));
         const session = await sessionAt(new ManualClock(), { driverOptions: { types: { getTypeParser } } });

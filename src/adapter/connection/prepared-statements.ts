@@ -469,10 +469,15 @@ async function directPoolOf(em: EntityManager, connection: OrmConnection): Promi
   const config = em.config.getAll() as ConnectionHooks & { readonly sessionContext?: unknown };
   const hasHooks = [config, connection.options].some(each => each.onCreateConnection ?? each.onReserveConnection);
   const pool = (await nativeClientOf(em)) as PgPool | undefined;
+  if (pool === undefined || hasHooks || config.sessionContext === 'connection') {
+    return null;
+  }
 
-  return pool === undefined || hasHooks || config.sessionContext === 'connection'
-    ? null
-    : { acquire: () => pool.connect(), release: client => client.release() };
+  // Kysely ends its pool only if it has used it, and a reopened ORM may send nothing but prepared statements.
+  const kysely = (connection as KyselyConnection).getClient();
+  await kysely.getExecutor().provideConnection(async () => {});
+
+  return { acquire: () => pool.connect(), release: client => client.release() };
 }
 
 /** @returns a promise, except for a `Query` on a `pg` client */
