@@ -1,9 +1,9 @@
 import type { Connection } from 'mysql2/promise';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
 import { MysqlServer, type MysqlFlavor } from '../../scripts/mysql-server.ts';
+import { scratchRoot } from './scratch.ts';
 
 export const mysqlFlavors: readonly MysqlFlavor[] = ['mysql', 'mariadb'];
 
@@ -19,7 +19,8 @@ const fast = {
 };
 
 export async function startMysql(flavor: MysqlFlavor): Promise<{ url: string; stop(): Promise<void> }> {
-  const folder = fs.mkdtempSync(path.join(dataRoot(), `mikro-orm-jobs-${flavor}-`));
+  // InnoDB syncs the files of each new table, whatever its settings.
+  const folder = fs.mkdtempSync(path.join(scratchRoot(), `mikro-orm-jobs-${flavor}-`));
   MysqlServer.initialise(flavor, folder);
   const server = await MysqlServer.start(flavor, folder, flavor === 'mysql' ? { ...fast, skip_log_bin: '1' } : fast);
 
@@ -30,13 +31,6 @@ export async function startMysql(flavor: MysqlFlavor): Promise<{ url: string; st
       fs.rmSync(folder, { recursive: true, force: true });
     },
   };
-}
-
-/** InnoDB syncs the files of each new table whatever its settings, so prefer a file system in memory. */
-function dataRoot(): string {
-  const space = fs.existsSync('/dev/shm') ? fs.statfsSync('/dev/shm') : { bavail: 0, bsize: 0 };
-
-  return space.bavail * space.bsize > 4e9 ? '/dev/shm' : os.tmpdir();
 }
 
 export function mysqlUrl(flavor: MysqlFlavor): string {

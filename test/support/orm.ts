@@ -3,10 +3,12 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import pg from 'pg';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
 import { keepAsSpare, reuseOrCreateTables } from './mysql-spares.ts';
 import { dropMysqlDatabase, mysqlFlavors, mysqlUrl, onMysqlServer } from './mysql.ts';
+import { createFromTemplate, createPostgresDatabase, dropPostgresDatabase, postgresUrl } from './postgres-databases.ts';
+
+export { postgresUrl };
 
 export type Driver = 'sqlite' | 'postgresql' | MysqlFlavor;
 
@@ -50,8 +52,34 @@ export async function createOrm(
   entities: Options['entities'],
   { file = false, createSchema = true, encoding, ...options }: CreateOptions = {},
 ): Promise<TestOrm> {
+  const hasUsualSchema = createSchema && !encoding && Object.keys(options).every(name => schemaless.includes(name));
+  if (driver === 'postgresql' && hasUsualSchema) return createFromKnownSchema(entities, options);
+
   const orm = await openOrm(driver, entities, { ...options, dbName: await createDatabase(driver, file, encoding) });
   if (createSchema) await (driver === 'mysql' ? reuseTables(orm) : createTables(orm));
+
+  return orm;
+}
+
+/** The options that can't change the schema. */
+const schemaless = ['pool', 'debug', 'logger', 'loggerFactory', 'colors', 'allowGlobalContext', 'subscribers'];
+const knownSchemas: Array<{ entities: readonly unknown[]; statements: string }> = [];
+
+/** Copies a template from the second use of `entities` on: only an open ORM can generate their statements. */
+async function createFromKnownSchema(entities: Options['entities'] = [], options: OrmOptions): Promise<TestOrm> {
+  const known = knownSchemas.find(
+    each => each.entities.length === entities.length && each.entities.every((one, index) => one === entities[index]),
+  );
+  const dbName = await (known ? createFromTemplate(known.statements) : createPostgresDatabase());
+  const orm = await openOrm('postgresql', entities, { ...options, dbName });
+
+  if (known) {
+    // Either way, the test starts with one open connection.
+    await orm.em.execute('select 1');
+  } else {
+    await createTables(orm);
+    knownSchemas.push({ entities: [...entities], statements: await orm.schema.getCreateSchemaSQL() });
+  }
 
   return orm;
 }
@@ -126,15 +154,10 @@ async function reuseTables(orm: TestOrm): Promise<void> {
 
 async function createDatabase(driver: Driver, file: boolean, encoding?: string): Promise<string> {
   if (driver === 'sqlite') return file ? path.join(fs.mkdtempSync(sqlitePrefix), 'test.db') : ':memory:';
+  if (driver === 'postgresql') return createPostgresDatabase(encoding);
 
-  const name = `${isMysql(driver) ? driver : 't'}_${randomUUID().replaceAll('-', '').slice(0, 16)}`;
-  if (isMysql(driver)) {
-    await onMysqlServer(driver, `create database ${name}`);
-    return name;
-  }
-
-  const settings = encoding === undefined ? '' : `encoding '${encoding}' locale 'C' template template0`;
-  await onServer(server => server.query(`create database ${name} ${settings}`));
+  const name = `${driver}_${randomUUID().replaceAll('-', '').slice(0, 16)}`;
+  await onMysqlServer(driver, `create database ${name}`);
 
   return name;
 }
@@ -142,42 +165,10 @@ async function createDatabase(driver: Driver, file: boolean, encoding?: string):
 async function dropDatabase(name: string): Promise<void> {
   const flavor = mysqlFlavors.find(each => name.startsWith(`${each}_`));
   if (flavor !== undefined) await dropMysqlDatabase(flavor, name, keepAsSpare);
-  if (name.startsWith('t_')) await onServer(server => dropPostgresDatabase(server, name));
+  if (name.startsWith('t_')) await dropPostgresDatabase(name);
   if (name.startsWith(sqlitePrefix)) fs.rmSync(path.dirname(name), { recursive: true, force: true });
-}
-
-/**
- * A `pg` pool reports its end before its connections have closed. Terminating one of those emits an error on the pool, which may have
- * no listener, so only connections that outlast the grace period are terminated.
- */
-async function dropPostgresDatabase(server: pg.Client, name: string): Promise<void> {
-  const deadline = performance.now() + 2_000;
-  const clients = "select from pg_stat_activity where datname = $1 and backend_type = 'client backend'";
-
-  while ((await server.query(clients, [name])).rowCount !== 0 && performance.now() < deadline) {
-    await server.query('select pg_sleep(0.005)');
-  }
-  await server.query(`drop database if exists ${name} with (force)`);
-}
-
-async function onServer(work: (server: pg.Client) => Promise<unknown>): Promise<void> {
-  const client = new pg.Client({ connectionString: postgresUrl() });
-  await client.connect();
-
-  try {
-    await work(client);
-  } finally {
-    await client.end();
-  }
 }
 
 export function serverUrl(driver: Exclude<Driver, 'sqlite'>): string {
   return isMysql(driver) ? mysqlUrl(driver) : postgresUrl();
-}
-
-export function postgresUrl(): string {
-  const url = process.env.TEST_PG_URL;
-  if (!url) throw new Error('TEST_PG_URL is not set: the global set-up starts PostgreSQL and sets it.');
-
-  return url;
 }

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
 import pg from 'pg';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
+import { scratchRoot } from './scratch.ts';
 
 export interface RunningPostgres {
   readonly url: string;
@@ -30,7 +30,7 @@ async function reach(url: string): Promise<RunningPostgres> {
 }
 
 async function startOwn(): Promise<RunningPostgres> {
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-pg-'));
+  const folder = fs.mkdtempSync(path.join(scratchRoot(), 'mikro-orm-jobs-pg-'));
   PostgresServer.initialise(folder);
   const server = await PostgresServer.start(folder, { max_connections: '200', fsync: 'off', full_page_writes: 'off' });
 
