@@ -7,7 +7,7 @@ import { installMikroOrm } from './install-mikro-orm.mjs';
 installMikroOrm('6');
 
 const root = path.join(import.meta.dirname, '..');
-const { status, stdout } = spawnSync('tsc', ['--noEmit', '-p', 'tsconfig.v6.json', '--listFiles'], {
+const { status, stdout } = spawnSync('tsgo', ['--noEmit', '-p', 'tsconfig.v6.json', '--listFiles'], {
   cwd: root,
   encoding: 'utf8',
   maxBuffer: 1 << 28,
