@@ -112,7 +112,7 @@ const ofMikroOrm = [
  * these. A file that reads `mikroOrmMajor` belongs here.
  */
 const ofMajor = [
-  'test/adapter/*.test.ts',
+  'test/adapter/!(notifications).test.ts',
   'test/adapter/staging/',
   'test/adapter/store/{deadlocks,limited-claims,partial-writes,refused-updates,sqlite-file}.test.ts',
   'test/adapter/store/{statements,step-deletion,stored-rows,texts}.test.ts',
@@ -133,6 +133,22 @@ const ofMajor = [
   'test/steps/{control-in-transaction,entities,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
   'test/testing/{drain,rolled-back}.test.ts',
   'test/unit-of-work/!(crash).test.ts',
+];
+
+/** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
+const aboveTheDriver = [
+  'test/adapter/staging/invalid-submissions.',
+  'test/adapter/staging/same-request.',
+  'test/adapter/staging/similar-jobs.',
+  'test/adapter/staging/staged-events.',
+  'test/dedupe/rules.',
+  'test/limits/concurrency.',
+  'test/steps/random-entities.',
+  'test/steps/random-handlers.',
+  'test/steps/replay.',
+  'test/testing/drain.',
+  'test/unit-of-work/failing-messages.',
+  'test/unit-of-work/message-consumer.',
 ];
 
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
@@ -161,7 +177,6 @@ const onMysql = {
     ],
     mariadb: [
       'test/mysql/',
-      'test/combinations/',
       'test/adapter/store/queue-claims.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
@@ -217,7 +232,11 @@ const suites = {
   },
   mysql7: onServers(onMysql[7]),
   mysql6: onServers(onMysql[6]),
-  ofMajor: { ...everything, testMatch: ofMajor.map(matcherOf), testEnvironmentOptions: { repeated: onOneDatabase } },
+  ofMajor: {
+    ...everything,
+    testMatch: ofMajor.map(matcherOf),
+    testEnvironmentOptions: { databases: 'sqlite', of: aboveTheDriver, repeated: onOneDatabase },
+  },
   ofMikroOrm: {
     ...everything,
     testMatch: ofMikroOrm.map(matcherOf),

@@ -167,6 +167,9 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
 });
 
 for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 360], ['dark', 360]]) {
+  // The dark scheme changes only colors.
+  const rules = colorScheme === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined;
+
   test(`every page fits and passes the accessibility checks: ${colorScheme}, ${width} px`, options, () =>
     visit(
       sites.shop,
@@ -176,7 +179,7 @@ for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 3
           assert.equal(status, 200, name);
           await fits(page, name);
           await panelsFit(page, name);
-          assert.deepEqual(await accessibilityProblems(page), [], name);
+          assert.deepEqual(await accessibilityProblems(page, rules), [], name);
         }
       },
       { colorScheme, viewport: { width, height: 740 } },

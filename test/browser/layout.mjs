@@ -9,8 +9,12 @@ export async function fits(page, name) {
   assert.ok(needed <= there, `${name} scrolls sideways: ${needed} of ${there}`);
 }
 
-export function accessibilityProblems(page) {
+/** Checks all of axe's rules, or the named ones. */
+export function accessibilityProblems(page, rules) {
+  // Describing the nodes that pass takes longer than checking them.
+  const options = { resultTypes: ['violations'], runOnly: rules };
+
   return page.evaluate(
-    `${axe}; axe.run().then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ': ' + html.slice(0, 200))))`,
+    `${axe}; axe.run(${JSON.stringify(options)}).then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ': ' + html.slice(0, 200))))`,
   );
 }

@@ -45,11 +45,18 @@ test('the sequences reach every pair of features', async () => {
   expect(required.filter(name => !reached.includes(name))).toEqual([]);
 });
 
+const runsInMemory = new Map<string, Sequence>();
+
 async function runInMemory(seed: number, operations: number): Promise<Sequence> {
+  const earlier = runsInMemory.get(`${seed} ${operations}`);
+  if (earlier !== undefined) return earlier;
+
   const world = new StepWorld(null);
   world.open();
   const sequence = new Sequence(world, seed);
   await sequence.run(operations);
+  // Only these run more than twice, and a long run must not keep thousands.
+  if (defaultSeeds.includes(seed)) runsInMemory.set(`${seed} ${operations}`, sequence);
 
   return sequence;
 }
