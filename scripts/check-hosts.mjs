@@ -1,13 +1,15 @@
 // Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
 //   npm run check -- hosts [<part of a scenario's name>…]
-import { exec } from 'node:child_process';
+import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { releases } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';
+import { recordResults } from '../test/support/results.mjs';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
 /** The PATH without `node_modules/.bin`, so that `node` is the system's version. */
@@ -114,52 +116,75 @@ await inTemporaryFolder(async folder => {
   fs.renameSync(pack(folder).tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
   fs.symlinkSync(root, path.join(folder, 'mikro-orm-jobs'));
   const GIT_URL = createRepository(path.join(folder, 'repository'));
-  const postgres = await startPostgres();
-  const waiting = [...chosen];
+  const prepared = new Set();
   const problems = [];
 
-  await Promise.all([work(), work()]);
+  // Beside the suites, this process may get no CPU for minutes. So it runs no application until they have ended and stdin closes, and a
+  // preparation that fails, as a stalled download does, is repeated then.
+  if (process.env.TEST_IN_BACKGROUND) {
+    await forEachScenario(2, scenario =>
+      prepare(scenario, 3_600_000).then(
+        () => prepared.add(scenario),
+        () => console.log(`to be installed again: ${scenario.name}`),
+      ),
+    );
+    await text(process.stdin);
+  }
+
+  const postgres = await startPostgres();
+  await forEachScenario(3, async scenario => {
+    const since = Date.now();
+    const failures = await check(scenario).then(
+      () => [],
+      error => [{ title: `hosts: ${scenario.name}`, message: `${error.message}\n${error.stdout ?? ''}` }],
+    );
+    problems.push(...failures.map(({ title, message }) => `${title}: ${message}`));
+    recordResults(1 - failures.length, failures);
+    console.log(`${failures.length ? 'failed' : 'ok'}: ${scenario.name}, ${Math.round((Date.now() - since) / 1000)} s`);
+  });
   await postgres.stop();
   report(`${chosen.length} install scenarios`, problems);
 
-  async function work() {
-    for (let scenario = waiting.shift(); scenario; scenario = waiting.shift()) {
-      const since = Date.now();
-      const problem = await check(scenario).then(
-        () => [],
-        error => [`${scenario.name}: ${error.message}\n${error.stdout ?? ''}${error.stderr ?? ''}`],
-      );
-      problems.push(...problem);
-      console.log(
-        `${problem.length ? 'failed' : 'ok'}: ${scenario.name}, ${Math.round((Date.now() - since) / 1000)} s`,
-      );
-    }
+  async function prepare(scenario, timeout) {
+    const { application, install, types = [] } = scenario;
+    fs.rmSync(folderOf(scenario), { recursive: true, force: true });
+    fs.cpSync(path.join(root, 'test/hosts', application), folderOf(scenario), { recursive: true });
+
+    const typeChecks = types.map(project => `"${process.execPath}" "${root}/scripts/check-host-types.mjs" ${project}`);
+    for (const command of [install, ...typeChecks]) await shell(scenario, command, { timeout });
   }
 
-  async function check({ name, application, install, types = [], runs, env: own }) {
-    const cwd = path.join(folder, name.replaceAll(' ', '-'));
-    fs.cpSync(path.join(root, 'test/hosts', application), cwd, { recursive: true });
+  async function check(scenario) {
+    if (!prepared.has(scenario)) await prepare(scenario, 600_000);
+
     const database = `host_${randomUUID().replaceAll('-', '')}`;
     const DATABASE_URL = Object.assign(new URL(postgres.url), { pathname: database }).href;
-    const env = { ...environment(), GIT_URL, DATABASE_URL, ...own };
-    const shell = command => promisify(exec)(command, { cwd, env, timeout: 600_000, maxBuffer: 1 << 28 });
-
     await query(postgres.url, `create database ${database}`);
     try {
-      await shell(install);
-      for (const project of types) await shell(`npx tsc -p ${project} --pretty false`).catch(ignoreForeignErrors);
-      for (const command of runs) await shell(command);
+      for (const command of scenario.runs) await shell(scenario, command, { DATABASE_URL });
     } finally {
       await query(postgres.url, `drop database ${database} with (force)`);
     }
+    await promisify(execFile)('rm', ['-rf', folderOf(scenario)]); // much faster than `fs.rm`
+  }
+
+  function shell(scenario, command, { timeout = 600_000, DATABASE_URL }) {
+    const env = { ...environment(), GIT_URL, DATABASE_URL, ...scenario.env };
+    return promisify(exec)(command, { cwd: folderOf(scenario), env, timeout, maxBuffer: 1 << 28 });
+  }
+
+  function folderOf({ name }) {
+    return path.join(folder, name.replaceAll(' ', '-'));
   }
 });
 
-/** Ignores type errors in other packages' declarations, which tsc reports because `skipLibCheck` is off. */
-function ignoreForeignErrors(error) {
-  const errors = error.stdout.split('\n').filter(line => /error TS\d+/.test(line));
-  const isForeign = line => /^(\.\.\/)*node_modules\/(?!mikro-orm-jobs\/)/.test(line);
-  if (errors.length === 0 || !errors.every(isForeign)) throw error;
+async function forEachScenario(atATime, handle) {
+  const waiting = chosen.values();
+  const work = async () => {
+    for (const scenario of waiting) await handle(scenario);
+  };
+
+  await Promise.all(Array.from({ length: atATime }, work));
 }
 
 /** Commits the working tree to a new bare repository, and returns its git URL. */

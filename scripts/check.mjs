@@ -1,11 +1,13 @@
 // Runs the checks that must pass before a merge. CI runs the same list, `npm test` first.
-//   npm run check [-- --except <step>]…    every step; ends with `N passed, M failed`, counting each test and each other step
+//   npm run check [-- --except <step>]…    every step; ends with the failures and `N passed, M failed`, counting each test and each other step
 //   npm run check -- <step> [<its arguments>…]
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import { readResults } from '../test/support/results.mjs';
 import { exitWithChoices } from './dispatch.mjs';
 import { root } from './run.mjs';
 
@@ -30,8 +32,14 @@ const steps = {
   examples: [...node, 'scripts/check-example.mjs'],
 };
 
-/** Each of these keeps only one core busy, so two run at a time. The slowest come first. */
-const parallelSteps = ['lint', 'typecheck-v6', 'typecheck', 'package', 'browser', 'examples', 'format', 'files'];
+/**
+ * The suites often wait for leases and timeouts. These steps have no deadlines, so they use the idle time, at the lowest priority.
+ * `package` and `hosts` both build `dist`, so they share a lane.
+ */
+const backgroundLanes = [
+  ['typecheck-v6', 'typecheck', 'files', 'lint', 'format'],
+  ['package', 'hosts'],
+];
 
 const args = process.argv.slice(2);
 const only = args[0]?.startsWith('-') ? undefined : args.shift();
@@ -39,77 +47,100 @@ const except = args.filter((argument, index, all) => all[index - 1] === '--excep
 const unknown = [only ?? [], except].flat().find(step => !Object.hasOwn(steps, step));
 if (unknown !== undefined) exitWithChoices('A step', Object.keys(steps), unknown);
 
-// CI passes this file in, with the counts of what it ran before.
-const counts =
-  process.env.TEST_COUNTS ?? path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-counts-')), 'counts');
-
-const env = { ...process.env, REQUIRE_SERVERS: '1', DRIVERS: undefined, TEST_COUNTS: counts };
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-results-'));
 const durations = [];
+// CI passes this file in, with the results of what it ran before.
+const results = process.env.TEST_RESULTS ? readResults(process.env.TEST_RESULTS) : [];
 
-if (only !== undefined) {
-  runStep(only, args);
-} else {
-  const waiting = parallelSteps.filter(step => !except.includes(step)).values();
-  await Promise.all([runInTurn(waiting), runInTurn(waiting)]);
-  for (const step of Object.keys(steps).filter(step => ![...parallelSteps, ...except].includes(step))) runStep(step);
-}
+await (only === undefined ? runAll() : runStep(only, { stepArgs: args }));
+fs.rmSync(folder, { recursive: true });
 
-const [passed, failed] = total();
-if (!process.env.TEST_COUNTS) fs.rmSync(path.dirname(counts), { recursive: true });
-
+const passed = results.reduce((sum, result) => sum + result.passed, 0);
+const failures = results.flatMap(result => result.failures);
 console.log(`\n${[...durations, durationOf('total', 0)].join('\n')}`);
-console.log(`\n${passed} passed, ${failed} failed`);
-process.exitCode = failed === 0 && passed > 0 ? 0 : 1;
+if (failures.length > 0) console.log(`\n${summaryOf(failures)}`);
+console.log(`\n${passed} passed, ${failures.length} failed`);
+process.exitCode = failures.length === 0 && passed > 0 ? 0 : 1;
 
-function runStep(step, stepArgs = []) {
-  console.log(`\n== ${step}`);
-  const [before, start] = [total(), performance.now()];
-  const [command, ...commandArgs] = steps[step];
-  const { status } = spawnSync(command, [...commandArgs, ...stepArgs], {
-    cwd: root,
-    stdio: 'inherit',
-    env,
-  });
-  const after = total();
-  durations.push(durationOf(step, start, status));
-
-  if (status !== 0 && after[1] === before[1]) add(0, 1);
-  if (status === 0 && after[0] === before[0]) add(1, 0);
-}
-
-/** Prints the output of each step when it ends, so that two steps don't mix their lines. */
-async function runInTurn(waiting) {
-  for (const step of waiting) {
-    const [command, ...commandArgs] = steps[step];
-    const start = performance.now();
-    const child = spawn(command, commandArgs, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
-    const output = [];
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => output.push(chunk));
-    const [status] = await once(child, 'close').catch(error => {
-      output.push(Buffer.from(error.message));
-      return [1];
-    });
-
-    console.log(`\n== ${step}\n${Buffer.concat(output)}`.trimEnd());
-    durations.push(durationOf(step, start, status));
-    if (status === 0) add(1, 0);
-    else add(0, 1);
+async function runAll() {
+  const suitesDone = Promise.withResolvers();
+  const background = new Map();
+  for (const lane of backgroundLanes) {
+    let previous = Promise.resolve();
+    for (const step of lane) {
+      previous = previous.then(() => runStep(step, { isBuffered: true, backgroundUntil: suitesDone.promise }));
+      background.set(step, previous);
+    }
   }
+
+  await runStep('test');
+  await runStep('rest');
+  await background.get('typecheck-v6'); // it installs MikroORM 6
+  for (const step of ['v6', 'oldest', 'mysql']) await runStep(step);
+  await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
+
+  suitesDone.resolve();
+  await Promise.all(background.values());
 }
 
-function durationOf(step, start, status = 0) {
+/** A buffered step prints its output when it ends. A background step's stdin closes when it has the machine to itself. */
+async function runStep(step, { stepArgs = [], isBuffered = false, backgroundUntil } = {}) {
+  if (only === undefined && except.includes(step)) return;
+  if (!isBuffered) console.log(`\n== ${step}`);
+
+  const [command, ...commandArgs] = steps[step];
+  const start = performance.now();
+  const file = path.join(folder, step);
+  const child = spawn(command, [...commandArgs, ...stepArgs], {
+    cwd: root,
+    env: {
+      ...process.env,
+      REQUIRE_SERVERS: '1',
+      DRIVERS: undefined,
+      TEST_RESULTS: file,
+      TEST_IN_BACKGROUND: backgroundUntil && '1',
+    },
+    stdio: isBuffered ? [backgroundUntil ? 'pipe' : 'ignore', 'pipe', 'pipe'] : 'inherit',
+  });
+  if (backgroundUntil && child.pid !== undefined) {
+    os.setPriority(child.pid, os.constants.priority.PRIORITY_LOW);
+    void backgroundUntil.then(() => child.stdin.destroy());
+  }
+
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream?.setEncoding('utf8').on('data', text => (output += text));
+  const [status] = await once(child, 'close').catch(error => {
+    output += error.message;
+    return [1];
+  });
+
+  if (isBuffered) console.log(`\n== ${step}\n${output}`.trimEnd());
+  const own = readResults(file);
+  if (status === 0 && own.length === 0) own.push({ passed: 1, failures: [] });
+  if (status !== 0 && own.every(result => result.failures.length === 0)) {
+    own.push({ passed: 0, failures: [{ title: step, message: output || `Exit code ${status}` }] });
+  }
+  results.push(...own);
+  durations.push(
+    durationOf(step, start) + (backgroundUntil ? '  in the background' : '') + (status === 0 ? '' : '  failed'),
+  );
+}
+
+function durationOf(step, start) {
   const seconds = String(Math.round((performance.now() - start) / 1000));
-  return `${step.padEnd(14)}${seconds.padStart(5)} s${status === 0 ? '' : '  failed'}`;
+  return `${step.padEnd(14)}${seconds.padStart(5)} s`;
 }
 
-function add(passed, failed) {
-  fs.appendFileSync(counts, `${passed} ${failed}\n`);
-}
+/** CI keeps only the end of the log, so the more failures there are, the fewer lines each gets. */
+function summaryOf(failures) {
+  const linesEach = Math.max(1, Math.floor(12 / failures.length));
 
-function total() {
-  const lines = fs.existsSync(counts) ? fs.readFileSync(counts, 'utf8').split('\n').filter(Boolean) : [];
-
-  return lines
-    .map(line => line.split(' ').map(Number))
-    .reduce(([passed, failed], [p, f]) => [passed + p, failed + f], [0, 0]);
+  return failures
+    .flatMap(({ title, message }) => {
+      const lines = stripVTControlCharacters(message)
+        .split('\n')
+        .filter(line => line.trim() !== '');
+      return [`FAIL ${title}`, ...lines.slice(0, linesEach).map(line => `  ${line.slice(0, 200)}`)];
+    })
+    .join('\n');
 }

@@ -32,7 +32,17 @@ const suites = {
     return runProgram(jest, ['test/', '--testNamePattern', 'mysql|mariadb', ...args]);
   },
   browser: args => {
-    const command = ['--disable-warning=ExperimentalWarning', '--test', ...args, 'test/browser/*.test.mjs'];
+    const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
+      `--test-reporter=${name}`,
+      '--test-reporter-destination=stdout',
+    ]);
+    const command = [
+      '--disable-warning=ExperimentalWarning',
+      '--test',
+      ...reporters,
+      ...args,
+      'test/browser/*.test.mjs',
+    ];
     process.exitCode = spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit' }).status ?? 1;
   },
   programs: async args => {
