@@ -40,6 +40,7 @@ import {
   type Effect,
   type EffectsOf,
 } from '../transactions/pending-calls.ts';
+import { insertInTurn } from './key-turns.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
@@ -54,8 +55,12 @@ export async function stage(
   const { dialect, creationClock, session } = parts;
   const em = stagingTransaction(given, own);
   const { tables, write } = session.inTransaction(em);
+  const root = rootOf(em.getTransactionContext<DriverTransaction>()!);
+  const inTurn = <T>(hashes: readonly string[], send: () => Promise<T>) => insertInTurn(tables, root, hashes, send);
+  // Only InnoDB's inserts lock duplicates and index gaps.
+  const target = { dialect, tables, run: write, ...(dialect.readStored !== undefined && { inTurn }) };
   const insert = async () => {
-    const results = await insertOrGet({ dialect, tables, run: write }, submissions, creationClock);
+    const results = await insertOrGet(target, submissions, creationClock);
     const created = createdOf(results);
     if (created.length > 0) {
       const isAwaiting = created.some(({ state }) => state === 'awaiting');

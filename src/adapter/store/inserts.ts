@@ -41,6 +41,8 @@ export async function insertOrGet(
     /** For reads before the insert, if each command of `run` has its own transaction. */
     readonly read?: Run;
     readonly recurringIdOf?: (submission: Submission) => string;
+    /** Wraps each insert of jobs that have unique keys, with the hashes of those keys. */
+    readonly inTurn?: <T>(hashes: readonly string[], insert: () => Promise<T>) => Promise<T>;
   },
   submissions: readonly Submission[],
   clock: CreationClock,
@@ -117,13 +119,11 @@ async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
   }
 }
 
-async function insert({ dialect, run, tables }: Target, items: readonly Item[]): Promise<void> {
-  const inserted = await dialect.insertJobs(
-    run,
-    tables,
-    items.map(item => item.row),
-    items.some(mayExist),
-  );
+async function insert({ dialect, run, tables, inTurn }: Target, items: readonly Item[]): Promise<void> {
+  const rows = items.map(item => item.row);
+  const send = () => dialect.insertJobs(run, tables, rows, items.some(mayExist));
+  const hashes = inTurn === undefined ? [] : rows.flatMap(row => row.unique_hash ?? []);
+  const inserted = await (hashes.length === 0 ? send() : inTurn!(hashes, send));
   const keys = inserted.length === items.length ? null : new Set(inserted.map(rowKey));
 
   for (const item of keys === null ? items : items.filter(({ row }) => keys.has(rowKey(row)))) {
