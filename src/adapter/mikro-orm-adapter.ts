@@ -13,7 +13,7 @@ import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections } from './connection/own-connections.ts';
-import { OwnSession, withStatementTimeout } from './connection/sessions.ts';
+import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
 import { preparedStatementsOf } from './connection/prepared-statements.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
@@ -165,8 +165,9 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   storesFor(operation: string): MikroOrmStores {
     const session = this.#sessionWithTimeout(operation);
     const searching = withStatementTimeout(session, this.dialect, operation);
+    const bulkSearching = withoutStatementTimeout(session, this.dialect, operation);
 
-    return mikroOrmStores({ ...this.#parts, session, searching });
+    return mikroOrmStores({ ...this.#parts, session, searching, bulkSearching });
   }
 
   /**

@@ -140,7 +140,7 @@ function listerOfMembers(store: JobLister, isMember: (job: JobSnapshot) => boole
     list: async (filter, page) => {
       const found = [];
       for (let { after } = page; found.length < page.limit;) {
-        const listed = await store.list(filter, { after, limit: scanBatchSize });
+        const listed = await store.list(filter, { ...page, after, limit: scanBatchSize });
         found.push(...listed.filter(({ job }) => isMember(job)));
         if (listed.length < scanBatchSize) {
           break;

@@ -4,6 +4,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { checkedStepName, type SignalAnswer } from '../core/job/steps.ts';
+import { timeLimited } from '../core/input/time-limited.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
@@ -75,10 +76,11 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
 async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, options: ActorOption): Promise<number> {
   const { batches } = stores.jobs.steps;
   const owners = new Set(await batches.ownersAmong(scope, [id]));
+  const all = { ...options, limit: 'all', [timeLimited]: true } as const;
   let cancelled = 0;
 
   for (const batchOf of owners) {
-    cancelled += (await cancelAll(stores, { scope, batchOf }, { ...options, limit: 'all' })).affected;
+    cancelled += (await cancelAll(stores, { scope, batchOf }, all)).affected;
 
     let cursor: string | undefined;
     do {

@@ -1,3 +1,4 @@
+import { timeLimited } from '../core/input/time-limited.ts';
 import {
   activeStates,
   finishedStates,
@@ -195,7 +196,7 @@ export async function applyBulkAction(
   { scope, filter }: BulkTarget,
   { preview = false } = {},
 ): Promise<BulkAnswer> {
-  const options = { limit: maxBatchSize, actor: access.actor, preview };
+  const options = { limit: maxBatchSize, actor: access.actor, preview, [timeLimited]: true };
   const api = scope === null ? authorized.allScopes() : authorized.in(scope);
 
   switch (name) {

@@ -378,7 +378,21 @@ async function takeWriteLock(
  * @param operation the name used in the timeout error
  */
 export function withStatementTimeout(session: Session, dialect: SqlDialect, operation: string): Session {
-  const { timeouts, withTimeout } = dialect;
+  return forSearches(session, operation, dialect.timeouts.statement, dialect.withTimeout);
+}
+
+/** Like `withStatementTimeout`, but only a timeout that the application has set applies. */
+export function withoutStatementTimeout(session: Session, dialect: SqlDialect, operation: string): Session {
+  return forSearches(session, operation, dialect.searchSettings ?? null, dialect.withTimeout && (query => query));
+}
+
+/** @param settings the first statement of each read's transaction, unless `withTimeout` rewrites the queries instead */
+function forSearches(
+  session: Session,
+  operation: string,
+  settings: Statement | null,
+  withTimeout: SqlDialect['withTimeout'],
+): Session {
   const explain = (error: unknown): never => {
     throw isCancelledStatement(error) ? new QueryTooSlowError(operation, { cause: error }) : error;
   };
@@ -386,14 +400,14 @@ export function withStatementTimeout(session: Session, dialect: SqlDialect, oper
   if (withTimeout !== undefined) {
     return withReads(session, { read: runnerOf(query => session.read(withTimeout(query)).catch(explain)) });
   }
-  if (timeouts.statement === null) {
+  if (settings === null) {
     return session;
   }
 
   const together = <T>(work: (within: Session) => Promise<T>): Promise<T> => {
     return session
       .atomically(async run => {
-        await run(timeouts.statement!);
+        await run(settings);
         return work(sessionWithin(session, run));
       })
       .catch(explain);

@@ -9,11 +9,11 @@ import type {
   JobFilter,
   JobQueries,
   ListedJob,
-  ListPosition,
   ReasonCount,
   SearchAnswer,
   SearchRequest,
 } from '../../core/contracts/job-queries.ts';
+import type { ListRequest } from '../../core/contracts/store.ts';
 import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
 import type { FailureReason, JobState } from '../../core/job/states.ts';
@@ -51,14 +51,16 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   readonly #session: Session;
   readonly #childrenOf: StoreDeps['dialect']['childrenOf'];
   readonly #searching: Session;
+  readonly #bulkSearching: Session;
   readonly #audit: AuditTrail;
   readonly #statistics: StoredStatistics;
   readonly #statements: SearchStatements;
 
-  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching'>) {
-    const { searching = deps.session } = deps;
+  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching' | 'bulkSearching'>) {
+    const { searching = deps.session, bulkSearching = deps.session } = deps;
     super({ ...deps, session: searching });
     this.#searching = searching;
+    this.#bulkSearching = bulkSearching;
     this.#audit = new AuditTrail(deps);
     this.#statistics = new StoredStatistics({ ...deps, session: searching });
     const { search, childrenOf } = deps.dialect;
@@ -88,11 +90,9 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return (await read(readAttempts(tables, ...hashedKey(key)))).map(row => toAttemptSnapshot(key, row));
   }
 
-  async list(
-    filter: JobFilter,
-    { after, limit }: { readonly after: ListPosition | null; readonly limit: number },
-  ): Promise<ListedJob[]> {
-    return readTogether(this.#searching, within => new JobSearch(within, this.#statements).list(filter, after, limit));
+  async list(filter: JobFilter, { after, limit, hasTimeout = true }: ListRequest): Promise<ListedJob[]> {
+    const session = hasTimeout ? this.#searching : this.#bulkSearching;
+    return readTogether(session, within => new JobSearch(within, this.#statements).list(filter, after, limit));
   }
 
   async search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {

@@ -39,6 +39,8 @@ export interface TransitionDeps {
 export interface StoreDeps extends TransitionDeps {
   /** The session for searches and other long admin reads. @default `session` */
   readonly searching?: Session;
+  /** The same without the statement timeout, for the pages of a bulk call. @default `session` */
+  readonly bulkSearching?: Session;
   readonly creationClock: CreationClock;
   /** The attempts that executors of this process are running. */
   readonly held: HeldAttempts;

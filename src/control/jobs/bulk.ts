@@ -14,6 +14,7 @@ import {
   type EventEmitter,
 } from '../../core/events/event-stream.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
+import { timeLimited } from '../../core/input/time-limited.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
@@ -40,6 +41,7 @@ export async function bulk(
   isChangeable: (job: JobSnapshot) => boolean = () => true,
 ): Promise<BulkAnswer> {
   const { limit, preview, onProgress } = checkedBulk(options);
+  const hasTimeout = timeLimited in options;
   const totals = { matched: 0, affected: 0 };
   const left: Array<readonly JobKey[]> = [];
 
@@ -54,7 +56,7 @@ export async function bulk(
     return unchanged;
   };
 
-  let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch) });
+  let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch), hasTimeout });
   while (page.length > 0 && totals.affected < limit) {
     const next = page.slice(0, limit - totals.affected);
     const changeable = next.map(({ job }) => job).filter(isChangeable);
@@ -64,7 +66,7 @@ export async function bulk(
 
     page = page.slice(next.length);
     if (page.length === 0 && totals.affected < limit) {
-      page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch });
+      page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch, hasTimeout });
     }
   }
 

@@ -7,7 +7,7 @@ import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-actions.ts';
-import type { JobQueries, StateCountFilter, StateCounts } from './job-queries.ts';
+import type { JobFilter, JobQueries, ListedJob, ListPosition, StateCountFilter, StateCounts } from './job-queries.ts';
 import type { RecurringJob, RecurringStore } from './recurring-store.ts';
 import type { StoresSteps } from './step-store.ts';
 
@@ -17,12 +17,21 @@ import type { StoresSteps } from './step-store.ts';
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
 export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore, StoresSteps {
+  list(filter: JobFilter, page: ListRequest): Promise<ListedJob[]>;
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
   /** The job that holds a `dedupe` key and those that await it, oldest first. */
   listByKey(key: DedupeKey): Promise<JobSnapshot[]>;
+}
+
+/** What the built-in stores accept as the page of `list`. */
+export interface ListRequest {
+  readonly after: ListPosition | null;
+  readonly limit: number;
+  /** Whether the statement timeout of searches applies. @default true */
+  readonly hasTimeout?: boolean;
 }
 
 /** Marks the built-in stores, which insert the failure jobs (`onFailure`) that an executor's metadata declares. */

@@ -1,3 +1,4 @@
+import { timeLimited } from '../../core/input/time-limited.ts';
 import type {
   Admin,
   AuditAction,
@@ -104,7 +105,7 @@ export class AuthorizedJobs {
    */
   async count(scope: string | null, filter: ListFilter): Promise<BoundedCount> {
     if (filter.group !== undefined) {
-      const options = { limit: maxGroupCount, preview: true };
+      const options = { limit: maxGroupCount, preview: true, [timeLimited]: true };
       const { affected } = await this.#from(scope).deadLetters.resurrect(deadLetterFilter(filter), options);
       return { count: affected, isMore: affected === maxGroupCount };
     }

@@ -42,6 +42,9 @@ export function describeTables(tables: readonly TableName[]): Statement {
   `;
 }
 
+/** Turns off JIT compilation for this transaction, because it takes longer than the search for a page. */
+export const searchSettings = sql`select set_config('jit', 'off', true)`;
+
 /** Each statement keeps the application's own timeout if that is shorter. */
 export const timeouts = {
   /** Makes the server cancel a statement of this transaction after 3 s, which JIT compilation alone could take. */
