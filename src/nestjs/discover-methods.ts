@@ -1,5 +1,6 @@
 import { ContextIdFactory, ModuleRef, type ContextId, type ModulesContainer } from '@nestjs/core';
 import { isObject } from '../core/basics/known-options.ts';
+import { outdatedPackageError } from '../transports/missing-package-error.ts';
 import { decoratedMethods, type MethodMetadata } from './decorators.ts';
 
 type NestModule = ModulesContainer extends Map<string, infer M> ? M : never;
@@ -32,7 +33,12 @@ export function discoverMethods(modules: ModulesContainer): DiscoveredMethod[] {
 }
 
 function methodsOf(module: NestModule, wrapper: Wrapper): DiscoveredMethod[] {
-  return decoratedMethods(prototypeOf(wrapper)).map(({ name, metadata }) => ({
+  const methods = decoratedMethods(prototypeOf(wrapper));
+  if (methods.length > 0 && wrapper.token === undefined) {
+    throw outdatedPackageError('@nestjs/core', '8', '`@HandleJob` and `@ConsumeMessage`');
+  }
+
+  return methods.map(({ name, metadata }) => ({
     name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`,
     metadata,
     call: isSingleton(wrapper)
@@ -62,7 +68,9 @@ function isSingleton(wrapper: Wrapper): boolean {
 function instanceFor(request: object, module: NestModule, wrapper: Wrapper): Promise<unknown> {
   const reference = module.providers.get(ModuleRef)!.instance as ModuleRef;
   const context = contextIdFor(request);
-  reference.registerRequestByContextId(requestValueFor(request, context, wrapper.isDependencyTreeDurable()), context);
+  // Nest 8 has no durable providers.
+  const isDurable = (wrapper as Partial<Wrapper>).isDependencyTreeDurable?.() ?? false;
+  reference.registerRequestByContextId(requestValueFor(request, context, isDurable), context);
 
   return reference.resolve(wrapper.token as string, context, { strict: true });
 }

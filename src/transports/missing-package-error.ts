@@ -14,6 +14,14 @@ export class MissingPackageError extends JobsError {
   }
 }
 
+/** For an installed package that lacks a feature. The optional peers have no version range, so npm doesn't reject it. */
+export function outdatedPackageError(packageName: string, minVersion: string, feature: string): MissingPackageError {
+  const error = new MissingPackageError(packageName);
+  const message = `mikro-orm-jobs needs ${packageName} ${minVersion} or later for ${feature}. Upgrade that package.`;
+
+  return Object.assign(error, { stack: error.stack?.replace(error.message, message), message });
+}
+
 /** @throws MissingPackageError if the client isn't installed */
 export async function clientOf<T>(packageName: string, load: () => Promise<T>): Promise<T> {
   try {

@@ -220,21 +220,21 @@ describe.each(cases)('$title', ({ rule, broken, said }) => {
   });
 });
 
-// npm may resolve an optional peer with a range to its newest release. That of `@mikro-orm/migrations` requires the
+// npm enforces a bound even if the application never imports the adapter, so the adapters detect features instead.
+// It may also resolve an optional peer with a range to its newest release. That of `@mikro-orm/migrations` requires the
 // newest MikroORM, which would fail the install beside an older one.
-test('every optional peer dependency but @mikro-orm/migrations has a lower bound, and no upper bound', () => {
+test('every optional peer dependency but @mikro-orm/migrations accepts any version', () => {
   const optional = Object.keys(manifest.peerDependenciesMeta ?? {});
-  const lowerBound = expect.stringMatching(/^>=[\d.]+$/);
 
   expect(Object.fromEntries(optional.map(name => [name, manifest.peerDependencies?.[name]]))).toStrictEqual({
     '@mikro-orm/migrations': undefined,
-    '@nats-io/jetstream': lowerBound,
-    '@nats-io/transport-node': lowerBound,
-    '@nestjs/common': lowerBound,
-    '@nestjs/core': lowerBound,
-    '@opentelemetry/api': lowerBound,
-    amqplib: lowerBound,
-    bullmq: lowerBound,
+    '@nats-io/jetstream': '*',
+    '@nats-io/transport-node': '*',
+    '@nestjs/common': '*',
+    '@nestjs/core': '*',
+    '@opentelemetry/api': '*',
+    amqplib: '*',
+    bullmq: '*',
   });
 });
 

@@ -182,6 +182,7 @@ export const layers: readonly Layer[] = [
       'unit-of-work',
       'transports/message-handler.ts',
       'transports/consumer.ts',
+      'transports/missing-package-error.ts',
       'jobs-options.ts',
       'jobs.ts',
     ],
@@ -189,7 +190,7 @@ export const layers: readonly Layer[] = [
   ),
   room('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
   // The OpenTelemetry integration, another user of the public API.
-  room('opentelemetry', ['index.ts'], ['@mikro-orm/core', '@opentelemetry/api']),
+  room('opentelemetry', ['index.ts', 'transports/missing-package-error.ts'], ['@mikro-orm/core', '@opentelemetry/api']),
   // The CLI: a separate program, which nothing imports.
   room(
     'cli',
