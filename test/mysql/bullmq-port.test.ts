@@ -89,8 +89,10 @@ forEachServer(server => {
   test('the jobs of `afterUpdate` and `afterDelete` commit or roll back with the flush', async () => {
     jobsOfHook = (hook, { id }) => [notify.create(`${hook} ${id}`)];
     const change = async (em: EntityManager, updated: number, deleted: number) => {
+      // Load it first, because MikroORM 6 flushes a pending change before a query.
+      const score = await em.findOneOrFail(Score, deleted);
       await addPoint(em, updated);
-      em.remove(await em.findOneOrFail(Score, deleted));
+      em.remove(score);
       await em.flush();
     };
 
