@@ -272,7 +272,7 @@ select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, j.pr
     (
       select d.parent_id
       from durable_job_dependency d force index (durable_job_dependency_resolve)
-      where d.scope_hash = j.scope_hash and d.parent_id = j.id
+      where d.scope_hash = j.scope_hash and d.parent_id = j.id /* in index order */
       limit 1
     ) is not null
   ) as is_parent
@@ -367,7 +367,7 @@ set statement max_recursive_iterations = 10000000 for */ with recursive lanes as
             )
           )
         )
-        and coalesce(j.revision, 0) is not null
+        and coalesce(j.revision, 0) is not null /* in index order */
       limit 1
     )
   from lanes

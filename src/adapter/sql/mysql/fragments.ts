@@ -10,6 +10,12 @@ import { joined } from '../syntax.ts';
  */
 export const byPrimaryKey = new Raw('force index (primary)');
 
+/**
+ * Stands for the `order by` of a query that relies on the order of its index, because the server would sort the whole
+ * range. `setup` turns Multi-Range Read off for such a statement, whose main `select` must not be in parentheses.
+ */
+export const inIndexOrder = new Raw('/* in index order */');
+
 /** MariaDB also turns a list of 1,000 plain values into a subquery. */
 const maxListLength = 999;
 
@@ -164,10 +170,10 @@ export function withTimeLimit(ms: number, query: Statement): Statement {
  * Gives a query an optimizer hint on MySQL, or a variable on MariaDB; each server ignores the other's comment. The query
  * can't be nested afterwards, and its main `select` must not be in parentheses.
  */
-export function withSetting({ sql: text, params }: Statement, hint: string, variable: string): Statement {
+export function withSetting(query: Statement, hint: string, variable: string): Statement {
   let depth = 0;
   let isHinted = false;
-  const hinted = text.replace(/`[^`]*`|[()]|\bselect\b( \/\*\+)?/g, (token, hasHints?: string) => {
+  const hinted = query.sql.replace(/`[^`]*`|[()]|\bselect\b( \/\*\+)?/g, (token, hasHints?: string) => {
     depth += Number(token === '(') - Number(token === ')');
     if (isHinted || depth > 0 || !token.startsWith('select')) return token;
 
@@ -175,7 +181,7 @@ export function withSetting({ sql: text, params }: Statement, hint: string, vari
     return `select /*+ ${hint}${hasHints ? '' : ' */'}`;
   });
 
-  return withVariable({ sql: hinted, params }, variable);
+  return withVariable({ ...query, sql: hinted }, variable);
 }
 
 /** Sets a variable of MariaDB for one statement. */

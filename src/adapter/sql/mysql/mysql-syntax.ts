@@ -1,7 +1,7 @@
 import { isUniqueViolation } from '../database-errors.ts';
 import { counted, Raw, sql, values, type Run, type Statement, type Value } from '../statement.ts';
 import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
-import { byPrimaryKey, hasKeyOf, jsonTable, slicesBySize } from './fragments.ts';
+import { byPrimaryKey, hasKeyOf, inIndexOrder, jsonTable, slicesBySize } from './fragments.ts';
 
 /** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
 export const mysqlSyntax: Syntax = {
@@ -22,7 +22,7 @@ export const mysqlSyntax: Syntax = {
     return sql`coalesce(${joined(queries, ', ')})`;
   },
   // A correlated query would sort all its rows, although the index is in order.
-  inIndexOrder: () => new Raw(''),
+  inIndexOrder: () => inIndexOrder,
   // MariaDB may turn `exists` into a semi-join that reads all rows of the subquery.
   exists: query => sql`(${query} limit 1) is not null`,
   isFirst: (_, query) => sql`((${query}) is not null)`,

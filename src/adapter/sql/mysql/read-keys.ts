@@ -9,7 +9,7 @@ import { list, Raw, sql, type Row, type Run, type Statement } from '../statement
 import { ofSuspendedHolder } from '../steps.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, jsonTable } from './fragments.ts';
+import { byPrimaryKey, inIndexOrder, jsonTable } from './fragments.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
 /** The job that holds an ordered key: a suspended workflow, or else its oldest that is unfinished or interrupted. */
@@ -38,7 +38,8 @@ const asFirstJob = new Raw(`cast(json_object(
 /** A query for the first job of the key `k` in a state, which relies on the order of the index. */
 export function oldestIn(t: Tables, state: string, value: Raw): Statement {
   return sql`(
-    select ${value} from ${t.job} j force index (durable_job_key_order) where j.state = ${state} and j.limit_key = k.limit_key limit 1
+    select ${value} from ${t.job} j force index (durable_job_key_order) where j.state = ${state} and j.limit_key = k.limit_key
+    ${inIndexOrder} limit 1
   )`;
 }
 
@@ -66,7 +67,7 @@ export function readKeys(
       select j.next_run_at from ${t.job} j force index (durable_job_key_claim)
       where j.state = 'queued' and j.queue = k.queue and j.name = k.name and j.version = k.version and j.priority = k.priority
         and j.limit_key = k.limit_key
-      limit 1
+      ${inIndexOrder} limit 1
     ) as due_at ${joined(withFirst ? firsts : [], '')}
     from ${jsonTable(['n', 'limit_key', 'queue', 'name', 'version', 'priority'], rows)} as k
     left join ${t.limitKey} o ${byPrimaryKey} on o.limit_key = k.limit_key

@@ -4,12 +4,13 @@ import { isPermissionDenied } from '../database-errors.ts';
 import type { DatabaseSetup } from '../dialect.ts';
 import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
 import type { TableDefinition } from '../tables.ts';
-import { withVariable } from './fragments.ts';
+import { inIndexOrder, withSetting, withVariable } from './fragments.ts';
 
 const settings = sql`
   select version() as version, @@sql_mode as sql_mode, @@autocommit as autocommit, 1700000000000000 as big_number,
     if(@@log_bin and @@sql_log_bin, @@binlog_format, null) as binlog_format, hex('é😀') as sent,
-    convert(x'C3A9F09F9880' using utf8mb4) as received, @@character_set_connection as charset
+    convert(x'C3A9F09F9880' using utf8mb4) as received, @@character_set_connection as charset,
+    @@sql_safe_updates as safe_updates
 `;
 
 /** After these times the server closes a connection whose client has stopped, and so frees its locks. */
@@ -28,13 +29,18 @@ export async function setup(run: Run): Promise<DatabaseSetup> {
   ];
   const change = changes.map(([name, value]) => `@durable_job_${name} = @@${name}, @@session.${name} = ${value}`);
   const restore = changes.map(([name]) => `@@session.${name} = @durable_job_${name}, @durable_job_${name} = null`);
+  const rewrites = [
+    withoutMultiRangeRead,
+    ...(Number(row!.safe_updates) === 1 ? [withoutSafeUpdates] : []),
+    ...(snapshotIsolation?.Value === 'ON' ? [withoutSnapshotIsolation] : []),
+  ];
 
   return {
     // Under REPEATABLE READ a write would lock gaps, and the rows that its subqueries read.
     needsTransaction: true,
     hasWaitingCommit: false,
     hasWaitingRead: false,
-    rewrite: snapshotIsolation?.Value === 'ON' ? withoutSnapshotIsolation : undefined,
+    rewrite: statement => rewrites.reduce((rewritten, rewrite) => rewrite(rewritten), statement),
     // Without autocommit, a transaction needs no `begin`.
     sessionTransaction: {
       begin: sql`set ${new Raw(change.join(', '))}, autocommit = 0`,
@@ -42,6 +48,24 @@ export async function setup(run: Run): Promise<DatabaseSetup> {
       disconnect: sql`kill connection_id()`,
     },
   };
+}
+
+/**
+ * Multi-Range Read returns an index range in the order of the primary key, so a skip scan would miss lanes. This doesn't
+ * depend on `optimizer_switch`: a session can change that at any time, and by default MySQL decides by cost.
+ */
+function withoutMultiRangeRead(statement: Statement): Statement {
+  const setting = `optimizer_switch = 'mrr=off'`;
+
+  return statement.sql.includes(inIndexOrder.sql) ? withSetting(statement, `set_var(${setting})`, setting) : statement;
+}
+
+/** `sql_safe_updates` rejects writes that find their rows by a join with `json_table`, although the join uses a key. */
+function withoutSafeUpdates(statement: Statement): Statement {
+  const setting = 'sql_safe_updates = 0';
+  const hinted = statement.sql.replace(/^\s*(update|delete)\b/, `$& /*+ set_var(${setting}) */`);
+
+  return hinted === statement.sql ? statement : withVariable({ ...statement, sql: hinted }, setting);
 }
 
 /**

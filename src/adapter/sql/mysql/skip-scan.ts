@@ -1,6 +1,6 @@
 import { Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, withSetting } from './fragments.ts';
+import { byPrimaryKey, inIndexOrder, withSetting } from './fragments.ts';
 
 /** The primary key of a job as one value, which a scalar subquery can return. */
 export function rowIdOf(job: string): Raw {
@@ -30,7 +30,7 @@ export function firstInRange(
   return sql`(
     select ${value} from ${t.job} l ${byPrimaryKey} straight_join ${t.job} j ${t.syntax.useIndex(index)}
     where ${hasRowId('l', from)} and ${range} and coalesce(j.revision, 0) is not null
-    limit 1
+    ${inIndexOrder} limit 1
   )`;
 }
 
