@@ -14,10 +14,12 @@ import {
   type StateCountFilter,
   type StateCounts,
 } from '../../core/contracts/job-queries.ts';
+import type { DueKey } from '../../core/contracts/limits.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import { jobStates, type JobState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { orphanedJobs } from '../sql/attempts.ts';
-import { countLanes, countLanesBefore, positionOfJob } from '../sql/claims/counts.ts';
+import { countLanes, countLanesBefore, jobsAfterLane, positionOfJob } from '../sql/claims/counts.ts';
 import { awaitedParents } from '../sql/dependencies.ts';
 import { beforeAllLanes, type LaneKey, type SqlDialect } from '../sql/dialect.ts';
 import { hashedKey } from '../sql/job-row.ts';
@@ -38,6 +40,8 @@ import type { StoreDeps } from './store-deps.ts';
 
 /** The maximum number of jobs counted per lane (queue + name + version + priority). */
 const most = 10_000;
+/** How much `sampleDueJobs` reads. */
+const sample = { pages: 20, jobsPerPage: 100 };
 
 /**
  * Queries queued jobs with a skip scan of the index from which executors claim them. The cost grows with the number of
@@ -70,6 +74,27 @@ export class MikroOrmLaneQueries implements LaneQueries {
       return found.length === maxLanes
         ? wholeBacklog(reads, now)
         : backlogOf(await countTogether(reads, found, this.#countAt(now), { most }), now);
+    });
+  }
+
+  /** Each page starts after the last lane of the previous one, so a long lane takes at most one page. */
+  async sampleDueJobs(dueBefore: Micros, late?: AbortSignal): Promise<DueKey[]> {
+    return readTogether(this.#deps.session, async session => {
+      const { read, tables } = abortable(session, late);
+      const rows: Row[] = [];
+      for (let page = 0; page < sample.pages && rows.length === page * sample.jobsPerPage; page++) {
+        const after = page === 0 ? beforeAllLanes : toLaneKey(rows.at(-1)!);
+        rows.push(...(await read(jobsAfterLane(tables, after, sample.jobsPerPage))));
+        await nextTurn();
+      }
+
+      return rows
+        .filter(row => Number(row.next_run_at) < dueBefore)
+        .map(row => {
+          const { queue, name, version } = toLaneKey(row);
+          const key = isRealKey(row.limit_key) ? row.limit_key : null;
+          return { queue, name, version, key, firstDueAt: Number(row.next_run_at) };
+        });
     });
   }
 

@@ -28,9 +28,14 @@ export interface KeyFacts {
 /** How many ordered keys are checked for an interrupted parent, at one statement each. */
 const maxAwaitingKeys = 20;
 
+/** How many keys are read that only the sample of overdue jobs has found. */
+const maxMissedKeys = 100;
+
+/** @param overdue the result of `Store.sampleDueJobs` */
 export async function readKeyFacts(
   { jobs, limits }: Pick<ControlStores, 'jobs' | 'limits'>,
   lanes: readonly Lane[],
+  overdue: readonly DueKey[],
   clock: Clock,
   late?: AbortSignal,
 ): Promise<KeyFacts> {
@@ -39,7 +44,7 @@ export async function readKeyFacts(
   const full = notable.filter(key => key.full !== null).length;
   const paused = notable.filter(key => key.settings.isPaused).length;
   const isMore = notable.length === maxListed;
-  const due = await readDueKeys(reader, lanes);
+  const due = await readDueKeys(reader, lanes, overdue);
   const blockers = [
     ...(await reader.blocked(maxCounted)).map(({ key, first }) => ({ key, scope: first!.scope, id: first!.id })),
     ...(await interruptedParents(jobs, due, late)),
@@ -92,14 +97,32 @@ interface DueLanes {
   readonly keys: ReadonlyArray<{ readonly due: DueKey; readonly reading: KeyReading | null }>;
 }
 
-async function readDueKeys(reader: KeyReader, lanes: readonly Lane[]): Promise<DueLanes> {
+async function readDueKeys(
+  reader: KeyReader,
+  lanes: readonly Lane[],
+  overdue: readonly DueKey[] = [],
+): Promise<DueLanes> {
   const isLimited = (lane: Lane) => lane.due > 0 && reader.limitOf(lane) !== undefined;
-  const all = lanes.some(isLimited) ? await reader.dueKeys() : [];
+  const found = lanes.some(isLimited) ? await reader.dueKeys() : [];
+  const sampled = overdue.filter(job => reader.limitOf(job) !== undefined);
+  const all = [...found, ...missedKeys(found, sampled)];
   const keyed = all.filter(({ key }) => key !== null);
   const readings = await reader.read(keyed.map(each => ({ key: each.key!, definition: each })));
   const unkeyed = all.filter(({ key }) => key === null).map(due => ({ due, reading: null }));
 
   return { lanes, isLimited, keys: [...unkeyed, ...keyed.map((due, index) => ({ due, reading: readings[index]! }))] };
+}
+
+/** The keys that have been due for longer than `found` says, if it has them at all. */
+function missedKeys(found: readonly DueKey[], sampled: readonly DueKey[]): DueKey[] {
+  const earliest = new Map<string, DueKey>();
+  for (const due of [...found, ...sampled]) {
+    const id = JSON.stringify([idOf(due), due.key]);
+    if (due.firstDueAt < (earliest.get(id)?.firstDueAt ?? Infinity)) earliest.set(id, due);
+  }
+
+  const known = new Set(found);
+  return [...earliest.values()].filter(due => !known.has(due)).slice(0, maxMissedKeys);
 }
 
 /** Moves the `firstDueAt` of lanes with a `limit` to the time from which their lag counts. */

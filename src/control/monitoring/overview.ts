@@ -4,6 +4,7 @@ import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
 import type { OutboxBacklog, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
@@ -140,11 +141,16 @@ async function readFacts(
   // Read the clock first, so that a lease that is renewed during the queries doesn't look expired.
   const nowMs = msOf(clock.now());
   const executors = await read(() => jobs.executors({ onlyActive: true }));
-  const { lanes, isMore } = await read(() => jobs.lanes(undefined, late));
+  const { lanes: listed, isMore } = await read(() => jobs.lanes(undefined, late));
+  // The lanes come from the same skip scan as the executors' polls, so a fault that hides jobs from them hides them here.
+  const dueBefore = microsOfMs(Math.max(0, nowMs - stalledAfterMs));
+  const overdue =
+    isMore || executors.length === 0 ? [] : ((await read(() => jobs.sampleDueJobs?.(dueBefore, late))) ?? []);
+  const lanes = withMissedJobs(listed, overdue);
   const settings = await read(() => queues.queueSettings());
   const withoutKeys: KeyFacts = { lagging: lanes, startable: lanes, problems: [] };
   const keys =
-    (await readIfGranted('limitKey', () => readKeyFacts({ jobs, limits: limitKeys }, lanes, clock, late))) ??
+    (await readIfGranted('limitKey', () => readKeyFacts({ jobs, limits: limitKeys }, lanes, overdue, clock, late))) ??
     withoutKeys;
   const { startable } = keys;
   const backlog = isMore ? await read(() => jobs.backlog(late)) : backlogOf(keys.lagging, nowMs);
@@ -174,6 +180,24 @@ async function readFacts(
     stuck,
     deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
   };
+}
+
+/** Adds the jobs that have been due for longer than their lane says, or whose lane isn't listed. */
+function withMissedJobs(lanes: readonly Lane[], overdue: readonly DueKey[]): readonly Lane[] {
+  const idOf = ({ queue, name, version }: LaneName) => JSON.stringify([queue, name, version]);
+  const listed = new Map(lanes.map(lane => [idOf(lane), lane]));
+  const missed = overdue.filter(
+    job => !listed.has(idOf(job)) || dateOf(job.firstDueAt) < listed.get(idOf(job))!.firstDueAt,
+  );
+
+  for (const { key: _, ...job } of missed) {
+    const firstDueAt = dateOf(job.firstDueAt);
+    const lane = listed.get(idOf(job)) ?? { ...job, due: 0, scheduled: 0, hasMoreScheduled: false, firstDueAt };
+    const earliest = firstDueAt < lane.firstDueAt ? firstDueAt : lane.firstDueAt;
+    listed.set(idOf(job), Object.freeze({ ...lane, due: lane.due + 1, hasMoreDue: true, firstDueAt: earliest }));
+  }
+
+  return missed.length === 0 ? lanes : Object.freeze([...listed.values()]);
 }
 
 const deadStates = ['failed', 'interrupted'] as const;

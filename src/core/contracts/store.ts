@@ -8,6 +8,7 @@ import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-actions.ts';
 import type { JobFilter, JobQueries, ListedJob, ListPosition, StateCountFilter, StateCounts } from './job-queries.ts';
+import type { DueKey } from './limits.ts';
 import type { RecurringJob, RecurringStore } from './recurring-store.ts';
 import type { StoresSteps } from './step-store.ts';
 
@@ -20,6 +21,11 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
   list(filter: JobFilter, page: ListRequest): Promise<ListedJob[]>;
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
+  /**
+   * Some of the queued jobs that were due before this time, with the first ones of each lane. It doesn't use the skip scan
+   * that `lanes()` shares with the poll, so it finds jobs that both miss. Absent if the store has no skip scan.
+   */
+  sampleDueJobs?(dueBefore: Micros, late?: AbortSignal): Promise<DueKey[]>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
   /** The job that holds a `dedupe` key and those that await it, oldest first. */

@@ -1,8 +1,8 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import type { LaneKey, LanePosition } from '../dialect.ts';
 import { hasState } from '../conditions.ts';
-import { sql, type Statement } from '../statement.ts';
-import type { RowOf } from '../syntax.ts';
+import { Raw, sql, type Statement } from '../statement.ts';
+import { unionAll, type RowOf } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 
 /**
@@ -26,6 +26,30 @@ export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, li
       ) as counted) as scheduled
     `;
   });
+}
+
+/**
+ * The first queued jobs of the lanes after this one, in the order of `durable_job_claim`. It checks the skip scans, so it
+ * must use none of their techniques: every bound is a constant, and every range has an `order by`.
+ */
+export function jobsAfterLane(t: Tables, lane: LaneKey, limit: number): Statement {
+  const order = ['queue', 'name', 'version', 'priority desc', 'next_run_at'];
+  const ranges = [
+    sql`queue > ${lane.queue}`,
+    sql`queue = ${lane.queue} and name > ${lane.name}`,
+    sql`queue = ${lane.queue} and name = ${lane.name} and version > ${lane.version}`,
+    sql`queue = ${lane.queue} and name = ${lane.name} and version = ${lane.version} and priority < ${lane.priority}`,
+  ].map(
+    (range, equalColumns) => sql`
+      select * from (
+        select queue, name, version, priority, next_run_at, limit_key from ${t.job} ${t.syntax.useIndex('durable_job_claim')}
+        where state = 'queued' and ${range}
+        order by ${new Raw(order.slice(equalColumns).join(', '))} limit ${t.syntax.limit(limit)}
+      ) as part
+    `,
+  );
+
+  return sql`select * from (${unionAll(ranges)}) as parts order by ${new Raw(order.join(', '))} limit ${limit}`;
 }
 
 type LaneRow = RowOf<keyof LaneKey>;
