@@ -126,7 +126,7 @@ function program(flavor: MysqlFlavor, name: string): string {
   try {
     return path.join(condaPrograms('mysql', 'mysql-server=8.4'), name);
   } catch (cause) {
-    throw new Error("MySQL wasn't found. Install MySQL 8.4 or later, or micromamba; the server needn't run.", {
+    throw new Error("MySQL wasn't found. Install MySQL 8.0.28 or later, or micromamba; the server needn't run.", {
       cause,
     });
   }

@@ -89,8 +89,9 @@ export function assertSupported(row: Row): void {
     const fix = 'Remove `bigNumberStrings`, `typeCast`, `rowsAsArray` and `nestTables` from `driverOptions`.';
     refuse('driverOptions', "a driver that doesn't return rows as objects and integers as numbers", fix);
   }
-  if (/mariadb/i.test(String(row.version)) ? isBefore(row, 10, 11) : isBefore(row, 8, 4)) {
-    refuse('version', `the server version ${String(row.version)}`, 'Upgrade to MySQL 8.4 or MariaDB 10.11, or later.');
+  // MySQL 8.0.19 would corrupt jobs: its `json_table` returns a JSON null as the string 'null'.
+  if (/mariadb/i.test(String(row.version)) ? isBefore(row, 10, 11) : isBefore(row, 8, 0, 28)) {
+    refuse('version', `the server version ${String(row.version)}`, 'Upgrade to MySQL 8.0.28 or MariaDB 10.11, or later.');
   }
   if (mode !== undefined) {
     refuse('sql_mode', `\`sql_mode\` ${mode}, which changes the meaning of statements`, 'Remove it.');
@@ -107,9 +108,9 @@ export function assertSupported(row: Row): void {
   }
 }
 
-function isBefore({ version }: Row, major: number, minor: number): boolean {
-  const [foundMajor = 0, foundMinor = 0] = String(version).split('.').map(Number);
-  return foundMajor < major || (foundMajor === major && foundMinor < minor);
+function isBefore({ version }: Row, major: number, minor: number, patch = 0): boolean {
+  const [foundMajor = 0, foundMinor = 0, foundPatch = 0] = (String(version).match(/\d+/g) ?? []).map(Number);
+  return (foundMajor - major || foundMinor - minor || foundPatch - patch) < 0;
 }
 
 const privileges = ['select', 'insert', 'update'];
