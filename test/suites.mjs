@@ -211,7 +211,7 @@ const suites = {
     ...everything,
     testPathIgnorePatterns: [
       ...everything.testPathIgnorePatterns,
-      ...[...rest, 'test/mysql/'].map(place => `<rootDir>/${place}`),
+      ...[...rest, 'test/mysql/', 'test/servers/'].map(place => `<rootDir>/${place}`),
     ],
     testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
   },

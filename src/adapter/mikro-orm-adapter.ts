@@ -94,6 +94,13 @@ export class MikroOrmAdapter<Em extends EntityManager> {
       for (const { patch, problem, remedy } of isClosed(em) ? [] : await missingPatches(em)) {
         logger.warn({ event: 'orm_patch_missing', patch }, `${problem} ${remedy}`);
       }
+      if (!isClosed(em) && (await this.dialect.isGaleraNode?.(this.session.read))) {
+        logger.warn(
+          { event: 'galera_cluster' },
+          'this server is a Galera node, and row locks are not cluster-wide: connect every process to the same node, ' +
+            'or the limits of queues and keys can be exceeded',
+        );
+      }
     },
   };
 

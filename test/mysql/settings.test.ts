@@ -99,9 +99,12 @@ describe('the check of a server', () => {
     charset: 'utf8mb4',
   };
 
-  test.each(['8.0.28', '8.0.39-log', '8.4.2', '9.1.0-commercial', '10.11.6-MariaDB-log', '11.4.2-MariaDB'])('accepts %s', version => {
-    expect(() => assertSupported({ ...fine, version })).not.toThrow();
-  });
+  test.each(['8.0.28', '8.0.39-log', '8.4.2', '9.1.0-commercial', '10.11.6-MariaDB-log', '11.4.2-MariaDB'])(
+    'accepts %s',
+    version => {
+      expect(() => assertSupported({ ...fine, version })).not.toThrow();
+    },
+  );
 
   test.each([
     { version: '5.7.44-log' },

@@ -45,6 +45,7 @@ export const mysqlDialect: SqlDialect = {
   locate: (_, tables) => Promise.resolve(tables),
   describeTables: tables => run => describeTables(run, tables),
   hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
+  isGaleraNode: async run => (await run(sql`show global variables like 'wsrep_on'`))[0]?.Value === 'ON',
   transaction: (run, work) => work(run),
 
   insertJobs,

@@ -91,7 +91,11 @@ export function assertSupported(row: Row): void {
   }
   // MySQL 8.0.19 would corrupt jobs: its `json_table` returns a JSON null as the string 'null'.
   if (/mariadb/i.test(String(row.version)) ? isBefore(row, 10, 11) : isBefore(row, 8, 0, 28)) {
-    refuse('version', `the server version ${String(row.version)}`, 'Upgrade to MySQL 8.0.28 or MariaDB 10.11, or later.');
+    refuse(
+      'version',
+      `the server version ${String(row.version)}`,
+      'Upgrade to MySQL 8.0.28 or MariaDB 10.11, or later.',
+    );
   }
   if (mode !== undefined) {
     refuse('sql_mode', `\`sql_mode\` ${mode}, which changes the meaning of statements`, 'Remove it.');
