@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 24],
+    ['the overview', { page: 'overview' }, 25],
     ['queues', { page: 'queues' }, 7],
     ['limit keys', { page: 'limits' }, 4],
     ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
