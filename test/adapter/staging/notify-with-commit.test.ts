@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { setTimeout as timer } from 'node:timers/promises';
 import pg from 'pg';
@@ -177,7 +177,14 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
 
   const failures: Array<[string, (em: EntityManager) => Promise<unknown>]> = [
     ['a deferred constraint', em => em.execute('insert into once values (1), (1)')],
-    ['an aborted transaction', em => em.execute('select 1 / 0').catch(() => {})],
+    [
+      'an aborted transaction',
+      async em => {
+        const client = await clientOf(em, () => em.execute('select 1 / 0').catch(() => {}));
+        // `pg` reports an error before the server is ready again, and no notification follows a commit that is queued.
+        await until(() => client.readyForQuery);
+      },
+    ],
     [
       'a serialization failure',
       async em => {
@@ -431,6 +438,16 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       return /^commit;?$/i.test((args[0] as { text?: string }).text ?? String(args[0])) ? wrap(this, send) : send();
     };
     cleanUps.push(async () => (prototype.query = query));
+  }
+
+  /** The `pg` client on which `work` sends its first statement. */
+  async function clientOf(em: EntityManager, work: () => Promise<unknown>): Promise<{ readyForQuery: boolean }> {
+    const query = jest.spyOn((await clientPoolOf(em))!.Client.prototype as pg.Client, 'query');
+    await work();
+    const [client] = query.mock.contexts;
+    query.mockRestore();
+
+    return client as { readyForQuery: boolean };
   }
 
   async function failWith(statement: string): Promise<void> {
