@@ -5,7 +5,15 @@ import { Operator } from '../cli/support/operator.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { closeOrm, dbNameOf, forEachDriver, openOrm, postgresUrl } from '../support/orm.ts';
 import { failJob } from './support/failed-job.ts';
-import { awaitLabels, failAfterSteps, fulfil, owner, printLabel, runOwner } from './support/stepped-jobs.ts';
+import {
+  awaitLabels,
+  failAfterSteps,
+  fulfil,
+  owner,
+  printLabel,
+  runOwner,
+  type Fulfilment,
+} from './support/stepped-jobs.ts';
 import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
 
 forEachDriver(driver => {
@@ -248,6 +256,54 @@ forEachDriver(driver => {
         expect(out).toContain('has failed, and is retried at');
         expect(out).not.toContain('sk-12345678');
       }
+    });
+
+    test('warns that redoing a failed step does not undo its compensation', async () => {
+      await runOwner(on.jobs, async job => {
+        await job
+          .step('lines', () => Promise.reject(new Error('sold out')), { maxAttempts: 1 })
+          .catch(() => job.step('charge:refund', () => 1));
+        throw new PermanentError('refunded');
+      });
+
+      for (const output of [await shown(), (await new Operator(on).types('show', owner.id)).out]) {
+        expect(output).toMatch(/compensated .* enqueue a new job/);
+      }
+    });
+
+    test.each<[string, Fulfilment, RegExp]>([
+      [
+        'and the step that failed after it',
+        async job => {
+          await job.waitForBatch('labels', { timeout: '1d' });
+          await job.step('charge', () => Promise.reject(new PermanentError('declined')));
+        },
+        /The step charge failed.*Members of the batch labels have failed/,
+      ],
+      [
+        'although a step and another batch began after it',
+        async job => {
+          await job.transactionalStep('charge', em => job.stageBatch(em, 'labels:none', []));
+          await job.waitForBatch('labels', { timeout: '1d' });
+          await job.waitForBatch('labels:none', { timeout: '1d' });
+          throw new PermanentError('no labels');
+        },
+        /Members of the batch labels have failed/,
+      ],
+    ])('names a batch with failed members %s', async (_, rest, advice) => {
+      const handle: Fulfilment = async job => {
+        const members = [printLabel.create({}, { scope: job.scope })];
+        await job.transactionalStep('lines', em => job.stageBatch(em, 'labels', members));
+        await rest(job);
+      };
+      const handlers = [on.jobs.handler(printLabel, () => Promise.reject(new PermanentError('jammed')))];
+
+      await runOwner(on.jobs, handle);
+      on.clock.advance(1000);
+      await on.jobs.executor({ lease: false, handlers }).runUntilIdle();
+      await runOwner(on.jobs, handle);
+
+      expect(await shown()).toMatch(advice);
     });
 
     test('says why batch members wait, and that failed ones must be retried first', async () => {

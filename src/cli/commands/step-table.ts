@@ -1,4 +1,5 @@
 import {
+  compensationWarning,
   kindText,
   stepDurationMs,
   stepProgressText,
@@ -51,6 +52,7 @@ export function printSteps(
   const caught = steps.findLast(({ status, state }) => status === 'failed' && state === 'done');
   if (caught && owner.state === 'failed') {
     stdout.line(`To redo the step, run: resurrect --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
+    stdout.line(compensationWarning);
   }
   const signal = steps.findLast(({ kind, status }) => kind === 'signal' && status === 'open');
   if (signal && owner.finishedAt === null) {

@@ -73,8 +73,13 @@ export function suspensionNote({ state }: JobSnapshot, attempts: readonly Attemp
 
 /** The batch whose failed members have probably failed the job. Retrying the job counts them again. */
 export function failedBatchOf({ state }: JobSnapshot, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
-  const last = steps.findLast(step => step.state === 'done');
-  return state === 'failed' && last?.counts?.failed ? last : undefined;
+  // A batch starts when its first member is staged, so other steps can start after it and end before it.
+  const done = steps
+    .filter(step => step.state === 'done')
+    .sort((a, b) => a.updatedAt.getTime() - b.updatedAt.getTime());
+  const lastBatches = done.slice(done.findLastIndex(({ kind }) => kind !== 'batch') + 1);
+
+  return state === 'failed' ? lastBatches.find(({ counts }) => counts?.failed) : undefined;
 }
 
 /** A batch member that can't start. Its limit key is left out, because it may hold a secret of the member's payload. */

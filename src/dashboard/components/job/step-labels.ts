@@ -43,3 +43,7 @@ function countsText(counts: BatchCounts): string {
 export function stepDurationMs({ startedAt, endedAt }: TimelineEntry): number | null {
   return endedAt === null ? null : Math.max(0, endedAt.getTime() - startedAt.getTime());
 }
+
+/** Accompanies advice to redo a failed step, which would otherwise ship an order that was refunded. */
+export const compensationWarning =
+  'If the job has compensated for the failure, such as with a refund, enqueue a new job instead: a redo does not undo that.';

@@ -8,7 +8,7 @@ import type { StepRedactor } from '../../redaction/values.ts';
 import { numberText, table } from '../elements.ts';
 import { age, duration, time } from '../time.ts';
 import { jsonOf } from './job-cards.ts';
-import { kindText, stepDurationMs, stepProgressText, stepStateText } from './step-labels.ts';
+import { compensationWarning, kindText, stepDurationMs, stepProgressText, stepStateText } from './step-labels.ts';
 
 /** A job's steps, and the page of them that the URL selects. */
 export interface StepList {
@@ -37,18 +37,19 @@ export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Conten
   const nameOf = ({ name }: TimelineEntry) => html`<span class="id">${untrustedText(redactor.name(name))}</span>`;
   const batch = failedBatchOf(job, all);
 
-  if (batch !== undefined) {
-    return html`<p>Members of the batch ${nameOf(batch)} have failed. Retry those first, and then this job.</p>`;
-  }
   // `waitExplanation()` covers a step with its own attempts, which has a deadline.
   if (failed?.status === 'retrying' && failed.deadline === null) {
     return html`<p>The step ${nameOf(failed)} has failed, and will be retried.</p>`;
   }
   const advice =
     failed?.state === 'done'
-      ? 'The handler has caught that error, so a retry takes the same branch unless you redo the step.'
+      ? `Its error is stored, so a retry takes the same branch unless you redo the step. ${compensationWarning}`
       : 'A retry skips the completed steps, and runs this one again.';
-  return job.state === 'failed' && failed !== undefined && html`<p>The step ${nameOf(failed)} failed. ${advice}</p>`;
+  return [
+    job.state === 'failed' && failed !== undefined && html`<p>The step ${nameOf(failed)} failed. ${advice}</p>`,
+    batch !== undefined &&
+      html`<p>Members of the batch ${nameOf(batch)} have failed. Retry those first, and then this job.</p>`,
+  ];
 }
 
 export function stepsCard(context: Context, job: JobDetails, steps: StepList): Html {
