@@ -107,6 +107,21 @@ forEachStore(world => {
     },
   );
 
+  test('a compensation after `Promise.allSettled()` waits for the retries of every step', async () => {
+    const ran: string[] = [];
+    const saga = async (job: Flow) => {
+      await Promise.allSettled([
+        job.step('a', () => (job.attempt < 4 ? soldOut() : ran.push('a')), { maxAttempts: 4 }),
+        job.step('b', soldOut, { maxAttempts: 1 }),
+      ]);
+      await job.step('c', () => ran.push('c'));
+    };
+
+    await runToEnd(await given(world, saga));
+
+    expect(ran).toEqual(['a', 'c']);
+  });
+
   test('the timeline has the step that failed the job, with its error, start and attempts', async () => {
     const start = world.clock.now() / 1000;
     const slow = (job: Flow) =>
@@ -152,6 +167,12 @@ forEachStore(world => {
       expect(await world.stateOf('j')).toBe('failed');
     },
   );
+
+  test('an invalid name of a batch fails the job at once', async () => {
+    await errorOf(world, job => job.transactionalStep('a', em => job.stageBatch(em, `batch:${'x'.repeat(128)}`, [])));
+
+    expect(await world.jobs.get('j')).toMatchObject({ state: 'failed', failureReason: 'permanent_error' });
+  });
 
   test('`job.maxAttempts` follows the budget that a step has renewed', async () => {
     const seen: number[] = [];

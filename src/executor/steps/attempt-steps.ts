@@ -1,6 +1,5 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
 import type { StepMethods } from '../../core/attempts/step-methods.ts';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { StepEntities } from '../../core/contracts/step-environment.ts';
@@ -8,10 +7,10 @@ import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.t
 import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { withFailedStep } from '../../core/job/step-failures.ts';
-import { checkedStepName, type Checkpoint, type WithSteps } from '../../core/job/steps.ts';
+import type { Checkpoint, WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
 import { PlainSteps } from './plain-steps.ts';
-import { isMismatch, StepHistory } from './step-history.ts';
+import { checkCalledName, isMismatch, StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import { StepRetries } from './step-retries.ts';
 import { noteSuspension, StepSequence, Suspension, type StepCall } from './step-sequence.ts';
@@ -182,7 +181,7 @@ export class AttemptSteps {
 
     return this.#sequence.call<never>(call, () =>
       this.#waitingOnMismatch(async () => {
-        checkName(call.name);
+        checkCalledName(call.name);
         // A transaction may hold the only connection, and a step needs one of its own.
         this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
         const step = await run();
@@ -229,15 +228,6 @@ export class AttemptSteps {
           'use `job.transactionalStep()`',
       );
     }
-  }
-}
-
-/** A suffix comes from the job's data, so a retry would build the same name. */
-function checkName(name: string): void {
-  try {
-    checkedStepName('name', name);
-  } catch (error) {
-    throw Object.assign(error as Error, { cause: new PermanentError('A retry would use the same step name.') });
   }
 }
 

@@ -3,6 +3,7 @@ import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { byteLength } from '../../core/basics/text.ts';
 import { parsePayload } from '../../core/job/payload.ts';
 import {
+  checkedStepName,
   listedName,
   maxSteps,
   maxStepValueBytes,
@@ -158,6 +159,15 @@ export class StepHistory {
 
   #listsSignal(name: string): boolean {
     return Object.hasOwn(this.#definition.signals, listedName(name));
+  }
+}
+
+/** A suffix comes from the job's data, so a retry would build the same name. */
+export function checkCalledName(name: string): void {
+  try {
+    checkedStepName('name', name);
+  } catch (error) {
+    throw Object.assign(error as Error, { cause: new PermanentError('A retry would use the same step name.') });
   }
 }
 

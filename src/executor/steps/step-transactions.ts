@@ -2,12 +2,12 @@ import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
-import { checkedStepName, type Checkpoint } from '../../core/job/steps.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { Refused, type Checkpoints } from './checkpoints.ts';
 import type { PlainSteps } from './plain-steps.ts';
 import { outsideStepError, StagedMembers } from './staged-members.ts';
-import type { StepHistory } from './step-history.ts';
+import { checkCalledName, type StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import type { StepCall, StepSequence, Suspension } from './step-sequence.ts';
 
@@ -94,7 +94,7 @@ export class StepTransactions {
     const { sequence } = this.#parts;
     const open = this.#open?.call === sequence.enclosing ? this.#open : null;
     const stage = async () => {
-      checkedStepName('name', name);
+      checkCalledName(name);
       if (open === null) throw outsideStepError(name);
       const ids = await open.members.stage(em, name, submissions);
       open.idBytes += Buffer.byteLength(JSON.stringify(ids));
