@@ -96,7 +96,8 @@ async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, o
 
 /** Without the definition, only a stored wait shows that the name is right. */
 async function refuseUnawaited({ steps }: ControlStores['jobs'], job: JobKey, name: string): Promise<void> {
-  if ((await steps.history(job, name)).length === 0) {
+  const [step] = await steps.history(job, name);
+  if (step?.kind !== 'signal') {
     const message = `Job ${describeKey(job)} isn't waiting for the signal ${shown(name)}. Its steps show what it waits for.`;
     throw new InvalidOptionError('name', 'be a signal that the job waits for', name, { message });
   }

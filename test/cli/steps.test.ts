@@ -126,6 +126,25 @@ test('show names a caught failure, with a command that redoes a step of any name
   expect(await on.jobs.scope('acme').steps(owner.id)).toMatchObject([{ name: 'lines' }]);
 });
 
+test('cancel-workflow cancels an owner and its members in one scope', async () => {
+  await runOwner(on.jobs, awaitLabels);
+  await runOwner(on.jobs, awaitLabels, 'globex');
+
+  const { out } = await operator.types('cancel-workflow', owner.id, '--scope=acme', '--yes');
+
+  expect(out).toContain('order-1 is cancelled; 3 descendants cancelled');
+  expect(await idsOf('--state', 'cancelled')).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
+});
+
+test('signal refuses the name of a sleep as a usage error', async () => {
+  await runOwner(on.jobs, job => job.sleep('cool-off', '1h'));
+
+  expect(await operator.types('signal', owner.id, 'cool-off')).toMatchObject({
+    code: 2,
+    err: expect.stringContaining("isn't waiting for the signal"),
+  });
+});
+
 test('signal sends JSON to an awaited name, once', async () => {
   await runOwner(on.jobs, async job => void (await job.waitForSignal('approved:a b', { timeout: '1d' })));
   const send = async (...args: string[]) =>
