@@ -32,6 +32,13 @@ test('keys that are full, paused or overridden are listed, and `status` and `sho
   expect(shown).not.toContain('jobs.limits');
 });
 
+test.each([[[]], [['show', 'busy']]])('`--backlog` adds the waiting jobs to `limits` %j', async args => {
+  await startFirst(on, aShopJob(syncShop, 'busy'), aShopJob(syncShop, 'busy', { id: 'second' }));
+
+  expect((await limits(...args, '--backlog')).out).toMatch(/RUNNING +WAITING.*\nbusy +1 of 1 +1 +at concurrency/);
+  expect((await limits(...args)).out).not.toContain('WAITING');
+});
+
 test('`limits set` changes only the limits that it names', async () => {
   await startFirst(on, aShopJob(syncShop, 'a'));
 

@@ -9,11 +9,12 @@ import { rejectExtraArgs, singleArg, type Command, type Invocation } from './com
 import { confirm } from './confirm.ts';
 
 const pageSize = 100;
+const backlogOption = { summary: 'Also counts the waiting jobs of each key, up to 1,000.' };
 
 const list: Command = {
   name: 'limits',
   summary: `Lists the limit keys that are full, paused or overridden, ${pageSize} at a time.`,
-  options: { after: { value: 'KEY', summary: 'Continues the list after this key.' } },
+  options: { after: { value: 'KEY', summary: 'Continues the list after this key.' }, backlog: backlogOption },
   examples: ['limits'],
   isReadOnly: true,
   run: async invocation => {
@@ -23,7 +24,8 @@ const list: Command = {
     );
     const { jobs, values, stdout, isJson, terminal } = invocation;
     const after = values.text('after');
-    const found = await jobs.limits.list({ limit: pageSize + 1, ...(after !== undefined && { after }) });
+    const backlog = values.has('backlog');
+    const found = await jobs.limits.list({ limit: pageSize + 1, backlog, ...(after !== undefined && { after }) });
     const limits = found.slice(0, pageSize);
     const next = found.length > pageSize ? limits.at(-1)!.key : null;
     if (isJson) {
@@ -35,7 +37,7 @@ const list: Command = {
     stdout.line(databaseLabel(invocation), ` · ${count} full, paused or overridden`);
     printLimitKeys(stdout, limits, terminal.now());
     if (next !== null) {
-      stdout.line(styled('dim', `Next page: limits --after=${shellQuote(next)}`));
+      stdout.line(styled('dim', `Next page: limits --after=${shellQuote(next)}${backlog ? ' --backlog' : ''}`));
     }
     return exitCodes.ok;
   },
@@ -45,12 +47,12 @@ const show: Command = {
   name: 'limits show',
   args: 'KEY',
   summary: 'Shows the limits and the running jobs of any limit key.',
-  options: {},
+  options: { backlog: backlogOption },
   examples: ['limits show shopify:42'],
   isReadOnly: true,
   run: async invocation => {
     const { stdout, isJson, terminal } = invocation;
-    const status = await statusOfArg(invocation);
+    const status = await statusOfArg(invocation, invocation.values.has('backlog'));
     if (isJson) {
       stdout.json(status);
     } else {
@@ -114,8 +116,8 @@ function pauseCommand(verb: 'pause' | 'resume', participle: string, summary: str
   };
 }
 
-async function statusOfArg(invocation: Invocation): Promise<LimitKeyStatus> {
-  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')] });
+async function statusOfArg(invocation: Invocation, backlog = false): Promise<LimitKeyStatus> {
+  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')], backlog });
   return status!;
 }
 
@@ -192,6 +194,7 @@ async function changeKey(
 const columns: readonly Column[] = [
   { title: 'LIMIT KEY' },
   { title: 'RUNNING', align: 'right' },
+  { title: 'WAITING', align: 'right' },
   { title: 'RATE', align: 'right' },
   { title: '' },
 ];
@@ -199,18 +202,19 @@ const columns: readonly Column[] = [
 /** Prints a table of limit keys. They are quoted for the shell, so that they can be pasted into a command. */
 function printLimitKeys(stdout: Printer, keys: readonly LimitKeyStatus[], now: number): void {
   stdout.table(
-    columns,
+    columns.filter(({ title }) => title !== 'WAITING' || keys[0]?.backlog !== undefined),
     keys.map(status => rowOf(status, now)),
   );
 }
 
 function rowOf(status: LimitKeyStatus, now: number): readonly Cell[] {
-  const { key, running, limit, isPaused } = status;
+  const { key, running, backlog, limit, isPaused } = status;
   const state = stateOf(status, now);
 
   return [
     shellQuote(key),
     `${formatNumber(running)}${limit.concurrency === null ? '' : ` of ${formatNumber(limit.concurrency)}`}`,
+    ...(backlog === undefined ? [] : [`${formatNumber(backlog.count)}${backlog.isMore ? '+' : ''}`]),
     limit.rate === null ? '' : formatRate(limit.rate),
     isPaused ? styled('yellow', state) : state,
   ];
