@@ -1,7 +1,16 @@
-import { ChangeSetType, helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
+import { ChangeSetType, helper, ReferenceKind, Utils, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
 import { StepError } from '../../core/job/steps.ts';
-import { copyColumns } from '../patches/entity-state.ts';
-import { collectionsOf, isLoaded, isStored, rowKeyOf, snapshotOf, targetsOf } from '../transactions/entity-graph.ts';
+import { copyColumns, forgetItems } from '../patches/entity-state.ts';
+import {
+  collectionsOf,
+  deletedBy,
+  isLoaded,
+  isStored,
+  rowKeyOf,
+  snapshotOf,
+  targetsOf,
+  type Values,
+} from '../transactions/entity-graph.ts';
 import { changedColumns, differences, isChanged } from './pending-changes.ts';
 
 /** The entities that one step or page has loaded or created. */
@@ -30,6 +39,8 @@ export class DetachedEntities {
   readonly #batches = new WeakMap<object, Batch>();
   /** By row: its first and its latest instances, oldest first. */
   readonly #copies = new Map<string, object[]>();
+  /** The version of each entity before its latest flush. Snapshots don't include it. */
+  readonly #versions = new WeakMap<object, unknown>();
   readonly #pinned: Batch[] = [];
   #recent: Batch[] = [];
   #older: Array<WeakRef<Batch>> = [];
@@ -100,11 +111,43 @@ export class DetachedEntities {
     }
   }
 
+  /** Call after a query has loaded an entity. `em.populate()` loads a detached one's lazy properties into a new instance. */
+  loaded(entity: object): void {
+    this.#follow([entity]);
+  }
+
+  /** Call when a flush has computed its changes. */
+  flushing(unitOfWork: UnitOfWork): void {
+    for (const { entity, meta } of unitOfWork.getChangeSets()) {
+      if (meta.versionProperty) this.#versions.set(entity as object, (entity as Values)[meta.versionProperty]);
+    }
+  }
+
   /** Keeps the detached instances current after a flush, because the handler may still read them. */
   flushed(unitOfWork: UnitOfWork): void {
     for (const { entity, type } of unitOfWork.getChangeSets()) {
       if (type === ChangeSetType.CREATE) this.#followInsert(entity as object);
       else this.#follow([entity as object]);
+      this.#followVersion(entity as Values);
+    }
+    this.#followDeletions(deletedBy(unitOfWork));
+  }
+
+  /** The handler's own update must not fail the optimistic lock of a copy, but that of another writer still does. */
+  #followVersion(entity: Values): void {
+    const { versionProperty } = helper(entity).__meta;
+    const former = this.#versions.get(entity);
+    for (const copy of former === undefined ? [] : (this.#copiesOf(entity) as Values[])) {
+      if (Utils.equals(copy[versionProperty], former) && !isChanged(this.#em, copy)) {
+        copy[versionProperty] = entity[versionProperty];
+      }
+    }
+  }
+
+  #followDeletions(deleted: readonly object[]): void {
+    const copies = new Set(deleted.flatMap(entity => this.#copiesOf(entity)));
+    for (const collection of copies.size === 0 ? [] : this.watched.flatMap(collectionsOf)) {
+      forgetItems(collection, item => copies.has(item));
     }
   }
 

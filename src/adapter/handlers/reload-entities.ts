@@ -1,7 +1,7 @@
-import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
+import { helper, ReferenceKind, type Collection, type EntityManager } from '@mikro-orm/core';
 import { slicesOf } from '../../core/basics/slices.ts';
-import { isStored, rowKeyOf, type Values } from '../transactions/entity-graph.ts';
-import { changedIn, removedIn } from './pending-changes.ts';
+import { isStored, rowKeyOf, snapshotOf, type Values } from '../transactions/entity-graph.ts';
+import { changedIn, differences, removedIn } from './pending-changes.ts';
 
 const rowsPerQuery = 500;
 
@@ -21,14 +21,19 @@ export async function reloadEntities(
 
   const pending = new Set([...changedIn(em), ...removedIn(em)]);
   const missing = new Set(entities.filter(entity => !pending.has(entity)));
+  const restores = [...missing].map(entity => keepObjects(em, entity));
   // Reloading a collection also overwrites its items.
   for (const group of groupsOf(pending.size === 0 ? collections.filter(each => !each.isPartial()) : [], relationOf)) {
     await reloadItems(em, group);
-    group.flatMap(collection => collection.getItems(false)).forEach(item => missing.delete(item));
+    group
+      .flatMap(collection => collection.getItems(false))
+      .filter(item => lazyColumnsOf(item).length === 0)
+      .forEach(item => missing.delete(item));
   }
   for (const group of groupsOf([...missing], classOf)) {
     (await reloadRows(em, group)).forEach(entity => missing.delete(entity));
   }
+  restores.forEach(restore => restore());
 
   // MikroORM takes a one-to-one relation that another writer has changed for a change of the application.
   const orphans = em.getUnitOfWork(false).getOrphanRemoveStack();
@@ -71,14 +76,46 @@ export async function wholeCollections(
   return whole;
 }
 
+/**
+ * A refresh replaces JSON values, arrays and dates, which the handler may hold and change later.
+ *
+ * @returns a function that puts back those whose column has not changed
+ */
+function keepObjects(em: EntityManager, entity: object): () => void {
+  const values = entity as Values;
+  const before = { ...snapshotOf(entity) };
+  const objects = helper(entity)
+    .__meta.props.filter(({ kind, object }) => kind === ReferenceKind.SCALAR || object)
+    .filter(({ name, primary }) => !primary && before[name] != null && typeof values[name] === 'object')
+    .map(({ name }) => [name, values[name]] as const);
+
+  return () => {
+    for (const [name, value] of objects) {
+      const after = snapshotOf(entity) ?? {};
+      if (after[name] != null && !differences(em, entity, before, after).includes(name))
+        Reflect.set(entity, name, value);
+    }
+  };
+}
+
+/** The lazy properties that are loaded. A refresh skips them unless they are populated. */
+function lazyColumnsOf(entity: object): string[] {
+  return helper(entity)
+    .__meta.props.filter(({ name, lazy, kind, embedded }) => {
+      return lazy && kind === ReferenceKind.SCALAR && !embedded && snapshotOf(entity)?.[name] !== undefined;
+    })
+    .map(({ name }) => name);
+}
+
 function reloadRows(em: EntityManager, entities: readonly object[]): Promise<object[]> {
   const first = helper(entities[0]!);
   const keys = entities.map(entity =>
     first.__meta.compositePK ? helper(entity).getPrimaryKeys() : helper(entity).getPrimaryKey(),
   );
   const options = { refresh: true, filters: false, cache: false, flushMode: 'commit', schema: first.getSchema() };
+  const populate = [...new Set(entities.flatMap(lazyColumnsOf))];
 
-  return em.find(first.__meta.class as never, keys as never, options as never);
+  return em.find(first.__meta.class as never, keys as never, { ...options, populate } as never);
 }
 
 /** Keeps the order of the remaining items, which may have come from an `orderBy` option. */

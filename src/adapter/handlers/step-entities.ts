@@ -2,7 +2,7 @@ import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventA
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
 import { listedName, StepError } from '../../core/job/steps.ts';
-import { discardChanges, evict, forgetDeleted, unschedule } from '../patches/entity-state.ts';
+import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../patches/entity-state.ts';
 import { HeldConnections } from '../patches/held-connections.ts';
 import {
   collectionsOf,
@@ -27,6 +27,9 @@ const maxDeleted = 10_000;
 
 /** Every flush visits the managed references, so a loop keeps only those of this many steps. */
 const stepsWithReferences = 8;
+
+/** Emptying a collection item by item takes quadratic time, so a larger one is replaced. */
+const maxForgottenItems = 1000;
 
 /** The time from the start of a step until no step is running. Parallel steps share one. */
 interface Period {
@@ -82,6 +85,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     const isInPlainStep = () => this.#period !== null && this.#transaction === null;
     em.getEventManager().registerSubscriber(rawValues);
     em.getEventManager().registerSubscriber({
+      onLoad: ({ em: loading, entity }) => {
+        if (loading === em.getContext(false) && !this.#transaction?.isPage) this.#detached.loaded(entity as object);
+      },
+      onFlush: ({ uow }) => this.#detached.flushing(uow),
       beforeFlush: flush => {
         // Whether MikroORM undoes a deletion depends on what is loaded, and so on whether the attempt was resumed.
         if (this.#deleted.length > 0 && flush.em === em.getContext(false)) {
@@ -436,7 +443,13 @@ function loadedCollectionsOf(em: EntityManager): Array<Collection<object>> {
 /** `add()` on a collection that isn't loaded keeps its items after the flush, and every later flush visits them. */
 function dropAddedItems(entity: object): void {
   for (const collection of collectionsOf(entity)) {
-    if (!collection.isInitialized() && collection.getItems(false).length > 0) {
+    const added = collection.isInitialized() ? 0 : collection.getItems(false).length;
+    if (added === 0) continue;
+
+    // The handler may hold the collection, and no flush would find what it adds to one that was replaced.
+    if (added <= maxForgottenItems) {
+      forgetItems(collection, () => true);
+    } else {
       Collection.create(entity, collection.property.name as never, undefined, false);
     }
   }

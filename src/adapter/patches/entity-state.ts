@@ -4,6 +4,7 @@ import {
   ReferenceKind,
   ScalarReference,
   Utils,
+  type Collection,
   type EntityManager,
   type EntityMetadata,
   type EntityProperty,
@@ -108,13 +109,7 @@ export function unschedule(em: EntityManager, deleted: readonly object[]): void 
 function unlink(em: EntityManager, rowless: ReadonlySet<object>, holders: readonly object[]): void {
   evict(em, rowless);
   const referrers = holders.filter(entity => referencesOf(entity, rowless).length > 0);
-  for (const collection of referrers.flatMap(collectionsOf)) {
-    const wasDirty = collection.isDirty();
-    for (const item of collection.getItems(false)) {
-      if (rowless.has(item)) collection.removeWithoutPropagation(item);
-    }
-    if (!wasDirty && collection.isDirty()) collection.takeSnapshot();
-  }
+  referrers.flatMap(collectionsOf).forEach(collection => forgetItems(collection, item => rowless.has(item)));
 
   // `unsetIdentity()` clears only the references of entities in its own identity map.
   const scratch = em.fork().getUnitOfWork(false);
@@ -127,6 +122,15 @@ function unlink(em: EntityManager, rowless: ReadonlySet<object>, holders: readon
     scratch.register(entity);
     markAsWritten(em, entity);
   }
+}
+
+/** Removes items in memory only: it leaves a clean collection clean, and orphans nothing. */
+export function forgetItems(collection: Collection<object>, isForgotten: (item: object) => boolean): void {
+  const wasDirty = collection.isDirty();
+  for (const item of collection.getItems(false)) {
+    if (isForgotten(item)) collection.removeWithoutPropagation(item);
+  }
+  if (!wasDirty && collection.isDirty()) collection.takeSnapshot();
 }
 
 function referencesOf(entity: object, targets: ReadonlySet<object>): object[] {
