@@ -71,6 +71,19 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     consumers.push(await rabbitmqConsumer(connecting, jobs, { queue, ...options }, handle, holdLimitMs).start());
     return consumers.at(-1)!;
   };
+  /** From RabbitMQ 4.3 on, `basic.nack` doesn't count towards a queue's delivery limit. */
+  const countsRequeues = () =>
+    connection.connection.serverProperties.version.localeCompare('4.3', 'en', { numeric: true }) < 0;
+  /** Closes a channel that holds the first messages, as a crashing consumer does. */
+  const redeliver = async (messages: number, times: number) => {
+    for (let round = 0; round < times; round++) {
+      const holder = await connection.createChannel();
+      let held = 0;
+      await holder.consume(queue, () => void held++);
+      await until(() => held === messages);
+      await holder.close();
+    }
+  };
   const state = () => channel.checkQueue(queue);
   const problems = () => messagingProblemsOf(jobs).current.map(({ code }) => code);
   const snooze = () => {
@@ -318,21 +331,26 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.troubles).toEqual(['message_not_handled']);
   });
 
-  test("requeues a failed message without a key, so that the queue's delivery limit ends its retries", async () => {
+  test('requeues a failed message without a key, until the delivery limit or `maxFailures` ends its retries', async () => {
     const dead = await declare('classic');
     await declare('quorum', { 'x-delivery-limit': 2, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': dead });
+    useJobs({ retry: { base: 10 }, maxFailures: 4 });
     let tries = 0;
     await publish(['broken']);
     await consume(() => Promise.reject(new Error('broken', { cause: tries++ })));
     await until(async () => (await channel.checkQueue(dead)).messageCount === 1);
 
-    expect(tries).toBe(3);
-    expect(log.troubles).toEqual(['message_not_handled']);
+    expect({ tries, troubles: log.troubles }).toEqual(
+      countsRequeues()
+        ? { tries: 3, troubles: ['message_not_handled'] }
+        : { tries: 5, troubles: ['message_not_handled', 'message_rejected'] },
+    );
   });
 
   test('lists a message that a quorum queue is about to discard, and lets the next one of its key pass', async () => {
     await declare('quorum');
     await publish(['a:0', 'a:1']);
+    if (!countsRequeues()) await redeliver(2, 15);
     await consume(id => id === 'a:1' || snooze(), { holdLimitMs: 30 });
     const listed = async () => (await jobs.inbox.list()).messages.map(({ id }) => id);
     await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');

@@ -63,7 +63,11 @@ export class RabbitmqServer {
 
   /** The location of the programs; null if they aren't installed and micromamba isn't available. */
   static find(): string | null {
-    return folderWith('rabbitmq-server', '/usr/lib/rabbitmq/bin');
+    const debian = '/usr/lib/rabbitmq/bin';
+    const folder = folderWith('rabbitmq-server', debian);
+
+    // Debian's script in `/usr/sbin` switches to the user `rabbitmq`, who can't read the temporary folder.
+    return folder === '/usr/sbin' && fs.existsSync(debian) ? debian : folder;
   }
 
   /** @param config lines of `rabbitmq.conf` */
