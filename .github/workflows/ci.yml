@@ -26,19 +26,11 @@ jobs:
           - { node: 22, postgresql: 15 }
           - { node: 24, postgresql: 17 }
           - { node: 24, postgresql: 18 }
-    # As root on Debian, .ci/run installs MariaDB, the brokers and the browser. `--init` reaps the children of killed processes.
+    # As root on Debian, .ci/run installs MariaDB, NATS, Redis and the browser. `--init` reaps the children of killed processes.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --init --shm-size 1g
-    # Debian has MariaDB, but no MySQL.
-    services:
-      mysql:
-        image: mysql:8.4
-        env:
-          MYSQL_ALLOW_EMPTY_PASSWORD: 'yes'
-        options: --tmpfs /var/lib/mysql --health-cmd "mysqladmin ping --host 127.0.0.1" --health-interval 5s --health-retries 30
     env:
-      TEST_MYSQL_URL: mysql://root@mysql:3306
       CI_NODE: ${{ !matrix.pinned && matrix.node || '' }}
       CI_POSTGRESQL: ${{ matrix.postgresql }}
     steps:
@@ -47,6 +39,10 @@ jobs:
           persist-credentials: false
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory '*'
+      # As in development, the tests take MySQL and RabbitMQ from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Install PostgreSQL
         env:
           DEBIAN_FRONTEND: noninteractive

@@ -16,19 +16,15 @@ jobs:
     container:
       image: node:22-bookworm
       options: --init --shm-size 1g
-    services:
-      mysql:
-        image: mysql:8.4
-        env:
-          MYSQL_ALLOW_EMPTY_PASSWORD: 'yes'
-        options: --tmpfs /var/lib/mysql --health-cmd "mysqladmin ping --host 127.0.0.1" --health-interval 5s --health-retries 30
-    env:
-      TEST_MYSQL_URL: mysql://root@mysql:3306
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory '*'
+      # As in development, the tests take MySQL and RabbitMQ from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: node scripts/upgrade-mikro-orm.mjs
       - run: .ci/run
