@@ -1,5 +1,5 @@
 // Runs an example: by default the shop in examples/outbox-handler.
-//   npm run example [-- [dashboard|import|tasks|task-server|test|kill] <its arguments>…]
+//   npm run example [-- [dashboard|import|tasks|task-server|two-databases|test|kill] <its arguments>…]
 import { programOf, runProgram } from './dispatch.mjs';
 
 const [program, args] = programOf(
@@ -8,6 +8,7 @@ const [program, args] = programOf(
     import: 'examples/resumable-import/main.ts',
     tasks: 'examples/task-outbox/main.ts',
     'task-server': 'examples/task-outbox/server.ts',
+    'two-databases': 'examples/two-databases/main.ts',
     test: 'examples/outbox-handler/jobs.test.ts',
     kill: 'scripts/kill-example.mjs',
   },

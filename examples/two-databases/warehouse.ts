@@ -1,0 +1,31 @@
+import { z } from 'zod';
+import { defineJob, type Jobs } from '../../src/index.ts';
+import type { nats } from '../../src/transports/nats/index.ts';
+import { LedgerEntry } from './database.ts';
+
+const fulfil = defineJob({
+  name: 'order.fulfil',
+  schema: z.object({ orderId: z.string() }),
+  steps: ['reserve', 'ship'],
+});
+
+/** Starts the warehouse's consumer and executor, and returns a function that stops them. */
+export async function startWarehouse(jobs: Jobs, broker: ReturnType<typeof nats>): Promise<() => Promise<void>> {
+  const handler = jobs.handler(fulfil, async job => {
+    const { orderId } = job.payload;
+    await job.transactionalStep('reserve', async em => void em.persist(new LedgerEntry(orderId, 'reserved')));
+    await job.transactionalStep('ship', async em => void em.persist(new LedgerEntry(orderId, 'shipped')));
+  });
+
+  // The job commits with the message's receipt, so a redelivery stages no second job.
+  const consumer = await broker.consume(jobs, { stream: 'warehouse', durable: 'warehouse' }, async (unit, message) => {
+    await unit.stage(fulfil.createFromJson(message.content));
+  });
+  const executor = jobs.executor({ handlers: [handler] });
+  await executor.start();
+
+  return async () => {
+    await consumer.stop();
+    await executor.stop();
+  };
+}
