@@ -14,14 +14,6 @@ const otherPackages = `
     export function HealthCheck(): MethodDecorator;
     export class HealthCheckService { check(indicators: Array<() => Promise<object>>): Promise<object> }
   }
-  declare module '@temporalio/client' {
-    export class Connection { static connect(options: { address: string }): Promise<Connection> }
-    export class WorkflowExecutionAlreadyStartedError extends Error {}
-    export class Client {
-      constructor(options: { connection: Connection });
-      readonly workflow: { start(name: string, options: object): Promise<void> };
-    }
-  }
 `;
 
 export interface Compiled {
