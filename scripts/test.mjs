@@ -1,5 +1,5 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix|programs] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix|programs|servers] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
@@ -54,6 +54,7 @@ const suites = {
     await (await import('../test/support/global-teardown.mjs')).default();
   },
   matrix: args => runProgram('test/matrix/main.ts', args),
+  servers: args => runProgram('test/servers/main.ts', args),
 };
 
 const args = process.argv.slice(2);

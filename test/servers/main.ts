@@ -1,0 +1,72 @@
+// Runs the tests that need other servers than the check's: `npm test -- --suite servers [<part of a run's name>…]`.
+import { spawnSync } from 'node:child_process';
+import path from 'node:path';
+import { condaPrograms } from '../../scripts/conda-programs.ts';
+import { debianUnstablePrograms } from './debian-unstable.ts';
+
+interface Run {
+  readonly driver: string;
+  readonly tests: readonly string[];
+  /** Installs the server, and returns the folder with its programs. Without it, the run uses the check's server. */
+  readonly install?: () => string;
+}
+
+const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/plans/plans.test.ts'];
+const ofPostgresql = [...ofStore, 'test/migrations/(shipped|host-created).test.ts'];
+const ofMysql = [...ofStore, 'test/mysql/migration.test.ts'];
+const conda = (spec: string) => () => condaPrograms(spec.replace('=', '-'), spec);
+
+const runs: Record<string, Run> = {
+  'postgresql-13': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=13') },
+  'postgresql-18': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=18') },
+  'mysql-8.0': {
+    driver: 'mysql',
+    tests: [...ofMysql, 'test/mysql/matrix.test.ts'],
+    install: conda('mysql-server=8.0.28'),
+  },
+  'mysql-9': { driver: 'mysql', tests: ofMysql, install: conda('mysql-server=9') },
+  'mariadb-installed': { driver: 'mariadb', tests: ofMysql },
+  'mariadb-newest': { driver: 'mariadb', tests: ofMysql, install: debianUnstablePrograms },
+  'nats-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/nats'], install: debianUnstablePrograms },
+  'rabbitmq-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/rabbitmq'], install: debianUnstablePrograms },
+  galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
+  temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
+  'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
+};
+
+const filters = process.argv.slice(2);
+const unknown = filters.find(filter => !Object.keys(runs).some(name => name.includes(filter)));
+if (unknown !== undefined) {
+  console.error(`No run matches ${JSON.stringify(unknown)}. Use ${Object.keys(runs).join(', ')}.`);
+  process.exit(2);
+}
+
+const results = Object.entries(runs)
+  .filter(([name]) => filters.length === 0 || filters.some(filter => name.includes(filter)))
+  .map(([name, run]) => {
+    console.log(`\n== ${name}`);
+    const start = performance.now();
+    return { name, passed: passes(run), seconds: Math.round((performance.now() - start) / 1000) };
+  });
+
+console.table(results);
+process.exitCode = results.every(({ passed }) => passed) ? 0 : 1;
+
+function passes({ driver, tests, install }: Run): boolean {
+  try {
+    const env = {
+      ...process.env,
+      PATH: [install?.() ?? [], process.env.PATH].flat().join(path.delimiter),
+      DRIVERS: driver,
+      REQUIRE_SERVERS: '1',
+      // These would select another server than the run's.
+      TEST_PG_URL: undefined,
+      TEST_MYSQL_URL: undefined,
+      TEST_MARIADB_URL: undefined,
+    };
+    return spawnSync('npm', ['test', '--silent', '--', ...tests], { env, stdio: 'inherit' }).status === 0;
+  } catch (error) {
+    console.error('The server could not be installed.', error);
+    return false;
+  }
+}
