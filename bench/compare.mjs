@@ -1,7 +1,7 @@
 /*
  * Compares the working tree with an earlier commit.
  *
- *   npm run bench -- compare --against <commit> [--only drain,sqlite,stage,submit] [--rounds 40]
+ *   npm run bench -- compare --against <commit> [--only drain,sqlite,transactional,stage,submit] [--rounds 40]
  *
  * A shared machine's speed drifts within seconds by more than most changes cost. So both builds keep their processes
  * and databases, and take short turns.
@@ -17,6 +17,7 @@ import { startCountingServer, withDatabase } from './rig/with-database.mjs';
 const workloads = {
   drain: draining('postgresql'),
   sqlite: draining('sqlite'),
+  transactional: draining('postgresql', 300, { writes: 'atomically' }),
   stage: enqueueing('stage', 150),
   submit: enqueueing('submit', 500),
 };
@@ -54,14 +55,13 @@ function parseOptions() {
   return { against: values.against, names, rounds };
 }
 
-function draining(database) {
-  const count = 2500;
+function draining(database, count = 2500, options = {}) {
   return {
     shape: { database, hasOwnIds: true },
     warmUps: 2,
     async turn(rig) {
       await rig.add(count);
-      return rig.drain(count, { limitMs: 60_000, isWholeBacklog: true });
+      return rig.drain(count, { limitMs: 60_000, isWholeBacklog: true, ...options });
     },
   };
 }

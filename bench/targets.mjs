@@ -25,7 +25,7 @@ export const mainTargets = [
   target('SQLite, default options', 'sqlite', 'jobs/s', rate, 3, 5),
   target('Default drain on MySQL', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MySQL' }),
   target('Default drain on MariaDB', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MariaDB' }),
-  target('Resident memory in the default drain', 'drain', 'peak memory, MiB', cost, 1.2, 1),
+  target('Resident memory in the default drain', 'drain', 'peak memory, MiB', cost, 1.2, 1, { isCount: true }),
   target('Stage', 'stage', 'jobs/s', rate, 1.2, 1.5),
   target('Submit', 'submit', 'jobs/s', rate, 1.2, 1.5),
   target('Bulk insert', 'bulk', 'jobs/s', rate, 1, 1.5),
