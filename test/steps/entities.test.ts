@@ -101,6 +101,22 @@ forEachDatabase(
         expect([await amount(), world.log.of('unflushed_work')[0]]).toMatchObject([0, { steps: ['a'] }]);
       });
 
+      test.each([
+        ['are reported if it throws, and the handler flushes them', false, 2, ['repeated_changes']],
+        ['are not reported if it throws, and the handler discards them', true, 1, []],
+      ])('%s', async (_, clears, written, troubles) => {
+        await run(async job => {
+          try {
+            await job.step('a', () => add(1)(job.em).then(() => job.attempt === 1 && fail()));
+          } finally {
+            if (clears) job.em.clear();
+            await job.em.flush();
+          }
+        });
+
+        expect([await amount(), world.log.troubles]).toEqual([written, troubles]);
+      });
+
       test('are not written again after its own flush of a `raw()` value', async () => {
         await run(job =>
           job.step('a', async () => {

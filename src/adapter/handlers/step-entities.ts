@@ -70,6 +70,8 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
   #deleted: object[] = [];
+  /** The last plain step that threw with unflushed changes. They stay, because a handler may record a failure that way. */
+  #failedStep: { readonly changed: ReadonlySet<object>; readonly onLateFlush: () => void } | null = null;
   #period: Period | null = null;
   /** The EntityManager of the running transactional step, page or `job.transactional()`. */
   #transaction: { readonly em: Em; readonly isPage: boolean } | null = null;
@@ -99,6 +101,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       afterFlush: ({ em: flushed, uow }) => {
         if (flushed !== em && flushed !== em.getContext(false)) return;
 
+        this.#reportLateFlush(uow);
         unschedule(em, deletedBy(uow));
         this.#deleted = this.#deleted.concat(deletedBy(uow));
         if (!this.#transaction?.isPage) this.#detached.flushed(uow);
@@ -115,12 +118,18 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     });
   }
 
-  async duringStep<T>(name: string, step: () => Promise<T>): Promise<T> {
+  async duringStep<T>(name: string, step: () => Promise<T>, onLateFlush: () => void): Promise<T> {
     return this.#during(name, async period => {
       // Beside a transaction, which has read them already, the query could wait for its connection.
       if (period.running === 1) period.refreshed = this.#refreshAttached(this.#em);
       await period.refreshed;
-      return step();
+      try {
+        return await step();
+      } catch (error) {
+        const changed = new Set(this.#pending().since(period.pending));
+        if (changed.size > 0) this.#failedStep = { changed, onLateFlush };
+        throw error;
+      }
     });
   }
 
@@ -380,6 +389,19 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     if (changed.length > 0) {
       this.#detached.refuseOutdated(changed, entitiesOf(em));
       em.persist(changed);
+    }
+  }
+
+  #reportLateFlush(uow: FlushEventArgs['uow']): void {
+    const failed = this.#failedStep;
+    if (failed === null) {
+      return;
+    }
+
+    const owners = uow.getCollectionUpdates().map(({ owner }) => owner);
+    if ([...uow.getChangeSets().map(({ entity }) => entity), ...owners].some(entity => failed.changed.has(entity))) {
+      this.#failedStep = null;
+      failed.onLateFlush();
     }
   }
 

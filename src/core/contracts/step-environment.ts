@@ -19,8 +19,12 @@ export interface StepEnvironment<Em> {
 
 /** Runs the steps of one attempt on the handler's EntityManager. */
 export interface StepEntities<Em> {
-  /** Runs a `job.step()`, including its checkpoint. */
-  duringStep<T>(name: string, step: () => Promise<T>): Promise<T>;
+  /**
+   * Runs a `job.step()`, including its checkpoint.
+   *
+   * @param onLateFlush called if the step throws, and a later flush writes the changes that it has left
+   */
+  duringStep<T>(name: string, step: () => Promise<T>, onLateFlush: () => void): Promise<T>;
   changes(): StepChanges;
   /** Commits the unflushed changes with `checkpoint`. @returns the error, if a later flush can still write them */
   flush(

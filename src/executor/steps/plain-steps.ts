@@ -39,13 +39,15 @@ export class PlainSteps {
 
     this.#working++;
     let step: Checkpoint | undefined;
+    const runAndStore = async () => {
+      step = await work();
+      this.#working--;
+      await this.#store(step);
+      return step;
+    };
+
     try {
-      return await this.#parts.entities.duringStep(name, async () => {
-        step = await work();
-        this.#working--;
-        await this.#store(step);
-        return step;
-      });
+      return await this.#parts.entities.duringStep(name, runAndStore, () => this.#warnOfLateFlush(name));
     } finally {
       if (step === undefined) {
         this.#working--;
@@ -166,6 +168,14 @@ export class PlainSteps {
     for (const step of steps) {
       if (!(await this.#parts.checkpoints.writeIn(store.steps, step))) throw new Refused(step);
     }
+  }
+
+  #warnOfLateFlush(step: string): void {
+    this.#parts.logger.warn(
+      { event: 'repeated_changes', ...attemptFields(this.#parts.run.attempt), step },
+      'a flush wrote the entity changes of a step that had thrown, so a retry of the step applies them again; ' +
+        'change entities in `job.transactionalStep()`, and record a failure with `job.em.fork()`',
+    );
   }
 
   #warnOfRepeat(steps: readonly Checkpoint[]): void {
