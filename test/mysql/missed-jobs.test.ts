@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/index.ts';
 import { World } from '../executor/support/world.ts';
 import { ManualClock } from '../support/builders.ts';
+import { patienceMs } from '../support/until.ts';
 import { forEachServer } from './staging-world.ts';
 
 // If its statements don't turn Multi-Range Read off, as behind a proxy that strips comments, the poll misses lanes.
@@ -32,11 +33,16 @@ forEachServer(server => {
       ...['b', 'c', 'd'].map(id => reminder.create({}, { id, notBefore })),
       definition.create({}, { id: 'hidden' }),
     ]);
-    await world.executor([cleanup, definition, reminder].map(each => jobs.handler(each, () => {}))).start();
+    const handlers = [cleanup, definition, reminder].map(each => jobs.handler(each, () => {}));
+    // `start()` doesn't wait for a poll, so only this shows that a poll misses the job.
+    await world.executor(handlers).runUntilIdle();
+    await world.executor(handlers).start();
 
     expect((await jobs.admin.lanes()).map(({ name }) => name)).toEqual(['cleanup', 'reminder']);
   };
-  const problems = async (options = {}) => (await world.jobs.health(options)).problems ?? [];
+  // The checks share the only connection with the executor's startup, which can outlast their default timeout.
+  const health = (options = {}) => world.jobs.health({ timeout: patienceMs, ...options });
+  const problems = async (options = {}) => (await health(options)).problems ?? [];
 
   test('health() reports a due job that the poll misses, unless its queue is paused', async () => {
     await hide(receipt);
@@ -44,7 +50,7 @@ forEachServer(server => {
     expect(await problems()).toEqual([]);
 
     clock.advance(2 * minute);
-    expect(await world.jobs.health()).toMatchObject({
+    expect(await health()).toMatchObject({
       status: 'degraded',
       problems: ['queue_stalled'],
       checks: { queues: { behind: [{ queue: 'default', due: 1, lagMs: 6 * minute }] } },
