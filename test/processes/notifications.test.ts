@@ -15,6 +15,8 @@ import { eventually } from './support/wait.ts';
 
 const step = defineJob<{ n: number }>()({ name: 'step' });
 const quiet = { pollInterval: '1h', maintenanceInterval: '1h', renewEvery: '15s' } as const;
+/** The default of both MikroORM versions. */
+const poolSize = 10;
 
 interface Told {
   readonly from: string;
@@ -305,7 +307,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       const em = submitting.em.fork();
       await em.begin();
       await other.stage(em, step.create({ n: 1 }));
-      await heard();
+      await heard([submitting], 1);
       expect(told).toEqual([]);
       await em.rollback();
 
@@ -339,7 +341,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       }
       const tookMs = performance.now() - began;
       await eventually(() => told.length > 0);
-      await heard();
+      await heard([busy]);
       await closeOrm(busy);
 
       expect(told.length).toBeLessThanOrEqual(Math.ceil(tookMs / 4) + 1);
@@ -445,9 +447,11 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
   }
 
   /** Notifications arrive in commit order, so all earlier ones have been received after this one. */
-  async function heard(): Promise<void> {
+  async function heard(senders = [orm, submitting], openTransactions = 0): Promise<void> {
     const mark = `mark-${Math.random()}`;
+    // Timers fire in order, so the senders' shorter ones have passed the collected hints to their pools by then.
     await new Promise(resolve => setTimeout(resolve, 30));
+    await Promise.all(senders.map(sender => drainPool(sender, poolSize - openTransactions)));
     await listener.query('select pg_notify($1, $2)', [channel, JSON.stringify({ from: mark })]);
     await eventually(() => told.some(({ from }) => from === mark));
     told.splice(0, told.length, ...told.filter(({ from }) => from !== mark));
@@ -548,6 +552,13 @@ class Submitter {
     this.#process.stdin!.end();
     await new Promise(resolve => this.#process.once('close', resolve));
   }
+}
+
+/** Takes all available connections at once, and so waits for the statements that are running or waiting for one. */
+async function drainPool({ em }: TestOrm, connections: number): Promise<void> {
+  const forks = Array.from({ length: connections }, () => em.fork());
+  await Promise.all(forks.map(fork => fork.begin()));
+  await Promise.all(forks.map(fork => fork.rollback()));
 }
 
 function urlOf(dbName: string): string {
