@@ -1,6 +1,7 @@
 import { describeKey, InvalidOptionError, shown } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { ListedJob } from '../core/contracts/job-queries.ts';
 import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { checkedStepName, type SignalAnswer } from '../core/job/steps.ts';
@@ -8,9 +9,10 @@ import { timeLimited } from '../core/input/time-limited.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
-import { listPage } from './jobs/job-lists.ts';
 import { checkedSignal, sendSignal, signalValueText } from './steps.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
+
+const membersPerPage = 200;
 
 /** An operator's repairs of a workflow. */
 export interface WorkflowControl {
@@ -76,19 +78,20 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
 async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, options: ActorOption): Promise<number> {
   const { batches } = stores.jobs.steps;
   const owners = new Set(await batches.ownersAmong(scope, [id]));
-  const all = { ...options, limit: 'all', [timeLimited]: true } as const;
+  const all = { ...options, limit: 'all' } as const;
+  const hasTimeout = timeLimited in options;
   let cancelled = 0;
 
   for (const batchOf of owners) {
     cancelled += (await cancelAll(stores, { scope, batchOf }, all)).affected;
 
-    let cursor: string | undefined;
+    let page: ListedJob[] = [];
     do {
-      const page = await listPage(stores.jobs, { scope, batchOf }, { limit: 200, cursor });
-      const started = page.jobs.filter(({ attemptCount }) => attemptCount > 0).map(member => member.id);
+      const after = page.at(-1)?.position ?? null;
+      page = await stores.jobs.list({ scope, batchOf }, { after, limit: membersPerPage, hasTimeout });
+      const started = page.filter(({ job }) => job.attemptCount > 0).map(({ job }) => job.id);
       (await batches.ownersAmong(scope, started)).forEach(owner => owners.add(owner));
-      cursor = page.next ?? undefined;
-    } while (cursor !== undefined);
+    } while (page.length === membersPerPage);
   }
 
   return cancelled;

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { Visitor } from '../dashboard/support/visitor.ts';
 import { latch } from '../executor/support/latch.ts';
 import { untilBlocked } from '../support/lock-waits.ts';
 import { aDay, flow, given, member } from './flow.ts';
@@ -57,4 +58,34 @@ forEachDatabase(
   {},
   [],
   driver => driver !== 'sqlite',
+);
+
+const statements: string[] = [];
+
+forEachDatabase(
+  world => {
+    test('`cancelWorkflow()` sets a statement timeout only in the dashboard', async () => {
+      const setsTimeout = async (cancel: () => Promise<unknown>) => {
+        statements.length = 0;
+        await cancel();
+        return statements.some(text => text.includes('statement_timeout'));
+      };
+      const handler = await given(world, job =>
+        job.transactionalStep('a', em => job.stageBatch(em, 'batch', [member.create(1, { id: 'member' })])),
+      );
+      await world.start([handler]);
+      await world.settled('j');
+      await world.stop();
+      const visitor = new Visitor(world);
+
+      expect(await setsTimeout(() => world.jobs.cancelWorkflow('j'))).toBe(false);
+      expect(await world.stateOf('member')).toBe('cancelled');
+      expect(
+        await setsTimeout(() => visitor.post({ page: 'job', scope: '', id: 'j' }, { action: 'cancel-workflow' })),
+      ).toBe(true);
+    });
+  },
+  { debug: ['query'], colors: false, logger: text => void statements.push(text) },
+  [],
+  driver => driver === 'postgresql',
 );

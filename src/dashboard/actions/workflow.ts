@@ -1,4 +1,5 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
+import { timeLimited } from '../../core/input/time-limited.ts';
 import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
@@ -82,7 +83,8 @@ export const cancelWorkflow: Action = {
   },
   run: async context => {
     const { scope, id } = jobKeyFromUrl(context);
-    const { job, descendants } = await context.authorized.in(scope).cancelWorkflow(id, { actor: context.access.actor });
+    const options = { actor: context.access.actor, [timeLimited]: true };
+    const { job, descendants } = await context.authorized.in(scope).cancelWorkflow(id, options);
 
     return {
       to: { page: 'job', scope, id },

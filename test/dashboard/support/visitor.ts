@@ -16,10 +16,10 @@ export interface Answer {
 
 /** Simulates a browser user, by default with all permissions. */
 export class Visitor {
-  readonly #on: TestJobs;
+  readonly #on: Pick<TestJobs, 'jobs' | 'clock'>;
   readonly #options: Partial<DashboardOptions>;
 
-  constructor(on: TestJobs, options: Partial<DashboardOptions> = {}) {
+  constructor(on: Pick<TestJobs, 'jobs' | 'clock'>, options: Partial<DashboardOptions> = {}) {
     this.#on = on;
     this.#options = options;
   }
