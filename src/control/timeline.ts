@@ -1,14 +1,15 @@
 import { dateOf } from '../core/basics/clock.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import { isFinished } from '../core/job/states.ts';
-import { failedStepOf, failureOf } from '../core/job/step-failures.ts';
+import { failedStepsOf, failureOf } from '../core/job/step-failures.ts';
 import type { StepKind, StepSnapshot, StoredStep } from '../core/job/steps.ts';
 
 /** One step of a job with its outcome, as `jobs.timeline()` returns it. */
 export interface TimelineEntry extends StepSnapshot {
   /**
    * `open`, `sent` and `done` are those of a `StepSnapshot`. `retrying`: the step has failed, and will run again.
-   * `failed`: it has ended its job, or used its own `maxAttempts`; if its `state` is `done`, only `redo` runs it again.
+   * `failed`: it has ended its job or used its own `maxAttempts`, or the handler has gone on without it.
+   * If its `state` is `done`, only `redo` runs it again.
    */
   readonly status: 'open' | 'sent' | 'done' | 'retrying' | 'failed';
   /** When it first began. */
@@ -40,11 +41,9 @@ export function timelineOf(
   const stored = new Map(steps.map(([step]) => [step.name, step]));
   const entries = new Map(steps.map(([step, snapshot]) => [step.name, entryOf(step, snapshot, failing)]));
   const lastEnded = attempts.findLast(({ endedAt }) => endedAt !== null);
+  const failures = attempts.flatMap(attempt => failedStepsOf(attempt.error ?? '').map(failed => ({ attempt, failed })));
 
-  for (const attempt of attempts) {
-    const failed = failedStepOf(attempt.error ?? '');
-    if (failed === null) continue;
-
+  for (const { attempt, failed } of failures) {
     const { name, method, error } = failed;
     const step = stored.get(name);
     const entry = entries.get(name) ?? unstoredEntry(name, kinds.get(method) ?? 'step', dateOf(failed.startedAt));
@@ -60,9 +59,18 @@ export function timelineOf(
     });
   }
 
-  return [...entries.values()]
-    .sort((a, b) => a.startedAt.getTime() - b.startedAt.getTime())
-    .map(entry => Object.freeze(entry));
+  const sorted = [...entries.values()].sort((a, b) => a.startedAt.getTime() - b.startedAt.getTime());
+
+  return sorted.map(entry =>
+    Object.freeze(isSkipped(entry, sorted.at(-1)!, lastEnded) ? { ...entry, status: 'failed', deadline: null } : entry),
+  );
+}
+
+/** Whether, since a step failed, the handler has begun a new step, and a whole attempt has ended without a retry. */
+function isSkipped({ status, endedAt }: TimelineEntry, newest: TimelineEntry, lastEnded?: AttemptSnapshot): boolean {
+  return (
+    status === 'retrying' && lastEnded !== undefined && lastEnded.startedAt > endedAt! && newest.startedAt > endedAt!
+  );
 }
 
 function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | 'retrying'): TimelineEntry {

@@ -1,5 +1,5 @@
 import { describe, expect, jest, test } from '@jest/globals';
-import { failedStepOf, withFailedStep } from '../../src/core/job/step-failures.ts';
+import { failedStepsOf, withFailedSteps } from '../../src/core/job/step-failures.ts';
 import { PermanentError, RetryAfterError, StepFailedError } from '../../src/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { forSeeds } from '../support/property.ts';
@@ -121,6 +121,127 @@ forEachStore(world => {
 
     expect(ran).toEqual(['a', 'c']);
   });
+
+  describe.each(['step', 'transactionalStep'] as const)('the final failure of a parallel `%s`', method => {
+    const failing = (job: Flow, name: 'a' | 'b', maxAttempts = 1) => job[method](name, soldOut, { maxAttempts });
+
+    /** Compensates, and replays once more. @returns the steps whose errors the attempts have caught */
+    async function caughtIn(branches: (job: Flow) => Array<Promise<unknown>>, undo = ignore): Promise<string[]> {
+      const caught: string[] = [];
+      const saga = async (job: Flow) => {
+        try {
+          await Promise.all(branches(job));
+        } catch (error) {
+          if (!(error instanceof StepFailedError)) throw error;
+          caught.push(error.step);
+          await job.step(`c:${error.step}`, undo);
+        }
+        await job.sleep('nap', '1m');
+      };
+
+      await runToEnd(await given(world, saga));
+      expect(await world.stateOf('j')).toBe('succeeded');
+      return caught;
+    }
+
+    test('is the same in every attempt, although a later step fails first', async () => {
+      const b = (job: Flow) => job.step('b', soldOut, { maxAttempts: 1 });
+
+      expect(await caughtIn(job => [failing(job, 'a', 3), b(job)])).toEqual(['a', 'a']);
+    });
+
+    test('is that of the step that began first, even if a replay calls them in another order', async () => {
+      const branches = (job: Flow) =>
+        (job.attempt === 1 ? (['b', 'a'] as const) : (['a', 'b'] as const)).map(name => failing(job, name));
+
+      expect(await caughtIn(branches)).toEqual(['b', 'b']);
+    });
+
+    test.each([{ maxAttempts: 4 }, undefined])('waits for a chain of steps with the options %j', async options => {
+      const ran: string[] = [];
+      const chain = async (job: Flow) => {
+        await job[method]('b:1', async () => (job.attempt === 2 || job.attempt === 3) && soldOut(), options);
+        await job[method]('b:2', async () => (job.attempt < 4 ? soldOut() : ran.push('b')), options);
+      };
+
+      const caught = await caughtIn(
+        job => [failing(job, 'a'), chain(job)],
+        () => void ran.push('undo'),
+      );
+
+      expect([caught, ran]).toEqual([
+        ['a', 'a'],
+        ['b', 'undo'],
+      ]);
+    });
+
+    test('reaches a callback that awaits it, and then the handler', async () => {
+      const caught = await caughtIn(job => {
+        const a = failing(job, 'a');
+        return [a, job[method]('b', async () => await a, { maxAttempts: 2 })];
+      });
+
+      expect(caught).toEqual(['a', 'a']);
+    });
+
+    test('gets new attempts with its siblings if it is not caught, although a branch has gone on', async () => {
+      let isBroken = true;
+      const handler = await given(world, job =>
+        Promise.all([
+          job[method]('a', async () => isBroken && soldOut(), { maxAttempts: 1 }),
+          job.step('c', ignore).then(() => job[method]('b', async () => isBroken && soldOut(), { maxAttempts: 1 })),
+        ]),
+      );
+
+      await runToEnd(handler);
+      isBroken = false;
+      await world.jobs.resurrect('j');
+      await runToEnd(handler);
+
+      expect((await timeline()).sort()).toEqual(['a done 2', 'b done 2', 'c done 1']);
+    });
+
+    test('stays final with its siblings if the compensation fails', async () => {
+      const saga = (job: Flow) =>
+        Promise.all([failing(job, 'a'), failing(job, 'b')]).catch(() => job.step('c', soldOut, { maxAttempts: 1 }));
+
+      await runToEnd(await given(world, saga));
+
+      expect(await world.history('j')).toEqual(['a done', 'b done', 'c open']);
+    });
+  });
+
+  test('the timeline has each parallel failure with its own error, and no step that did not run', async () => {
+    await errorOf(world, job => {
+      let begin = ignore;
+      const hasBegun = new Promise<void>(resolve => (begin = resolve));
+      const a = job.transactionalStep('a', () => hasBegun.then(soldOut));
+      const b = job.step('b', () => (begin(), a.catch(() => fail())));
+      return Promise.all([a, b, job.transactionalStep('c', async () => {})]);
+    });
+
+    expect(await world.jobs.timeline('j')).toMatchObject([
+      { name: 'a', status: 'retrying', attempts: 1, error: expect.stringMatching(/^StockError: sold out/) },
+      { name: 'b', status: 'retrying', attempts: 1, error: 'Error: boom' },
+    ]);
+  });
+
+  test.each([{ maxAttempts: 2 }, undefined])(
+    'a failed step with the options %j is retrying until the handler goes on without it',
+    async options => {
+      const handler = await given(world, async job => {
+        if (job.attempt === 1) await job.step('a', soldOut, options);
+        if (job.attempt === 2) fail();
+        await job.waitForSignal('go', aDay);
+      });
+
+      for (const expected of [['a retrying 1'], ['a retrying 1'], ['a failed 1', 'go open 1']]) {
+        await world.drain(handler);
+        expect(await timeline()).toEqual(expected);
+        world.clock.advance(hour);
+      }
+    },
+  );
 
   test('the timeline has the step that failed the job, with its error, start and attempts', async () => {
     const start = world.clock.now() / 1000;
@@ -260,15 +381,16 @@ forEachStore(world => {
   }
 });
 
-test("an attempt's error gives back the step that was appended to it, and no damaged one throws", async () => {
-  const pieces = ['"', '\\', '\n', '\u2028', ') since ', '    at job.step("x")', 'é', 'a'];
+test("an attempt's error gives back the steps that were appended to it, and no damaged one throws", async () => {
+  const pieces = ['"', '\\', '\n', '\u2028', ') since ', ' threw ', '    at job.step("x")', 'é', 'a'];
 
   await forSeeds(300, random => {
     const text = () => random.array(0, 6, () => random.oneOf(pieces)).join('');
     const step = { name: text(), method: 'step', startedAt: random.integer(0, 2e12) * 1000, error: text() };
-    const stored = withFailedStep(step.error, step);
+    const later = random.array(0, 3, () => ({ ...step, name: text(), error: text().replaceAll('\n', '') }));
+    const stored = withFailedSteps(step.error, step, later);
 
-    expect(failedStepOf(stored)).toEqual(step);
-    expect(() => failedStepOf(random.mutate(stored, pieces))).not.toThrow();
+    expect(failedStepsOf(stored)).toEqual([step, ...later]);
+    expect(() => failedStepsOf(random.mutate(stored, pieces))).not.toThrow();
   });
 });

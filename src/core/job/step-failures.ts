@@ -54,25 +54,54 @@ export interface FailedStep {
   readonly startedAt: Micros;
 }
 
+type StepWithError = FailedStep & { readonly error: string };
+
+const maxFramesBytes = maxErrorBytes / 2;
+const maxSummaryBytes = 300;
+
 /**
- * Appends the step to an attempt's error, as a last stack frame. It gets no row, which version 1.0 would take for a
- * completed step.
+ * Appends the steps to an attempt's error, as its last stack frames. They get no rows, which version 1.0 would take for
+ * completed steps.
+ *
+ * @param later parallel steps that have failed too. As many as fit are kept, each with the first line of its error
  */
-export function withFailedStep(error: string, { name, method, startedAt }: FailedStep): string {
-  const frame = `\n    at job.${method}(${JSON.stringify(name)}) since ${dateOf(startedAt).toISOString()}`;
-  return cutToBytes(error, maxErrorBytes - byteLength(frame)) + frame;
+export function withFailedSteps(error: string, first: FailedStep, later: readonly StepWithError[]): string {
+  let frames = frameOf(first);
+  for (const step of later) {
+    const frame = `${frameOf(step)} threw ${cutToBytes(step.error.split('\n', 1)[0]!, maxSummaryBytes)}`;
+    if (byteLength(frames + frame) > maxFramesBytes) break;
+    frames += frame;
+  }
+
+  return cutToBytes(error, maxErrorBytes - byteLength(frames)) + frames;
 }
 
-/** The inverse of `withFailedStep`; null if the error names no step. */
-export function failedStepOf(error: string): (FailedStep & { readonly error: string }) | null {
-  const start = error.lastIndexOf('\n');
-  const [, method, name, time] = /^\n {4}at job\.(\w+)\((".*")\) since (\S+)$/s.exec(error.slice(start)) ?? [];
+function frameOf({ name, method, startedAt }: FailedStep): string {
+  return `\n    at job.${method}(${JSON.stringify(name)}) since ${dateOf(startedAt).toISOString()}`;
+}
+
+/** The inverse of `withFailedSteps`; empty if the error names no step. */
+export function failedStepsOf(error: string): StepWithError[] {
+  const lines = error.split('\n');
+  const steps: StepWithError[] = [];
+
+  while (lines.length > 1) {
+    const step = parseFrame(lines.pop()!);
+    if (step === null) break;
+
+    steps.unshift({ ...step, error: step.error ?? lines.join('\n') });
+    if (step.error === undefined) return steps;
+  }
+  return [];
+}
+
+function parseFrame(line: string): (FailedStep & { readonly error: string | undefined }) | null {
+  const [, method, name, time, error] =
+    /^ {4}at job\.(\w+)\(("(?:[^"\\]|\\.)*")\) since (\S+)(?: threw (.*))?$/s.exec(line) ?? [];
   const startedAt = Date.parse(time ?? '') * 1000;
 
   try {
-    return startedAt >= 0
-      ? { name: JSON.parse(name!) as string, method: method!, startedAt, error: error.slice(0, start) }
-      : null;
+    return startedAt >= 0 ? { name: JSON.parse(name!) as string, method: method!, startedAt, error } : null;
   } catch {
     // The handler's own text only resembles a frame.
     return null;

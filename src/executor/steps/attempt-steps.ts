@@ -1,12 +1,13 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
 import type { StepMethods } from '../../core/attempts/step-methods.ts';
+import { errorText } from '../../core/basics/error-text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { StepEntities } from '../../core/contracts/step-environment.ts';
 import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
-import { withFailedStep } from '../../core/job/step-failures.ts';
+import { withFailedSteps } from '../../core/job/step-failures.ts';
 import type { Checkpoint, WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
 import { PlainSteps } from './plain-steps.ts';
@@ -102,14 +103,12 @@ export class AttemptSteps {
     this.#sequence.throwUnlessComplete();
   }
 
-  /** Names the step in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
+  /** Names the steps in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
   adjusted(settlement: Settlement): Settlement | ArmedSnooze {
-    const { suspension, failedCall } = this.#sequence;
+    const { suspension, failedCall, laterFailures } = this.#sequence;
     if (failedCall !== undefined && (settlement.outcome === 'failed' || settlement.outcome === 'rescheduled')) {
-      return {
-        ...settlement,
-        error: withFailedStep(settlement.error ?? '', { ...failedCall, name: shownName(failedCall.name) }),
-      };
+      const later = laterFailures.map(([error, call]) => ({ ...withShownName(call), error: errorText(error) }));
+      return { ...settlement, error: withFailedSteps(settlement.error ?? '', withShownName(failedCall), later) };
     }
     if (suspension === null || settlement.outcome !== 'snoozed') {
       return settlement;
@@ -189,11 +188,7 @@ export class AttemptSteps {
           return step;
         }
 
-        const value = step.isFailure ? undefined : this.#valueOf(step);
-        return () => {
-          if (step.isFailure) throw this.#retries!.errorOf(step);
-          return value as never;
-        };
+        return step.isFailure ? this.#retries!.finalFailureOf(step) : { value: this.#valueOf(step) as never };
       }),
     );
   }
@@ -232,8 +227,8 @@ export class AttemptSteps {
 }
 
 /** The name of a failed call may be the reason for its failure. */
-function shownName(name: unknown): string {
-  return typeof name === 'string' ? name.slice(0, 128) : typeof name;
+function withShownName({ name, ...call }: StepCall): StepCall {
+  return { ...call, name: typeof name === 'string' ? name.slice(0, 128) : typeof name };
 }
 
 function ignoreRefusal(error: unknown): void {

@@ -9,8 +9,9 @@ import { attemptFields } from '../../core/events/events.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { failureOf, stepFailedError, type StepFailure } from '../../core/job/step-failures.ts';
-import type { Checkpoint } from '../../core/job/steps.ts';
+import type { Checkpoint, StoredStep } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
+import type { FinalFailure } from './held-failures.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
@@ -33,8 +34,10 @@ const attemptErrors = ['STEP', 'ATTEMPT_ABORTED', 'ATTEMPT_SETTLED'];
 export class StepRetries {
   readonly #parts: AttemptParts;
   readonly #jobPolicy: ResolvedRetryPolicy | false;
-  /** The final failures that the handler has received since it last called a step. */
+  /** The final failures that no step can have compensated for, including those that are held back. */
   readonly #unhandled = new Map<unknown, Checkpoint>();
+  /** Whether the handler has received a failure since it last called a step. */
+  #hasDelivered = false;
 
   constructor(parts: AttemptParts, jobPolicy: ResolvedRetryPolicy | false) {
     this.#parts = parts;
@@ -94,17 +97,22 @@ export class StepRetries {
     return sequence.suspend(new Suspension(deadline ?? run.attempt.scheduledFor, 'interruption'));
   }
 
-  /** Returns the error that the handler receives for a final failure. */
-  errorOf(step: Checkpoint): Error {
+  /** @param step was stored by an earlier attempt, because each failure suspends the job */
+  finalFailureOf(step: Checkpoint): FinalFailure {
     const error = stepFailedError(step);
     this.#unhandled.set(error, step);
+    const deliver = () => {
+      this.#hasDelivered = true;
+      return error;
+    };
 
-    return error;
+    return { name: step.name, createdAt: (step as StoredStep).createdAt, deliver };
   }
 
-  /** The step may be a compensation, after which the failures must stay final. */
+  /** A step that follows a failure may compensate for it and its siblings, so they must all stay final. */
   stepCalled(): void {
-    this.#unhandled.clear();
+    if (this.#hasDelivered) this.#unhandled.clear();
+    this.#hasDelivered = false;
   }
 
   /** If final failures are failing the job, gives their steps new attempts for an operator's retry. */

@@ -6,6 +6,7 @@ import { StepError } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { FailedStep } from '../../core/job/step-failures.ts';
+import { HeldFailures, type FinalFailure } from './held-failures.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 
 /** One call of a step method. */
@@ -27,6 +28,8 @@ export class Suspension {
     this.reason = reason;
   }
 }
+
+type StepOutcome<T> = { readonly value: T } | FinalFailure | Suspension;
 
 /** Tells operators why the job waits. A snooze has no error, so this becomes the attempt's progress message. */
 export function noteSuspension(run: SteppedAttempt, summary: string, error: unknown): void {
@@ -50,7 +53,9 @@ export class StepSequence {
   #failure: { readonly error: unknown } | null = null;
   /** The calls whose callback has awaited a step that suspended the job. */
   readonly #cutShort = new Set<StepCall | undefined>();
-  #failedCall: StepCall | undefined;
+  readonly #heldFailures = new HeldFailures(() => this.#untilIdle());
+  /** By error, because the calls that a failure refuses reject with the same one. */
+  readonly #failedCalls = new Map<unknown, StepCall>();
   #suspension: Suspension | null = null;
   #snooze: SnoozeError | null = null;
   #leaveHandler: () => void = () => {};
@@ -80,6 +85,15 @@ export class StepSequence {
   /** The call that has failed the attempt, or else one that is still running, as in an abandoned handler. */
   get failedCall(): StepCall | undefined {
     return this.#failedCall ?? [...this.#inFlight.keys()][0];
+  }
+
+  /** The calls that have failed after `failedCall`, with errors of their own. */
+  get laterFailures(): Array<[error: unknown, call: StepCall]> {
+    return [...this.#failedCalls].slice(1);
+  }
+
+  get #failedCall(): StepCall | undefined {
+    return this.#failedCalls.values().next().value;
   }
 
   get hasFailed(): boolean {
@@ -138,10 +152,10 @@ export class StepSequence {
   /**
    * Runs a step. The promise never settles if the attempt is suspended, and its rejection counts as handled.
    *
-   * @param step returns a function that gives the call's value. The handler may catch what that function throws
+   * @param step fails the attempt if it throws. The handler may catch a `FinalFailure` that it returns
    */
-  call<T>(call: StepCall, step: () => Promise<(() => T) | Suspension>): Promise<T> {
-    let outcome: Promise<(() => T) | Suspension> | undefined;
+  call<T>(call: StepCall, step: () => Promise<StepOutcome<T>>): Promise<T> {
+    let outcome: Promise<StepOutcome<T>> | undefined;
     const result = this.#admitted(call, () => {
       outcome = enclosingCall.run(call, async () => {
         // The callback must find this call among those in flight.
@@ -150,15 +164,19 @@ export class StepSequence {
       });
       this.#inFlight.set(call, outcome);
 
-      return outcome.then(value => (value instanceof Suspension ? never<T>() : value()));
+      return outcome.then(ended => {
+        if (ended instanceof Suspension) return never<T>();
+        return 'value' in ended ? ended.value : this.#rejectInTurn(ended);
+      });
     });
 
-    // Another step that awaits this one would keep the attempt from ending.
+    // Another step that awaits this one would keep the attempt from ending, and a held failure from being released.
     return new StepPromise(result, () => {
       const { enclosing } = this;
       return (
         enclosing &&
         outcome?.then(value => {
+          if ('deliver' in value) throw value.deliver();
           if (!(value instanceof Suspension)) return result;
           this.#cutShort.add(enclosing);
           throw new CutShort();
@@ -329,11 +347,29 @@ export class StepSequence {
       }
       return value;
     } catch (error) {
-      this.#failedCall ??= call;
+      const isRepeated = this.#failedCalls.has(error) || error === this.#failure?.error;
+      if (this.#failedCalls.size === 0 || !isRepeated) this.#failedCalls.set(error, call);
       throw this.fail(error);
     } finally {
       this.#inFlight.delete(call);
     }
+  }
+
+  /** If a sibling has suspended or failed the attempt, it will run again, so a later attempt delivers the failure. */
+  async #rejectInTurn(failure: FinalFailure): Promise<never> {
+    await this.#heldFailures.hold(failure);
+    if (this.#phase !== 'handling') return never();
+
+    this.throwIfFailed();
+    throw failure.deliver();
+  }
+
+  async #untilIdle(): Promise<void> {
+    do {
+      await Promise.allSettled(this.#inFlight.values());
+      // Lets each branch of the handler call its next step.
+      await nextTurn();
+    } while (this.#inFlight.size > 0);
   }
 
   async #end(): Promise<void> {
