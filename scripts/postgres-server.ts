@@ -1,5 +1,6 @@
 // A local PostgreSQL server for tests, benchmarks and examples. Needs the binaries, not a running service.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
@@ -140,10 +141,16 @@ function installedFromConda(): string {
   }
 }
 
+/** Below the ephemeral range, so that no other socket is given the port before its server starts or restarts. */
 export async function freePort(): Promise<number> {
-  const probe = net.createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const { port } = probe.address() as net.AddressInfo;
+  const port = randomInt(11_000, 32_768);
+  const probe = net.createServer().listen(port, '127.0.0.1');
+  try {
+    await once(probe, 'listening');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return freePort();
+    throw error;
+  }
   probe.close();
   await once(probe, 'close');
 

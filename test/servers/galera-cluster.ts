@@ -22,7 +22,8 @@ export async function startGalera(size: number): Promise<{ urls: string[]; stop(
     for (let index = 0; index < size; index++) {
       const folder = path.join(root, `node${index}`);
       const address = `127.0.0.1:${await freePort()}`;
-      const transfers = `ist.recv_addr=127.0.0.1:${await freePort()};ist.recv_bind=127.0.0.1`;
+      const receiver = `127.0.0.1:${await freePort()}`;
+      const transfers = `ist.recv_addr=${receiver};ist.recv_bind=${receiver}`;
       fs.mkdirSync(folder, { recursive: true });
       // Started by root, the rsync daemon that receives the data runs as `nobody`.
       if (index > 0 && process.getuid?.() === 0) fs.chownSync(folder, 65534, 65534);
