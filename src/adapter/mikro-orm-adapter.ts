@@ -26,10 +26,10 @@ import { SchemaCheck } from './sql/schema-check.ts';
 import type { Session } from './sql/session.ts';
 import { sqlDialectOf } from './sql/sql-dialect-of.ts';
 import type { Tables } from './sql/tables.ts';
+import { CommitWatch } from './staging/commit-watch.ts';
 import {
   addMessage,
   callInTransaction,
-  CommitWatch,
   controlInTransaction,
   listByKeyIn,
   stage,
