@@ -152,7 +152,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
         remote?.isReady ? followCommit(em, transaction, () => remote.followUpFor(lanes)) : undefined,
     );
     this.#callers = { em, parts, commits, events };
-    this.environment = this.#environmentFor('executor.start()');
+    this.environment = this.#handlerEnvironment();
     this.testBench = new MikroOrmTestBench({
       em,
       context,
@@ -245,7 +245,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return this.session.withAcquireTimeout({ ms: this.#options.connectionTimeoutMs, operation });
   }
 
-  #environmentFor(operation: string): MikroOrmHandlerEnvironment<Em> {
+  #handlerEnvironment(): MikroOrmHandlerEnvironment<Em> {
     const { em, parts, commits } = this.#callers;
     const storeIn = (transaction: EntityManager, tables: Tables) => {
       return storeInTransaction(parts, commits, transaction, tables);
@@ -253,7 +253,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
     return new MikroOrmHandlerEnvironment(
       em as Em,
-      this.#sessionWithTimeout(operation),
+      this.#sessionWithTimeout('executor.start()'),
       this.dialect,
       this.#startCheck,
       storeIn,

@@ -27,47 +27,47 @@ const ofBrokers = [
 export const layers: readonly Layer[] = [
   // The job model and its transitions: rules and contracts, without a database.
   // Parsers for what people type, which the CLI and the dashboard share with the options.
-  room('core/input', [], []),
-  room('core/basics', ['core/input'], ['node:crypto', 'node:util']),
-  room('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
-  room('core/messages', ['core/basics'], []),
-  room('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
-  room('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
+  folder('core/input', [], []),
+  folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
+  folder('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
+  folder('core/messages', ['core/basics'], []),
+  folder('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
+  folder('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
-  room('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
+  folder('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
   // The state machine: pure functions whose patches the stores apply.
-  room('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores'], []),
-  room('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
-  room('core/monitoring', ['core/contracts'], []),
-  room('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
-  room('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
+  folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores'], []),
+  folder('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
+  folder('core/monitoring', ['core/contracts'], []),
+  folder('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
+  folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // Instrumentation hooks for spans and metrics, and their no-op defaults.
-  room(
+  folder(
     'core/telemetry',
     ['core/loops', 'core/messages', 'core/job', 'core/contracts', 'core/events', 'core/attempts'],
     [],
   ),
 
   // The admin API.
-  room('control', ['core'], ['node:timers/promises']),
+  folder('control', ['core'], ['node:timers/promises']),
 
   // MikroORM and SQL.
-  room('entities', ['core'], ['@mikro-orm/core']),
-  room('adapter/sql', ['core', 'entities'], ['@mikro-orm/core', 'uuid']),
-  room('adapter/transactions', ['core'], ['@mikro-orm/core']),
-  room('adapter/patches', ['core', 'adapter/sql', 'adapter/transactions'], ['@mikro-orm/core', 'node:async_hooks']),
-  room(
+  folder('entities', ['core'], ['@mikro-orm/core']),
+  folder('adapter/sql', ['core', 'entities'], ['@mikro-orm/core', 'uuid']),
+  folder('adapter/transactions', ['core'], ['@mikro-orm/core']),
+  folder('adapter/patches', ['core', 'adapter/sql', 'adapter/transactions'], ['@mikro-orm/core', 'node:async_hooks']),
+  folder(
     'adapter/connection',
     ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'],
     ['@mikro-orm/core', 'node:async_hooks', 'node:crypto', 'node:timers/promises'],
   ),
-  room(
+  folder(
     'adapter/notifications',
     ['core', 'adapter/sql', 'adapter/patches', 'adapter/connection'],
     ['@mikro-orm/core', 'node:crypto'],
   ),
-  room('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
-  room(
+  folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
+  folder(
     'adapter/staging',
     [
       'core',
@@ -80,7 +80,7 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core'],
   ),
-  room(
+  folder(
     'adapter/handlers',
     ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection', 'adapter/store'],
     ['@mikro-orm/core'],
@@ -88,29 +88,29 @@ export const layers: readonly Layer[] = [
   file('adapter/mikro-orm-adapter.ts', ['core', 'control', 'adapter'], ['type @mikro-orm/core']),
 
   // Never sees an EntityManager: it works on a store and on handlers.
-  room('executor/claims', ['core'], []),
-  room('executor/steps', ['core'], ['node:crypto']),
-  room('executor/attempts', ['core', 'executor/steps'], ['node:util']),
-  room('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
-  room('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
+  folder('executor/claims', ['core'], []),
+  folder('executor/steps', ['core'], ['node:crypto']),
+  folder('executor/attempts', ['core', 'executor/steps'], ['node:util']),
+  folder('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
+  folder('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
   // Sends outgoing messages; it also works on a store.
-  room('relay', ['core'], ['node:timers/promises']),
-  room(
+  folder('relay', ['core'], ['node:timers/promises']),
+  folder(
     'unit-of-work',
     ['core', 'entities', 'adapter/sql', 'adapter/transactions', 'adapter/connection', 'adapter/store'],
     ['@mikro-orm/core', 'node:crypto'],
   ),
 
   // Jobs without a database, assembled by memory-jobs.ts.
-  room('memory/tables', ['core'], []),
-  room('memory/operations', ['core', 'memory/tables'], ['uuid']),
-  room('memory', ['core', 'memory/tables', 'memory/operations'], []),
+  folder('memory/tables', ['core'], []),
+  folder('memory/operations', ['core', 'memory/tables'], ['uuid']),
+  folder('memory', ['core', 'memory/tables', 'memory/operations'], []),
   file('memory/memory-jobs.ts', ['core', 'control', 'executor', 'memory', 'memory/tables'], []),
   file('memory/index.ts', ['memory', 'memory/tables', 'memory/memory-jobs.ts'], []),
 
   // Kits for testing custom stores and application jobs.
-  room('conformance', ['core'], ['node:assert/strict', 'node:util']),
-  room(
+  folder('conformance', ['core'], ['node:assert/strict', 'node:util']),
+  folder(
     'testing',
     ['core', 'control', 'executor/attempts', 'executor/maintenance', 'executor'],
     ['node:crypto', 'node:os'],
@@ -122,7 +122,7 @@ export const layers: readonly Layer[] = [
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lazy-connection.ts', [], []),
   file('transports/source.ts', ['core', 'transports/lazy-connection.ts'], []),
-  room('transports/held', ['core', 'unit-of-work', 'transports/source.ts'], []),
+  folder('transports/held', ['core', 'unit-of-work', 'transports/source.ts'], []),
   file(
     'transports/consumer.ts',
     ['core', 'unit-of-work', 'transports/message-handler.ts', 'transports/source.ts', 'transports/held'],
@@ -133,8 +133,8 @@ export const layers: readonly Layer[] = [
     ['core', 'transports/message-handler.ts', 'transports/consumer.ts'],
     ['type @mikro-orm/core'],
   ),
-  room('transports/rabbitmq', ['core', ...ofBrokers], ['type @mikro-orm/core', 'amqplib']),
-  room(
+  folder('transports/rabbitmq', ['core', ...ofBrokers], ['type @mikro-orm/core', 'amqplib']),
+  folder(
     'transports/nats',
     ['core', ...ofBrokers],
     [
@@ -146,8 +146,8 @@ export const layers: readonly Layer[] = [
       'type node:net',
     ],
   ),
-  room('transports/bullmq', ['core'], ['type bullmq']),
-  room('transports/webhook', ['core'], ['node:crypto']),
+  folder('transports/bullmq', ['core'], ['type bullmq']),
+  folder('transports/webhook', ['core'], ['node:crypto']),
 
   // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
@@ -172,9 +172,9 @@ export const layers: readonly Layer[] = [
     [],
   ),
   // The dashboard uses only the public API, so scripts can read everything that it shows.
-  room('dashboard', ['index.ts', 'core/input'], ['node:crypto', 'node:timers/promises', 'type node:http']),
+  folder('dashboard', ['index.ts', 'core/input'], ['node:crypto', 'node:timers/promises', 'type node:http']),
   // The NestJS integration, a separate subpath.
-  room(
+  folder(
     'nestjs',
     [
       'core',
@@ -188,11 +188,15 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core', '@nestjs/common', '@nestjs/core'],
   ),
-  room('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
+  folder('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
   // The OpenTelemetry integration, another user of the public API.
-  room('opentelemetry', ['index.ts', 'transports/missing-package-error.ts'], ['@mikro-orm/core', '@opentelemetry/api']),
+  folder(
+    'opentelemetry',
+    ['index.ts', 'transports/missing-package-error.ts'],
+    ['@mikro-orm/core', '@opentelemetry/api'],
+  ),
   // The CLI: a separate program, which nothing imports.
-  room(
+  folder(
     'cli',
     ['index.ts', 'core/input', 'dashboard', 'entities', 'adapter/patches'],
     [
@@ -219,7 +223,7 @@ export const layers: readonly Layer[] = [
   },
 ];
 
-function room(name: string, layers: readonly string[], packages: readonly string[]): Layer {
+function folder(name: string, layers: readonly string[], packages: readonly string[]): Layer {
   return { name, path: `src/${name}/`, layers, packages };
 }
 

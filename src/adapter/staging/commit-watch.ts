@@ -121,7 +121,7 @@ export class CommitWatch implements EventSubscriber {
    * be half committed.
    */
   async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
-    // First, because a call that began during this wait must be waited for, too.
+    // Prepare the notification before `pendingCalls`, so that a call that begins meanwhile is waited for, too.
     const [work] = this.#work.get(transaction as DriverTransaction)?.values() ?? [];
     if (work !== undefined && work.lanes !== 'anywhere' && work.lanes.length > 0) {
       await this.#beforeCommit(transaction as DriverTransaction, work.lanes);

@@ -43,7 +43,7 @@ export async function stage(
   const { tables, write } = session.inTransaction(em);
   const root = rootOf(em.getTransactionContext<DriverTransaction>()!);
   const inTurn = <T>(hashes: readonly string[], send: () => Promise<T>) => insertInTurn(tables, root, hashes, send);
-  // Only InnoDB's inserts lock duplicates and index gaps.
+  // A dialect has `readStored` if its inserts lock duplicates and index gaps, as InnoDB's do.
   const target = { dialect, tables, run: write, ...(dialect.readStored !== undefined && { inTurn }) };
   const insert = async () => {
     const results = await insertOrGet(target, submissions, creationClock);

@@ -205,7 +205,7 @@ export class AttemptWriter {
   async #recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]> {
     return inDistinctBatches(attempts, async once => {
       const decisions = await this.#end(once, (job, _, now) => recover(job, how, now));
-      // Notify all executors: jobs of a dead process free capacity under a concurrency limit without a `room`.
+      // Notify all executors: no `room` notification announces the capacity that a dead process's jobs free.
       if (writtenRows(decisions).some(({ state }) => state === 'queued')) {
         this.#deps.hints.send({ kind: 'due' });
       }

@@ -258,7 +258,7 @@ export function chunksOf<I extends Sized>(items: readonly I[]): Generator<I[]> {
   return chunksBy(items, ({ row }) => row.payload.length, maxCharacters);
 }
 
-/** Like `chunksOf`, for jobs that have no row of their own. */
+/** Like `chunksOf`, for jobs that haven't been converted to a `NewJobRow`. */
 export function payloadChunksOf<I extends Sized['row']>(jobs: readonly I[]): Generator<I[]> {
   return chunksBy(jobs, ({ payload }) => payload.length, maxCharacters);
 }
@@ -341,9 +341,7 @@ async function findDuplicates(from: Source, items: readonly Item[]): Promise<voi
   matchUniqueKeys(items, await read(from, holdersOf(items.filter(isPending)), currentRead));
 }
 
-/**
- * Finds repeated submissions before the insert, where that would lock the stored job until the commit.
- */
+/** Finds repeated submissions before the insert, which on InnoDB would lock the stored job until the commit. */
 async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
   const holders = await read(from, holdersOf(items));
   const held = new Set(holders.map(job => job.unique_hash));

@@ -250,7 +250,7 @@ export class DueJobs {
 
     const waits = keyed.waitsOf(request, lanes, now);
     const limitedDueAt = soonest([waits.limitedDueAt ?? null, limits.limitedDueAt ?? null]);
-    // The executor takes a past due time for a locked job, and its backoff would leave a rate's next starts unused.
+    // The executor would mistake a past due time for a locked job and back off, leaving a rate's next starts unused.
     const hasBecomeDue = waits.nextDueAt !== null && waits.nextDueAt > now && waits.nextDueAt <= this.#deps.clock.now();
     return {
       attempts: [],
