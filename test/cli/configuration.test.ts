@@ -2,9 +2,11 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { PostgreSqlDriver } from '@mikro-orm/postgresql';
 import { SqliteDriver } from '@mikro-orm/sqlite';
 import { randomUUID } from 'node:crypto';
+import fs from 'node:fs';
 import path from 'node:path';
 import { rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
 import type { Invocation } from '../../src/cli/commands/command.ts';
+import { findConfiguration } from '../../src/cli/orm/configuration.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { aSubmission } from '../support/builders.ts';
 import {
@@ -34,6 +36,16 @@ test('PGlite is refused before its data directory is opened', async () => {
   await expect(connectWith({ driver: PgliteDriver, dbName: './data' })).rejects.toMatchObject({
     exitCode: 3,
     message: expect.stringMatching(/doesn't support PGlite.*dashboard/s),
+  });
+});
+
+test('an error from loading the configuration loses its colour codes', async () => {
+  const config = path.join(folder, 'coloured.cjs');
+  fs.writeFileSync(config, String.raw`throw new Error('Bad \u001b[36m@mikro-orm/cli\u001b[39m version');`);
+
+  await expect(findConfiguration({ config }, folder)).rejects.toMatchObject({
+    exitCode: 3,
+    message: expect.stringContaining('Bad @mikro-orm/cli version'),
   });
 });
 

@@ -136,6 +136,29 @@ test('cancel-workflow cancels an owner and its members in one scope', async () =
   expect(await idsOf('--state', 'cancelled')).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
 });
 
+test('cancel-workflow names the database before it asks for confirmation', async () => {
+  await runOwner(on.jobs, awaitLabels);
+
+  expect(await operator.types('cancel-workflow', owner.id)).toMatchObject({
+    code: 2,
+    err: expect.stringMatching(/^shop: order-1 and every unfinished job/),
+  });
+});
+
+test.each(['show', 'cancel-workflow'])('%s says that an ID is empty', async command => {
+  expect(await operator.types(command, ' ')).toMatchObject({ code: 1, err: '✗ The job ID is empty.\n' });
+});
+
+test.each([
+  ['approved', '\ufeff approved '],
+  ['approved:a ', ' approved:a '],
+] as const)('signal finds %j despite whitespace outside its suffix', async (name, typed) => {
+  await runOwner(on.jobs, async job => void (await job.waitForSignal(name, { timeout: '1d' })));
+
+  expect((await operator.types('signal', owner.id, typed, '1')).code).toBe(0);
+  expect(await on.jobs.scope('acme').steps(owner.id, { payload: true })).toMatchObject([{ name, valueText: '1' }]);
+});
+
 test('signal refuses the name of a sleep as a usage error', async () => {
   await runOwner(on.jobs, job => job.sleep('cool-off', '1h'));
 

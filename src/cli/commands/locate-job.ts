@@ -23,6 +23,9 @@ export async function locateJob(jobs: Jobs, id: string, scope: string | undefine
 
 /** @throws CliError if the job doesn't exist */
 export async function requireJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot> {
+  if (id.trim() === '') {
+    throw new CliError('NOT_FOUND', exitCodes.problemFound, 'The job ID is empty.');
+  }
   const job = await locateJob(jobs, id, scope);
   if (job === null) {
     throw new CliError(

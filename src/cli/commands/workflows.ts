@@ -1,7 +1,7 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { exitCodes, usageError } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
-import { formatCount } from '../output/format.ts';
+import { databaseLabel, formatCount } from '../output/format.ts';
 import { styled } from '../output/span.ts';
 import { changeByIds } from './change-jobs.ts';
 import { rejectExtraArgs, singleArg, type Command } from './command.ts';
@@ -16,10 +16,12 @@ const signal: Command = {
   examples: ['signal order-77:review approved true'],
   isReadOnly: false,
   run: async invocation => {
-    const [id, name, json = '', ...others] = invocation.args;
-    if (id === undefined || name === undefined) {
+    const [id, typedName, json = '', ...others] = invocation.args;
+    if (id === undefined || typedName === undefined) {
       throw usageError(`Specify a job ID and a signal, for example: ${signal.examples[0]}`);
     }
+    // Only a suffix can contain whitespace.
+    const name = typedName.includes(':') ? typedName.trimStart() : typedName.trim();
     rejectExtraArgs({ args: others }, 'Put the JSON in quotes.');
     const value = parseSignalValue(json);
     if (value === undefined) {
@@ -51,7 +53,10 @@ const cancelWorkflow: Command = {
   run: async invocation => {
     const { jobs, values, terminal, stdout, isJson } = invocation;
     const { scope, id } = await requireJob(jobs, singleArg(invocation, 'job ID'), values.text('scope'));
-    invocation.stderr.line(`This cancels ${id} and every unfinished job in its batches, at any depth.`);
+    invocation.stderr.line(
+      databaseLabel(invocation),
+      `: ${id} and every unfinished job in its batches, at any depth, would be cancelled.`,
+    );
     await confirm(invocation, 'many');
 
     const { job, descendants } = await jobs.scope(scope).cancelWorkflow(id, { actor: terminal.actor });

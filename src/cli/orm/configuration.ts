@@ -3,6 +3,7 @@ import path from 'node:path';
 import { MikroORM, type Configuration, type Options } from '@mikro-orm/core';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
+import { stripVTControlCharacters } from 'node:util';
 import { jobEntities } from '../../index.ts';
 import { CliError, exitCodes } from '../cli-error.ts';
 
@@ -38,7 +39,8 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
     if (error instanceof CliError) {
       throw error;
     }
-    const message = error instanceof Error ? error.message : String(error);
+    // MikroORM colours some messages, and the output would show the escape sequences as text.
+    const message = stripVTControlCharacters(error instanceof Error ? error.message : String(error));
     throw noConfiguration(`Failed to load the MikroORM configuration: ${message}`, error);
   }
 }
