@@ -120,6 +120,24 @@ forEachDriver(driver => {
     });
   }
 
+  test.each([
+    ['@CreateRequestContext() around steps is reported once', CreateRequestContext, 1],
+    ['@EnsureRequestContext() around steps is not reported', EnsureRequestContext, 0],
+  ])('%s', async (_, decorator, count) => {
+    const handler = jobs.handler(flow, async job => {
+      const value = async () => {
+        await job.step('step:1', () => {});
+        await job.transactionalStep('step:2', async () => {});
+      };
+      const service = { em: host.orm.em, handle: decorator()({}, 'handle', { value })!.value! };
+      await service.handle();
+    });
+    await jobs.submit(flow.create({}));
+    await testJobs(jobs).drain({ handlers: [handler] });
+
+    expect(logged).toEqual(Array(count).fill({ event: warning.event, message: warning.message, step: 'step:1' }));
+  });
+
   test("it is not reported in a plain step, in the application's transaction, or after the commit", async () => {
     const committed = gate();
     let late: Promise<unknown> | undefined;

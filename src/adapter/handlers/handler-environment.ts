@@ -134,7 +134,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   stepEntities(lazy: LazyEm<Em>): StepEntities<Em> {
     (lazy as HandlerForks<Em>).hasOwnEvents = true;
 
-    return new MikroOrmStepEntities(lazy.em, (from, { work, checkpoint, signal }) => {
+    return new MikroOrmStepEntities(lazy.em, this.#logger, (from, { work, checkpoint, signal }) => {
       return this.#transaction(from, work, checkpoint, signal);
     });
   }

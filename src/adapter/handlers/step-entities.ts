@@ -1,5 +1,6 @@
 import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventArgs } from '@mikro-orm/core';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
 import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
 import { listedName, StepError } from '../../core/job/steps.ts';
 import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../patches/entity-state.ts';
@@ -57,6 +58,7 @@ interface Period {
  */
 export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntities<Em> {
   readonly #em: Em;
+  readonly #logger: Logger;
   readonly #transact: Transact<Em>;
   readonly #detached: DetachedEntities;
   readonly #connections: HeldConnections;
@@ -69,6 +71,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   readonly #references: object[][] = [];
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
+  #hasWarnedOfContext = false;
   #deleted: object[] = [];
   /** The last plain step that threw with unflushed changes. They stay, because a handler may record a failure that way. */
   #failedStep: { readonly changed: ReadonlySet<object>; readonly onLateFlush: () => void } | null = null;
@@ -77,8 +80,9 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   #transaction: { readonly em: Em; readonly isPage: boolean } | null = null;
 
   /** @param em the handler's, with an event manager of its own */
-  constructor(em: Em, transact: Transact<Em>) {
+  constructor(em: Em, logger: Logger, transact: Transact<Em>) {
     this.#em = em;
+    this.#logger = logger;
     this.#transact = transact;
     this.#connections = new HeldConnections(em);
     this.#detached = new DetachedEntities(em);
@@ -260,6 +264,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   }
 
   async #during<T>(name: string, step: (period: Period) => Promise<T>): Promise<T> {
+    this.#warnOfOtherContext(name);
     const period = (this.#period ??= this.#beginPeriod(name));
     period.running++;
     const result = await step(period).finally(() => {
@@ -276,6 +281,18 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       this.#hasAttachedCollections = true;
     }
     return result;
+  }
+
+  /** In another request context, `job.em` resolves to that context's EntityManager, whose entities aren't tracked. */
+  #warnOfOtherContext(step: string): void {
+    if (!this.#hasWarnedOfContext && this.#em.getContext(false) !== this.#em) {
+      this.#hasWarnedOfContext = true;
+      this.#logger.warn(
+        { event: 'context_outside_transaction', step },
+        'a step was called inside `@CreateRequestContext()` or `RequestContext.create()`, so it can read outdated ' +
+          'entities, and a retry can lose its changes; use `@EnsureRequestContext()`, or remove the decorator',
+      );
+    }
   }
 
   #beginPeriod(step: string): Period {
