@@ -129,6 +129,19 @@ forEachDatabase(
         expect([(await fork().findOneOrFail(Cart, 1)).amount, await fork().count(Line)]).toEqual([1, 2]);
       });
 
+      test('leaves the collections of a later step that deletes it', async () => {
+        await run(async job => {
+          const line = await held(job, em => em.findOneOrFail(Line, 1));
+          await job.transactionalStep('b', async em => {
+            const cart = await em.findOneOrFail(Cart, 1, { populate: ['lines'] });
+            await em.remove(line).flush();
+            cart.amount = cart.lines.length;
+          });
+        });
+
+        expect([(await fork().findOneOrFail(Cart, 1)).amount, await fork().count(Line)]).toEqual([1, 2]);
+      });
+
       test.each([
         ['passes its optimistic lock after an update by a later step', 1, undefined],
         ['fails its optimistic lock after an update by another writer', 2, 'OptimisticLockError'],

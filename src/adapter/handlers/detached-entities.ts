@@ -131,6 +131,7 @@ export class DetachedEntities {
       this.#followVersion(entity as Values);
     }
     this.#followDeletions(deletedBy(unitOfWork));
+    this.#forgetManagedInstances(unitOfWork);
   }
 
   /** The handler's own update must not fail the optimistic lock of a copy, but that of another writer still does. */
@@ -148,6 +149,26 @@ export class DetachedEntities {
     const copies = new Set(deleted.flatMap(entity => this.#copiesOf(entity)));
     for (const collection of copies.size === 0 ? [] : this.watched.flatMap(collectionsOf)) {
       forgetItems(collection, item => copies.has(item));
+    }
+  }
+
+  /** When a detached entity is deleted, MikroORM leaves the row's managed instance in its collections. */
+  #forgetManagedInstances(unitOfWork: UnitOfWork): void {
+    const rows = new Set(
+      deletedBy(unitOfWork)
+        .filter(entity => this.#batches.has(entity))
+        .map(rowKeyOf),
+    );
+    if (rows.size === 0) {
+      return;
+    }
+
+    // The same flush may have inserted another row with that key.
+    for (const { entity, type } of unitOfWork.getChangeSets()) {
+      if (type === ChangeSetType.CREATE) rows.delete(rowKeyOf(entity as object));
+    }
+    for (const collection of unitOfWork.getIdentityMap().values().flatMap(collectionsOf)) {
+      forgetItems(collection, item => isStored(item) && rows.has(rowKeyOf(item)));
     }
   }
 
