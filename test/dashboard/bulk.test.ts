@@ -148,7 +148,9 @@ forEachDriver(driver => {
       on.clock.advance(1000);
 
       expect(textOf((await visitor.get({ ...address, scope: '' })).text)).toContain('Retry 2 jobs?');
-      expect(textOf((await visitor.get({ ...address, scope: '', unscoped: 'yes' })).text)).toContain('Retry 1 job?');
+      expect(textOf((await visitor.get({ ...address, scope: '', unscoped: 'yes' })).text)).toMatch(
+        /Retry 1 job\?.* · Scope \(none\)/,
+      );
     });
 
     test('continue past the first thousand', async () => {

@@ -43,6 +43,16 @@ forEachDriver(driver => {
       expect(text).not.toContain('Run now');
     });
 
+    test('shows no deadline for the wait of a cancelled job', async () => {
+      await runOwner(on.jobs, awaitLabels);
+      await acme().cancelWorkflow(owner.id);
+
+      const text = await shown();
+
+      expect(text).toContain('labels batch waiting');
+      expect(text).not.toContain('deadline');
+    });
+
     test('tells a sleep, an awaited signal, an unread one and a timeout apart', async () => {
       const run = () =>
         runOwner(on.jobs, async job => {

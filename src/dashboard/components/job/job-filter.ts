@@ -27,7 +27,7 @@ const filterFields = listFields.filter(name => name !== 'view');
 const labels: Readonly<Record<ListField, string>> = {
   view: 'View',
   scope: 'Scope',
-  unscoped: 'Without a scope',
+  unscoped: 'Scope',
   queue: 'Queue',
   name: 'Definition',
   reason: 'Reason',
@@ -51,6 +51,9 @@ export function filterText(query: URLSearchParams, { view, scope }: JobList): Ht
 
 function valueOf(query: URLSearchParams, name: ListField): string {
   const value = query.get(name)!;
+  if (name === 'unscoped' && value === 'yes') {
+    return '(none)';
+  }
   return name === 'group' ? 'same error' : name === 'within' ? (periods[value]?.label ?? value) : value;
 }
 

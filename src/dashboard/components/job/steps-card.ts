@@ -63,7 +63,7 @@ export function stepsCard(context: Context, job: JobDetails, steps: StepList): H
       rows: shown,
       columns: [
         { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(redactor.name(step.name))}</span> <span class="sub">${kindText(step)}</span>` },
-        { label: 'State', kind: 'small', cell: step => stateOf(step, now) },
+        { label: 'State', kind: 'small', cell: step => stateOf(job, step, now) },
         { label: 'Started', kind: 'small', cell: step => timesOf(step) },
         { label: 'Result', kind: 'wide', cell: step => [errorOf(step, redactor), progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
       ],
@@ -81,13 +81,15 @@ const markers: Readonly<Record<string, string>> = {
   'timed out': 'interrupted',
 };
 
-function stateOf(step: TimelineEntry, now: Date): Html {
+function stateOf(job: JobDetails, step: TimelineEntry, now: Date): Html {
   const { state, deadline } = step;
   const text = stepStateText(step);
   const marker = markers[text] ?? 'awaiting';
+  // A finished job keeps its open steps, but nothing happens at their deadlines.
+  const isPending = state === 'open' && job.finishedAt === null;
 
   return html`<span class="state ${marker}">${text}</span>
-    ${state === 'open' && deadline !== null && html`<span class="sub">${step.status === 'retrying' ? 'next attempt' : 'deadline'} ${age(deadline, now)}</span>`}`;
+    ${isPending && deadline !== null && html`<span class="sub">${step.status === 'retrying' ? 'next attempt' : 'deadline'} ${age(deadline, now)}</span>`}`;
 }
 
 function timesOf(step: TimelineEntry): Html {
