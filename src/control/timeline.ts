@@ -46,6 +46,9 @@ export function timelineOf(
   for (const { attempt, failed } of failures) {
     const { name, method, error } = failed;
     const step = stored.get(name);
+    // The call was refused, for example because the handler used the name twice.
+    if (step?.state === 'done' && step.updatedAt < failed.startedAt) continue;
+
     const entry = entries.get(name) ?? unstoredEntry(name, kinds.get(method) ?? 'step', dateOf(failed.startedAt));
     const hasMovedOn =
       step !== undefined &&
@@ -60,9 +63,11 @@ export function timelineOf(
   }
 
   const sorted = [...entries.values()].sort((a, b) => a.startedAt.getTime() - b.startedAt.getTime());
+  // An unread signal was stored by its sender, and not by the handler.
+  const newest = sorted.findLast(({ status }) => status !== 'sent');
 
   return sorted.map(entry =>
-    Object.freeze(isSkipped(entry, sorted.at(-1)!, lastEnded) ? { ...entry, status: 'failed', deadline: null } : entry),
+    Object.freeze(isSkipped(entry, newest!, lastEnded) ? { ...entry, status: 'failed', deadline: null } : entry),
   );
 }
 

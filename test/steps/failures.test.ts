@@ -3,7 +3,7 @@ import { failedStepsOf, withFailedSteps } from '../../src/core/job/step-failures
 import { PermanentError, RetryAfterError, StepFailedError } from '../../src/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { forSeeds } from '../support/property.ts';
-import { aDay, errorOf, fail, given, hour, ignore, member, type Flow } from './flow.ts';
+import { aDay, errorOf, fail, flow, given, hour, ignore, member, type Flow } from './flow.ts';
 import { forEachStore } from './support.ts';
 
 forEachStore(world => {
@@ -242,6 +242,31 @@ forEachStore(world => {
       }
     },
   );
+
+  test('a failed step is still retrying after an early signal and an attempt that ends before it', async () => {
+    const handler = await given(world, job =>
+      job.attempt === 1 ? job.step('a', soldOut, { maxAttempts: 2 }) : fail(),
+    );
+
+    await world.drain(handler);
+    world.clock.advance(hour);
+    await world.jobs.signal(flow, 'j', 'go', null);
+    await world.drain(handler);
+
+    expect(await timeline()).toEqual(['a retrying 1', 'go sent 0']);
+  });
+
+  test('the timeline does not count the refused calls of a completed step as its attempts', async () => {
+    const usedTwice = async (job: Flow) => {
+      await job.step('a', ignore);
+      world.clock.advance(1000);
+      await job.step('a', ignore);
+    };
+
+    await runToEnd(await given(world, usedTwice, { maxAttempts: 3 }));
+
+    expect([await world.stateOf('j'), await timeline()]).toEqual(['failed', ['a done 1']]);
+  });
 
   test('the timeline has the step that failed the job, with its error, start and attempts', async () => {
     const start = world.clock.now() / 1000;
