@@ -246,6 +246,23 @@ forEachDatabase(
         expect([error, await amount()]).toMatchObject([{ message: expect.stringContaining('`Cart.amount`') }, 0]);
       });
 
+      test.each([
+        ['is reported if a query misses its change', false, 0, ['outdated_entity']],
+        ['shows its change to a query after a flush', true, 1, []],
+      ])('%s', async (_, flushes, expected, troubles) => {
+        let read;
+        await run(async job => {
+          const cart = await held(job);
+          await job.transactionalStep('b', async em => {
+            cart.amount++;
+            if (flushes) await em.flush();
+            read = (await load(em)).amount;
+          });
+        });
+
+        expect([read, await amount(), world.log.troubles]).toEqual([expected, 1, troubles]);
+      });
+
       test('has the foreign keys and new items that later steps wrote', async () => {
         let lines = 0;
         await run(async job => {

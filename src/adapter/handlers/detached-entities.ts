@@ -116,6 +116,14 @@ export class DetachedEntities {
     this.#follow([entity]);
   }
 
+  /** The step that loaded another instance of this row, if that instance has unflushed changes. */
+  stepWithChangesTo(entity: object): string | undefined {
+    const copies = this.#copies.size === 0 ? [] : this.#copiesOf(entity);
+    const changed = copies.find(copy => isChanged(this.#em, copy));
+
+    return changed && this.batchOf(changed)!.step;
+  }
+
   /** Call when a flush has computed its changes. */
   flushing(unitOfWork: UnitOfWork): void {
     for (const { entity, meta } of unitOfWork.getChangeSets()) {

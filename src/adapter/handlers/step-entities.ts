@@ -72,6 +72,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
   #hasWarnedOfContext = false;
+  #hasWarnedOfUnseenChanges = false;
   #deleted: object[] = [];
   /** The last plain step that threw with unflushed changes. They stay, because a handler may record a failure that way. */
   #failedStep: { readonly changed: ReadonlySet<object>; readonly onLateFlush: () => void } | null = null;
@@ -92,7 +93,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     em.getEventManager().registerSubscriber(rawValues);
     em.getEventManager().registerSubscriber({
       onLoad: ({ em: loading, entity }) => {
-        if (loading === em.getContext(false) && !this.#transaction?.isPage) this.#detached.loaded(entity as object);
+        if (loading !== em.getContext(false) || this.#transaction?.isPage) return;
+
+        this.#detached.loaded(entity as object);
+        this.#warnOfUnseenChanges(entity as object);
       },
       onFlush: ({ uow }) => this.#detached.flushing(uow),
       beforeFlush: flush => {
@@ -291,6 +295,18 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         { event: 'context_outside_transaction', step },
         'a step was called inside `@CreateRequestContext()` or `RequestContext.create()`, so it can read outdated ' +
           'entities, and a retry can lose its changes; use `@EnsureRequestContext()`, or remove the decorator',
+      );
+    }
+  }
+
+  #warnOfUnseenChanges(loaded: object): void {
+    const step = this.#hasWarnedOfUnseenChanges ? undefined : this.#detached.stepWithChangesTo(loaded);
+    if (step !== undefined) {
+      this.#hasWarnedOfUnseenChanges = true;
+      this.#logger.warn(
+        { event: 'outdated_entity', step, entity: helper(loaded).__meta.className },
+        "a query returned a row without the unflushed changes to an earlier step's instance of it; flush before " +
+          'the query, or load the entity in the step that changes it',
       );
     }
   }
