@@ -7,7 +7,7 @@ import { timerMs, type Duration } from './core/basics/duration.ts';
 import { InvalidOptionError } from './core/basics/errors.ts';
 import { checkedLogger, consoleLogger, guardedLogger, type Logger } from './core/basics/logger.ts';
 import { checkKnown } from './core/basics/known-options.ts';
-import type { TraceHook } from './core/job/tracing.ts';
+import type { TraceHook } from './core/job/submission.ts';
 import type { Telemetry } from './core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './unit-of-work/options.ts';
 

@@ -1,5 +1,4 @@
-import { acceptedBy, oneOrSeveral, type Submission } from '../core/job/submission.ts';
-import { Tracing, type TraceHook } from '../core/job/tracing.ts';
+import { acceptedBy, oneOrSeveral, Tracing, type Submission, type TraceHook } from '../core/job/submission.ts';
 import { adminOf, type Admin } from '../control/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../control/control.ts';

@@ -1,7 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals';
-import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
+import { OwnConnections, preparedStatementsOf } from '../../src/adapter/connection/own-connections.ts';
 import { OwnSession } from '../../src/adapter/connection/sessions.ts';
-import { preparedStatementsOf } from '../../src/adapter/connection/prepared-statements.ts';
 import type { Session } from '../../src/adapter/sql/session.ts';
 import { sqlDialectOf } from '../../src/adapter/sql/sql-dialect-of.ts';
 import { prepared, sql } from '../../src/adapter/sql/statement.ts';

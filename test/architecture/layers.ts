@@ -35,12 +35,12 @@ export const layers: readonly Layer[] = [
   folder('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
   folder('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
+  folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // The state machine: pure functions whose patches the stores apply.
-  folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores'], []),
+  folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores', 'core/attempts'], []),
   folder('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
   folder('core/monitoring', ['core/contracts'], []),
   folder('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
-  folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // Instrumentation hooks for spans and metrics, and their no-op defaults.
   folder(
     'core/telemetry',

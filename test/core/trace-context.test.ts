@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
-import { hasGeneratedId } from '../../src/core/job/submission.ts';
-import { Tracing } from '../../src/core/job/tracing.ts';
+import { hasGeneratedId, Tracing } from '../../src/core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../src/core/job/trace-context.ts';
 import { Log } from '../executor/support/log.ts';
 

@@ -4,7 +4,8 @@ import type { EntityManager } from '@mikro-orm/postgresql';
 import { z } from 'zod';
 import type { JobMiddleware } from '../../src/core/attempts/middleware.ts';
 import type { Settlement } from '../../src/core/contracts/attempt.ts';
-import { resultIn, type ResultSettlement } from '../../src/core/contracts/store.ts';
+import { resultIn } from '../../src/core/attempts/settlement.ts';
+import type { ResultSettlement } from '../../src/core/contracts/store.ts';
 import { groupSize } from '../../src/executor/attempts/settler.ts';
 import {
   defineJob,

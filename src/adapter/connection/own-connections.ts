@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncResource } from 'node:async_hooks';
-import { uptime, type Micros } from '../../core/basics/clock.ts';
+import { uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
@@ -9,7 +9,8 @@ import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/diale
 import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
-import type { PreparedStatements } from './prepared-statements.ts';
+import { PostgresqlPreparedStatements, type PreparedStatements } from './prepared-statements.ts';
+import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
 
 /** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
 interface Connections {
@@ -127,6 +128,27 @@ export class OwnConnections {
 
   get #connections(): Connections {
     return this.em.getConnection('write') as unknown as Connections;
+  }
+}
+
+/** Returns null if prepared statements are disabled, so that everything is sent as plain SQL. */
+export function preparedStatementsOf(
+  em: EntityManager,
+  dialect: SqlDialect,
+  clock: Clock,
+  isWanted?: boolean,
+): PreparedStatements | null {
+  if (isWanted === false) {
+    return null;
+  }
+
+  switch (dialect.preparedStatements) {
+    case 'named':
+      return new PostgresqlPreparedStatements(em, clock, isWanted);
+    case 'none':
+      return null;
+    case 'handles':
+      return new SqlitePreparedStatements(em);
   }
 }
 

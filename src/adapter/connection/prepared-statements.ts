@@ -3,29 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { nativeClientOf, type Kysely, type RawConnection } from '../patches/native-client.ts';
 import { isPreparedStatementRejected } from '../sql/database-errors.ts';
-import type { SqlDialect } from '../sql/dialect.ts';
 import { list, Raw, sql, type Row, type Statement, type Value } from '../sql/statement.ts';
-
-/** Returns null if prepared statements are disabled, so that everything is sent as plain SQL. */
-export function preparedStatementsOf(
-  em: EntityManager,
-  dialect: SqlDialect,
-  clock: Clock,
-  isWanted?: boolean,
-): PreparedStatements | null {
-  if (isWanted === false) {
-    return null;
-  }
-
-  switch (dialect.preparedStatements) {
-    case 'named':
-      return new PostgresqlPreparedStatements(em, clock, isWanted);
-    case 'none':
-      return null;
-    case 'handles':
-      return new SqlitePreparedStatements(em);
-  }
-}
 
 /** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {
@@ -61,7 +39,7 @@ interface OrmConnection {
 }
 
 /** MikroORM 7 */
-interface KyselyConnection extends OrmConnection {
+export interface KyselyConnection extends OrmConnection {
   getClient(): Kysely;
   /** The driver's native client. Rejects for an application-supplied Kysely. Missing before 7.2. */
   getNativeClient?(): Promise<unknown>;
@@ -92,7 +70,7 @@ export function kyselyConnectionOf(em: EntityManager): KyselyConnection | null {
  * Whether the application's `onQuery` hook leaves the SQL unchanged. Text that it adds may differ per call, so a
  * changed statement isn't prepared.
  */
-function isUnchangedByOnQuery(em: EntityManager, { sql, params }: Statement): boolean {
+export function isUnchangedByOnQuery(em: EntityManager, { sql, params }: Statement): boolean {
   const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
   return onQuery(sql, params) === sql;
 }
@@ -150,7 +128,7 @@ const idleAfter: Micros = 50_000;
  * The most statements to prepare; later ones are sent as plain SQL. Each costs about 50 KB in every backend process,
  * and an application that enqueues jobs in many schemas has different SQL for each schema.
  */
-const maxStatements = 100;
+export const maxStatements = 100;
 
 const backendPid = sql`select pg_backend_pid() as pid`;
 
@@ -573,94 +551,4 @@ function queryClassOf(pg: Pick<PgPool, 'Client'> | undefined): QueryClass | null
 
 function toText(value: Value): string | null {
   return value === null ? null : String(value);
-}
-
-/** The part of better-sqlite3 that the library uses. libsql has the same API. */
-interface Database {
-  prepare(sql: string): CompiledStatement;
-}
-
-interface CompiledStatement {
-  readonly reader: boolean;
-  all(values: readonly unknown[]): Row[];
-  run(values: readonly unknown[]): unknown;
-}
-
-/**
- * Caches compiled better-sqlite3 statements on MikroORM 7.2 and later, because SQLite takes longer to compile them than
- * to execute them.
- */
-class SqlitePreparedStatements implements PreparedStatements {
-  readonly #em: EntityManager;
-  readonly #connection: KyselyConnection | null;
-  /** Keyed by database object, because a closed ORM may reconnect with a new one. */
-  readonly #compiled = new WeakMap<Database, Map<string, CompiledStatement>>();
-  /** The database of each open transaction, which saves an asynchronous lookup per statement. */
-  readonly #databases = new WeakMap<Kysely, Database>();
-
-  constructor(em: EntityManager) {
-    this.#em = em;
-    this.#connection = kyselyConnectionOf(em);
-  }
-
-  async send(statement: Statement, options: SendOptions): Promise<Row[]> {
-    const { on } = options;
-    const database = isUnchangedByOnQuery(this.#em, statement)
-      ? ((on && this.#databases.get(on)) ?? (await this.#findDatabase(on)))
-      : null;
-    if (database === null) {
-      return options.sendUnprepared();
-    }
-    if (statement.sql.startsWith('pragma ')) {
-      // A pragma takes effect when it is compiled, so it isn't cached. A transaction holds the only connection, so
-      // there it can skip the ORM's query path, which takes far longer than the pragma.
-      return on === undefined ? options.sendUnprepared() : execute(database.prepare(statement.sql), statement);
-    }
-
-    return onConnection(this.#em, this.#connection!, statement, options, async () =>
-      execute(this.#compile(database, statement.sql), statement),
-    );
-  }
-
-  async #findDatabase(transaction: Kysely | undefined): Promise<Database | null> {
-    const client = await nativeClientOf(this.#em);
-    if (!isDatabase(client)) {
-      return null;
-    }
-    if (transaction !== undefined) {
-      this.#databases.set(transaction, client);
-    }
-
-    return client;
-  }
-
-  #compile(database: Database, sql: string): CompiledStatement {
-    const known = this.#compiled.get(database) ?? new Map<string, CompiledStatement>();
-    let compiled = known.get(sql);
-
-    if (compiled === undefined) {
-      if (known.size === maxStatements) {
-        known.clear();
-      }
-      compiled = database.prepare(sql);
-      known.set(sql, compiled);
-      this.#compiled.set(database, known);
-    }
-
-    return compiled;
-  }
-}
-
-function execute(compiled: CompiledStatement, { params }: Statement): Row[] {
-  const values = params.map(toBindable);
-  return compiled.reader ? compiled.all(values) : (compiled.run(values), []);
-}
-
-function isDatabase(client: Partial<Database> | undefined): client is Database {
-  return typeof client?.prepare === 'function';
-}
-
-/** better-sqlite3 can't bind booleans. */
-function toBindable(value: Value): unknown {
-  return typeof value === 'boolean' ? Number(value) : value;
 }

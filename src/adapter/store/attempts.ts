@@ -1,3 +1,4 @@
+import { resultIn } from '../../core/attempts/settlement.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
@@ -11,7 +12,6 @@ import type {
   ReleaseAnswer,
   SettleAnswer,
 } from '../../core/contracts/job-store.ts';
-import { resultIn } from '../../core/contracts/store.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import type { AttemptState, JobState } from '../../core/job/states.ts';
 import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/stores/attempt-status.ts';

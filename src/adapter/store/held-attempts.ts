@@ -1,5 +1,5 @@
+import { resultIn } from '../../core/attempts/settlement.ts';
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
-import { resultIn } from '../../core/contracts/store.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import type { Keep } from '../../core/job/option-checks.ts';

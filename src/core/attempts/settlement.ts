@@ -263,3 +263,8 @@ function instantOf(delay: Duration | Date, now: Micros): Micros {
 
   return Math.max(now, at);
 }
+
+/** The JSON string to store as the job's result; null if there is none. */
+export function resultIn(settlement: Settlement): string | null {
+  return (settlement as Partial<ResultSettlement>).result ?? null;
+}

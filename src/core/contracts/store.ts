@@ -138,8 +138,3 @@ export interface ResultEnvironment<Em> {
 
 /** The success of a job whose definition has the `result` option. */
 export type ResultSettlement = Extract<Settlement, { outcome: 'succeeded' }> & { readonly result: string };
-
-/** The JSON string to store as the job's result; null if there is none. */
-export function resultIn(settlement: Settlement): string | null {
-  return (settlement as Partial<ResultSettlement>).result ?? null;
-}

@@ -6,7 +6,7 @@ import { timedId } from '../basics/timed-id.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
-import { resultIn } from '../contracts/store.ts';
+import { resultIn } from '../attempts/settlement.ts';
 import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
 import { fromStoredKey } from '../job/limit.ts';
 import type { JobState } from '../job/states.ts';

@@ -1,9 +1,8 @@
-import { failureForRefusedResult } from '../../core/attempts/settlement.ts';
+import { failureForRefusedResult, resultIn } from '../../core/attempts/settlement.ts';
 import { dateOf, msBetween, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
-import { resultIn } from '../../core/contracts/store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt, type JobsEvent } from '../../core/events/events.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
