@@ -174,6 +174,8 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await addDurable();
     await publish(['a-1'], 'a');
     await killDuring('a-1');
+    // Until the server notices the closed connection, it would deliver to the killed process's pull request.
+    await eventually(async () => (await durable()).num_waiting === 0);
     await publish(['a-2'], 'a');
     await consume();
     await handledCount(1);
