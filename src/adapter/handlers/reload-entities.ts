@@ -92,8 +92,9 @@ function keepObjects(em: EntityManager, entity: object): () => void {
   return () => {
     for (const [name, value] of objects) {
       const after = snapshotOf(entity) ?? {};
-      if (after[name] != null && !differences(em, entity, before, after).includes(name))
+      if (after[name] != null && !differences(em, entity, before, after).includes(name)) {
         Reflect.set(entity, name, value);
+      }
     }
   };
 }
