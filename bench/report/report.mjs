@@ -18,7 +18,7 @@ export function conditions({ runs, rows }) {
 
     return [
       `- Measured on ${id.slice(0, 10)} at commit ${commit}${scale === 1 ? '' : `, at scale ${scale}`}`,
-      id === runs[0].id ? '.' : ` (only ${names.join(', ')}).`,
+      ofRun.length > rows.length / 2 ? '.' : ` (only ${names.join(', ')}).`,
       ` ${machine}.`,
       others.length === 0 ? '' : ` Other programs used ${spread(others)} % of the CPU.`,
       `\n  ${Object.entries(versions)
@@ -60,8 +60,15 @@ function limits(judged) {
     '### Limits under production conditions',
     "A value is our cost per job. If the row names a peer, it is our figure divided by that peer's.",
     table(
-      ['condition', 'best peer', 'value', 'must', 'result'],
-      judged.map(each => [each.name, each.peer ?? '–', valueText(each), limit(each, each.must), result(each)]),
+      ['condition', 'best peer', 'value', 'must', 'goal', 'result'],
+      judged.map(each => [
+        each.name,
+        each.peer ?? '–',
+        valueText(each),
+        limit(each, each.must),
+        limit(each, each.goal),
+        result(each),
+      ]),
       2,
     ),
   ];
@@ -72,7 +79,7 @@ function valueText({ values }) {
 }
 
 function limit({ isFloor }, value) {
-  return `${isFloor ? '≥' : '≤'} ${value.toLocaleString('en')}`;
+  return value === undefined ? '–' : `${isFloor ? '≥' : '≤'} ${value.toLocaleString('en')}`;
 }
 
 function result({ values, isMet, isGoalMet }) {
