@@ -355,10 +355,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     const listed = async () => (await jobs.inbox.list()).messages.map(({ id }) => id);
     await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');
 
-    // It is logged for each delivery, and on a slow machine the short hold ends before the callback has begun.
-    const abandoned = log.of('message_order_abandoned');
-    expect(abandoned).not.toEqual([]);
-    expect(abandoned).toMatchObject(abandoned.map(() => ({ messageId: 'a:1', queue })));
+    expect(log.of('message_order_abandoned')).toMatchObject([{ messageId: 'a:1', queue }]);
     expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
   });
 
