@@ -1,9 +1,19 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { raw } from '@mikro-orm/core';
+import { EntitySchema, raw } from '@mikro-orm/core';
 import { latch } from '../executor/support/latch.ts';
 import { errorOf, fail, given, hour, ignore, type Flow } from './flow.ts';
-import { Cart, Line, resetShop, shopSchemas, Tag } from './shop-model.ts';
+import { Cart, Line, NoticeCopy, Remark, resetShop, shopSchemas, Tag } from './shop-model.ts';
 import { forEachDatabase, type Em } from './support.ts';
+
+class Receipt {
+  id!: number;
+  line!: Line;
+}
+
+const receiptSchema = new EntitySchema<Receipt>({
+  class: Receipt,
+  properties: { id: { type: 'integer', primary: true }, line: { kind: 'm:1', entity: () => Line } },
+});
 
 forEachDatabase(
   world => {
@@ -178,13 +188,14 @@ forEachDatabase(
         ids = await job.step('b', async () => (await cart.lines.loadItems()).map(({ id }) => id));
       });
 
-      expect(ids).toEqual([3, 1, 2]);
+      expect([ids, world.log.troubles]).toEqual([[3, 1, 2], []]);
     });
 
-    test('a collection that a step has loaded with a condition keeps its items', async () => {
+    test('a collection that a step has loaded with a condition keeps its items, and is reported', async () => {
       let ids: unknown[] = [];
       await run(async job => {
         const line = await job.em.findOneOrFail(Line, 1);
+        job.em.create(Tag, { id: 9, amount: 0 });
         await job.step('a', async () => {
           await job.em
             .qb(Cart, 'c')
@@ -197,7 +208,99 @@ forEachDatabase(
       });
 
       expect(ids).toEqual([1]);
+      expect(world.log.of('outdated_entity')).toMatchObject([{ step: 'a', entity: 'Cart', collection: 'lines' }]);
     });
+
+    describe.each<[string, (em: Em) => Promise<unknown>]>([
+      ['select-in', em => em.findOne(Cart, 2, { populate: ['tags'], strategy: 'select-in' })],
+      ['joined', em => em.findOne(Cart, 2, { populate: ['tags'], strategy: 'joined' })],
+      ['query builder', em => em.qb(Cart, 'c').select('*').joinAndSelect('c.tags', 't').where({ id: 2 }).getResult()],
+    ])('a %s load of a many-to-many relation', (_, loadOther) => {
+      async function retag(em: Em, flushes: boolean): Promise<undefined> {
+        const cart = await em.findOneOrFail(Cart, 1, { populate: ['tags'] });
+        cart.tags.remove(tag => tag.id === 2);
+        if (flushes) await em.flush();
+        await loadOther(em);
+      }
+
+      const storedTags = async () => (await load(world.orm.em.fork())).tags.loadCount();
+
+      // The reason for the warning. If this fails, MikroORM has fixed it.
+      test('drops an unflushed change without the library too', async () => {
+        await world.orm.em.fork().transactional(em => retag(em, false));
+
+        expect(await storedTags()).toBe(2);
+      });
+
+      test.each<[string, (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>]>([
+        ['a plain step', (job, work) => job.step('a', () => work(job.em))],
+        ['a transactional step', (job, work) => job.transactionalStep('a', work)],
+        ['the final transaction', (job, work) => job.transactional(work)],
+      ])('is reported beside an unflushed change in %s', async (_, unit) => {
+        await run(job => unit(job, em => retag(em, false)));
+
+        expect(world.log.of('unflushed_work')).toMatchObject([{ entity: 'Cart', collection: 'tags' }]);
+      });
+
+      test('is reported between steps', async () => {
+        await run(job => retag(job.em, false).then(() => job.transactional(async () => {})));
+
+        expect(world.log.of('unflushed_work')).toMatchObject([{ entity: 'Cart', collection: 'tags' }]);
+      });
+
+      test('is not reported after a flush', async () => {
+        await run(job => job.transactionalStep('a', em => retag(em, true)));
+
+        expect([await storedTags(), world.log.troubles]).toEqual([1, []]);
+      });
+    });
+
+    describe.each<[string, (job: Flow, work: (em: Em) => Promise<undefined>) => Promise<unknown>]>([
+      ['a plain step', (job, work) => job.step('a', () => work(job.em))],
+      ['a transactional step', (job, work) => job.transactionalStep('a', work)],
+      ['a page', (job, work) => job.iterate('pages', 0, work)],
+      ['the final transaction', (job, work) => job.transactional(work)],
+    ])('what a hook persists in %s', (_, unit) => {
+      const remark = async (em: Em) => void em.create(Remark, { id: 9, amount: 0, cart: 1 });
+      const rolledBack = (em: Em) => remark(em).then(() => em.flush().then(() => fail()));
+
+      test.each<[string, (em: Em) => Promise<unknown>, number, string[]]>([
+        ['is written by the last flush', remark, 1, []],
+        ['is reported if an earlier flush drops it', em => remark(em).then(() => em.flush()), 0, ['unflushed_work']],
+        ['is reported if a nested transaction drops it', em => em.transactional(remark), 0, ['unflushed_work']],
+        [
+          'is not reported if its nested transaction rolls back',
+          em => em.transactional(rolledBack).catch(ignore),
+          0,
+          [],
+        ],
+      ])('%s', async (_, work, count, troubles) => {
+        await run(job => unit(job, async em => void (await work(em))));
+
+        expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([count, troubles]);
+      });
+    });
+
+    test.each<[string, (em: Em, line: Line) => unknown, number, string[]]>([
+      ['is written without its optional reference', (em, line) => em.create(NoticeCopy, { amount: 0, line }), 2, []],
+      ['is reported if it requires the reference', (em, line) => em.create(Receipt, { line }), 0, ['unflushed_work']],
+    ])(
+      "a hook's entity doesn't bring back the deleted one that it refers to, and %s",
+      async (_, create, count, troubles) => {
+        const afterDelete = ({ em, entity }: { em: Em; entity: Line }) => void create(em, entity);
+
+        await run(job =>
+          job.transactional(async em => {
+            em.getEventManager().registerSubscriber({ afterDelete } as object);
+            em.remove(await em.find(Line, { cart: 1 }));
+          }),
+        );
+
+        const em = world.orm.em.fork();
+        const counts = [await em.count(Line), await em.count(NoticeCopy, { line: null })];
+        expect([counts, world.log.troubles]).toEqual([[1, count], troubles]);
+      },
+    );
 
     test('a loop of steps leaves nothing in the identity map or in an unloaded collection', async () => {
       const sizes = new Set<number>();
@@ -337,5 +440,5 @@ forEachDatabase(
     });
   },
   {},
-  shopSchemas,
+  [...shopSchemas, receiptSchema],
 );

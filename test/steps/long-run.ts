@@ -22,7 +22,7 @@ let seed = Number(values.from) + (mikroOrmMajor === 6 ? 1_000_000 : 0);
 for (const driver of drivers) {
   const orm = await createOrm(driver, [...jobEntities, ...shopSchemas]);
   const checker = new HandlerChecker(orm);
-  const totals = { same: 0, failed: 0, invalid: 0, ambiguous: 0, different: 0 };
+  const totals = { same: 0, failed: 0, invalid: 0, reported: 0, different: 0 };
 
   for (const end = seed + count; seed < end; seed++) {
     const result = await checker

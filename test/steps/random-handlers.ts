@@ -53,6 +53,12 @@ const preloads = [[1], [2], [1, 2]].flatMap(ids => {
   );
 });
 
+/** The rows that MikroORM can drop depending on what is loaded, each with the warning that has to report it. */
+const reportedRows = [
+  [/^. cart_tags /, /^unflushed_work (Cart tags|Tag carts)$/],
+  [/^. notice(_copy)? /, /^unflushed_work Notice(Copy)?$/],
+] as const;
+
 /** A generated handler on the shop, which must leave the same rows however it is interrupted. */
 class Handler {
   readonly prelude;
@@ -124,7 +130,7 @@ export class HandlerChecker {
       orm,
       clock,
       notifications: false,
-      logger: { info() {}, warn: ({ event }) => void this.#troubles.push(String(event)), error() {} },
+      logger: { info() {}, warn: fields => void this.#troubles.push(troubleOf(fields)), error() {} },
     });
   }
 
@@ -137,10 +143,10 @@ export class HandlerChecker {
    *
    * @param isExhaustive whether it also runs without the library, and once for each boundary, interrupted only there
    * @returns `failed` if a job ended with an error; `invalid` if the program fails without the library too;
-   *   `ambiguous` if the rows differ, but MikroORM alone writes other rows for it depending on which relations are populated
+   *   `reported` if each row that differs is one that MikroORM drops, and the library has warned of that
    * @throws if a job succeeded with other rows
    */
-  async check(seed: number, isExhaustive: boolean): Promise<'same' | 'failed' | 'invalid' | 'ambiguous'> {
+  async check(seed: number, isExhaustive: boolean): Promise<'same' | 'failed' | 'invalid' | 'reported'> {
     const handler = new Handler(seed);
     const all = [...handler.units.keys()];
     let straight: string[] | undefined;
@@ -161,11 +167,13 @@ export class HandlerChecker {
     return difference.length > 0 ? this.#refuse(handler, `Seed ${seed}, against plain MikroORM`, difference) : 'same';
   }
 
-  async #refuse(handler: Handler, title: string, difference: string[]): Promise<'ambiguous'> {
+  #refuse(handler: Handler, title: string, difference: string[]): 'reported' {
+    const isReported = (row: string) =>
+      reportedRows.some(([rows, warning]) => rows.test(row) && this.#troubles.some(each => warning.test(each)));
     const message = [title, handler.toString(), ...new Set(this.#troubles), ...difference].join('\n');
-    assert(await this.#isInvalid(handler), message);
+    assert(difference.every(isReported), message);
 
-    return 'ambiguous';
+    return 'reported';
   }
 
   async #isInvalid(handler: Handler): Promise<boolean> {
@@ -256,6 +264,10 @@ export class HandlerChecker {
     const { store } = this.#jobs;
     await store.recover(await store.running({ limit: 1 }), { requeue: 'declared', reason: 'lease_lapsed' });
   }
+}
+
+function troubleOf({ event, entity, collection }: Record<string, unknown>): string {
+  return [event, entity ?? [], collection ?? []].flat().join(' ');
 }
 
 function differenceOf(wanted: string[], found: string[]): string[] {

@@ -61,6 +61,13 @@ export class Notice {
   amount = 0;
 }
 
+/** Persisted by a hook too, but the database generates its key. */
+export class NoticeCopy {
+  id!: number;
+  amount = 0;
+  line?: Line | null;
+}
+
 const row = () =>
   ({ id: { type: 'integer', primary: true, autoincrement: false }, amount: { type: 'integer' } }) as const;
 const optional = { nullable: true, deleteRule: 'set null' } as const;
@@ -76,6 +83,14 @@ export const shopSchemas = [
   customerSchema,
   new EntitySchema<Shipping>({ class: Shipping, embeddable: true, properties: { cents: { type: 'integer' } } }),
   new EntitySchema<Notice>({ class: Notice, properties: row() }),
+  new EntitySchema<NoticeCopy>({
+    class: NoticeCopy,
+    properties: {
+      ...row(),
+      id: { type: 'integer', primary: true },
+      line: { kind: 'm:1', entity: () => Line, ...optional },
+    },
+  }),
   new EntitySchema<Company, Customer>({ class: Company, extends: customerSchema }),
   new EntitySchema<Cart>({
     class: Cart,
@@ -109,7 +124,12 @@ export const shopSchemas = [
   new EntitySchema<Remark>({
     class: Remark,
     hooks: {
-      afterCreate: [({ entity, em }: EventArgs<Remark>) => void em.create(Notice, { id: entity.id, amount: 0 })],
+      afterCreate: [
+        ({ entity, em }: EventArgs<Remark>) => {
+          em.create(Notice, { id: entity.id, amount: 0 });
+          em.create(NoticeCopy, { amount: entity.id });
+        },
+      ],
     },
     properties: { ...row(), cart: { kind: 'm:1', entity: () => Cart, primary: true, deleteRule: 'cascade' } },
   }),
@@ -126,15 +146,17 @@ const initialRows = {
   remark: '(id, amount, cart_id) values (1, 0, 1), (2, 0, 2)',
 };
 
+const tables = [...Object.keys(initialRows), 'notice_copy'];
+
 export async function resetShop(em: Em): Promise<void> {
-  for (const table of Object.keys(initialRows).reverse()) await em.execute(`delete from ${table}`);
+  for (const table of tables.toReversed()) await em.execute(`delete from ${table}`);
   for (const [table, rows] of Object.entries(initialRows)) await em.execute(`insert into ${table} ${rows}`);
 }
 
 export async function shopRows(em: Em): Promise<string[]> {
   const found: string[] = [];
-  for (const table of Object.keys(initialRows)) {
-    const rows: object[] = await em.execute(`select * from ${table}`);
+  for (const table of tables) {
+    const rows: object[] = await em.execute(`select ${table === 'notice_copy' ? 'amount' : '*'} from ${table}`);
     found.push(...rows.map(each => `${table} ${Object.values(each).join()}`));
   }
 

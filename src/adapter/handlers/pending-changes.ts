@@ -41,6 +41,28 @@ export function isChanged(em: EntityManager, entity: object): boolean {
   );
 }
 
+/**
+ * A collection with unflushed changes that a load of this many-to-many relation can drop. MikroORM reaches them through
+ * the inverse side. Without one, only the collection that it loads is affected.
+ */
+export function collectionAtRisk(em: EntityManager, loading: EntityProperty): Collection<object> | undefined {
+  const inverse = loading.inversedBy || loading.mappedBy;
+  const names = inverse ? [loading.name, inverse] : [loading.name];
+
+  // A loop may load one collection of each entity, so this scan has to be cheap.
+  for (const entity of [...entitiesOf(em), ...em.getUnitOfWork(false).getPersistStack()]) {
+    for (const name of names) {
+      const value = (entity as Values)[name];
+      if (!Utils.isCollection<object>(value) || !value.isDirty()) continue;
+
+      const isReached = value.property.pivotEntity === loading.pivotEntity && (inverse || !value.isInitialized());
+      if (isReached && isRelationChanged(entity, value.property)) return value;
+    }
+  }
+
+  return undefined;
+}
+
 /** The properties whose values differ from `stored`. */
 export function changedColumns(em: EntityManager, entity: object, stored = snapshotOf(entity)!): string[] {
   const current = columnsOf(em, entity);

@@ -7,7 +7,7 @@ import {
 } from '@mikro-orm/core';
 import { TransactionControlError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
-import { forgetDeleted, reloadRawValues, unschedule } from '../patches/entity-state.ts';
+import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { markOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
@@ -74,7 +74,7 @@ class FinalFlush implements EventSubscriber {
     const deleted = deletedBy(uow);
     [em, this.#parent].forEach(each => unschedule(each, deleted));
     forgetDeleted(em, deleted);
-    await flushHookChanges(em);
+    await flushHookChanges(em, deleted);
     // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
     await trackedCalls(em.getTransactionContext<DriverTransaction>()!);
     await this.#settle();
@@ -89,8 +89,8 @@ class FinalFlush implements EventSubscriber {
 }
 
 /** Writes what hooks have assigned or persisted during a flush. It takes a fork, because that flush is still running. */
-async function flushHookChanges(em: EntityManager): Promise<void> {
-  const changed = changedIn(em);
+async function flushHookChanges(em: EntityManager, deleted: readonly object[]): Promise<void> {
+  const changed = withoutReferencesTo(deleted, changedIn(em));
   if (changed.length === 0) {
     return;
   }

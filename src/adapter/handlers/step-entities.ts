@@ -16,6 +16,7 @@ import {
   type Values,
 } from '../transactions/entity-graph.ts';
 import { DetachedEntities } from './detached-entities.ts';
+import { EntityWarnings } from './entity-warnings.ts';
 import { hasUnflushed, isNew, PendingChanges, removedIn } from './pending-changes.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
 import { rawValues } from './settled-transaction.ts';
@@ -58,7 +59,7 @@ interface Period {
  */
 export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntities<Em> {
   readonly #em: Em;
-  readonly #logger: Logger;
+  readonly #warnings: EntityWarnings;
   readonly #transact: Transact<Em>;
   readonly #detached: DetachedEntities;
   readonly #connections: HeldConnections;
@@ -71,8 +72,6 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   readonly #references: object[][] = [];
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
-  #hasWarnedOfContext = false;
-  #hasWarnedOfUnseenChanges = false;
   #deleted: object[] = [];
   /** The last plain step that threw with unflushed changes. They stay, because a handler may record a failure that way. */
   #failedStep: { readonly changed: ReadonlySet<object>; readonly onLateFlush: () => void } | null = null;
@@ -83,10 +82,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   /** @param em the handler's, with an event manager of its own */
   constructor(em: Em, logger: Logger, transact: Transact<Em>) {
     this.#em = em;
-    this.#logger = logger;
     this.#transact = transact;
     this.#connections = new HeldConnections(em);
     this.#detached = new DetachedEntities(em);
+    this.#warnings = new EntityWarnings(em, logger, this.#detached);
 
     const atStart = new WeakMap<EntityManager, PendingChanges>();
     const isInPlainStep = () => this.#period !== null && this.#transaction === null;
@@ -96,7 +95,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         if (loading !== em.getContext(false) || this.#transaction?.isPage) return;
 
         this.#detached.loaded(entity as object);
-        this.#warnOfUnseenChanges(entity as object);
+        this.#warnings.loaded(entity as object);
       },
       onFlush: ({ uow }) => this.#detached.flushing(uow),
       beforeFlush: flush => {
@@ -109,6 +108,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       afterFlush: ({ em: flushed, uow }) => {
         if (flushed !== em && flushed !== em.getContext(false)) return;
 
+        this.#warnings.flushed(flushed);
         this.#reportLateFlush(uow);
         unschedule(em, deletedBy(uow));
         this.#deleted = this.#deleted.concat(deletedBy(uow));
@@ -118,7 +118,8 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       beforeTransactionStart: ({ em: own }) => {
         if (isInPlainStep() && own !== em) atStart.set(own, new PendingChanges(em, []));
       },
-      afterTransactionRollback: ({ em: own }) => {
+      afterTransactionRollback: ({ em: own, transaction }) => {
+        this.#warnings.rolledBack(transaction as object);
         if (isInPlainStep()) {
           this.#period!.hasRolledBack ||= new PendingChanges(em, []).since(atStart.get(own)).length > 0;
         }
@@ -199,6 +200,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   }
 
   end(): boolean {
+    this.#warnings.checkFlushes(undefined);
     this.#forgetDeleted();
     const changed = this.#detached.changed();
     if (changed.length === 0) {
@@ -268,7 +270,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   }
 
   async #during<T>(name: string, step: (period: Period) => Promise<T>): Promise<T> {
-    this.#warnOfOtherContext(name);
+    this.#warnings.stepCalled(name);
     const period = (this.#period ??= this.#beginPeriod(name));
     period.running++;
     const result = await step(period).finally(() => {
@@ -278,37 +280,23 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       }
     });
 
-    const loaded =
-      period.running > 0 ? [] : loadedCollectionsOf(this.#em).filter(each => !period.loadedCollections.has(each));
-    for (const collection of await wholeCollections(this.#em, loaded)) {
-      this.#attachedCollections.add(collection);
-      this.#hasAttachedCollections = true;
+    if (period.running === 0) {
+      this.#warnings.checkFlushes(name);
+      const loaded = loadedCollectionsOf(this.#em).filter(each => !period.loadedCollections.has(each));
+      if (loaded.length > 0) await this.#attachCollections(name, loaded);
     }
+
     return result;
   }
 
-  /** In another request context, `job.em` resolves to that context's EntityManager, whose entities aren't tracked. */
-  #warnOfOtherContext(step: string): void {
-    if (!this.#hasWarnedOfContext && this.#em.getContext(false) !== this.#em) {
-      this.#hasWarnedOfContext = true;
-      this.#logger.warn(
-        { event: 'context_outside_transaction', step },
-        'a step was called inside `@CreateRequestContext()` or `RequestContext.create()`, so it can read outdated ' +
-          'entities, and a retry can lose its changes; use `@EnsureRequestContext()`, or remove the decorator',
-      );
-    }
-  }
-
-  #warnOfUnseenChanges(loaded: object): void {
-    const step = this.#hasWarnedOfUnseenChanges ? undefined : this.#detached.stepWithChangesTo(loaded);
-    if (step !== undefined) {
-      this.#hasWarnedOfUnseenChanges = true;
-      this.#logger.warn(
-        { event: 'outdated_entity', step, entity: helper(loaded).__meta.className },
-        "a query returned a row without the unflushed changes to an earlier step's instance of it; flush before " +
-          'the query, or load the entity in the step that changes it',
-      );
-    }
+  async #attachCollections(step: string, loaded: ReadonlyArray<Collection<object>>): Promise<void> {
+    const whole = new Set(await this.#warnings.ignoringLoads(() => wholeCollections(this.#em, loaded)));
+    whole.forEach(collection => this.#attachedCollections.add(collection));
+    this.#hasAttachedCollections ||= whole.size > 0;
+    this.#warnings.leftDifferent(
+      step,
+      loaded.filter(each => !whole.has(each)),
+    );
   }
 
   #beginPeriod(step: string): Period {

@@ -69,6 +69,31 @@ export function forgetDeleted(em: EntityManager, deleted: readonly object[], oth
 }
 
 /**
+ * Keeps the flush of new entities from inserting deleted ones again. `forgetDeleted` misses those without a primary key,
+ * which are in no identity map. Their optional references to a deleted entity are cleared.
+ *
+ * @returns `entities`, except those that require a deleted one, and so can't have a row
+ */
+export function withoutReferencesTo(deleted: readonly object[], entities: readonly object[]): readonly object[] {
+  const gone = new Set(deleted.filter(entity => !isStored(entity)));
+  const reachesGone = (roots: readonly object[]) => [...reachableFrom(roots)].some(entity => gone.has(entity));
+  if (gone.size === 0 || !reachesGone(entities)) {
+    return entities;
+  }
+
+  for (const entity of entities.filter(each => !isStored(each))) {
+    collectionsOf(entity).forEach(collection => forgetItems(collection, item => gone.has(item)));
+    for (const relation of helper(entity).__meta.relations) {
+      if (relation.nullable && targetsOf(entity, relation).some(target => gone.has(target))) {
+        assign(entity, relation, null);
+      }
+    }
+  }
+
+  return reachesGone(entities) ? entities.filter(entity => isStored(entity) || !reachesGone([entity])) : entities;
+}
+
+/**
  * Keeps a later flush from writing changes that were rolled back, which MikroORM 6.6 to 7.2 leave in the entities. The
  * entities stay managed, so that further changes to them are written.
  */
