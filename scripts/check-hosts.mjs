@@ -113,7 +113,8 @@ if (chosen.length === 0)
   throw new Error(`No scenario matches. Choose from: ${scenarios.map(({ name }) => name).join(', ')}`);
 
 await inTemporaryFolder(async folder => {
-  fs.renameSync(pack(folder).tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
+  const { tarball } = pack(folder, { reusesBuild: Boolean(process.env.TEST_IN_BACKGROUND) });
+  fs.renameSync(tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
   fs.symlinkSync(root, path.join(folder, 'mikro-orm-jobs'));
   const GIT_URL = createRepository(path.join(folder, 'repository'));
   const prepared = new Set();
@@ -202,9 +203,10 @@ function createRepository(folder) {
 /** The environment without the variables that npm and `npm run check` set. */
 function environment() {
   const isOwn = ([name]) => !/^(npm_(?!config_)|NODE_OPTIONS$|MIKRO_ORM_|TEST_)/.test(name);
+  const npmOptions = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false' };
   const PATH = path.dirname(process.execPath) + path.delimiter + systemPath;
 
-  return { ...Object.fromEntries(Object.entries(process.env).filter(isOwn)), PATH, npm_config_prefer_offline: 'true' };
+  return { ...Object.fromEntries(Object.entries(process.env).filter(isOwn)), PATH, ...npmOptions };
 }
 
 async function query(connectionString, statement) {

@@ -34,7 +34,7 @@ const steps = {
 
 /**
  * The suites often wait for leases and timeouts. These steps have no deadlines, so they use the idle time, at the lowest priority.
- * `package` and `hosts` both build `dist`, so they share a lane.
+ * `hosts` uses the `dist` that `package` has built, so they share a lane.
  */
 const backgroundLanes = [
   ['typecheck-v6', 'typecheck', 'files', 'lint', 'format'],

@@ -32,9 +32,13 @@ export async function inTemporaryFolder(use) {
   }
 }
 
-/** Builds and packs the package into `folder`, and describes the tarball. */
-export function pack(folder) {
-  run('npm', ['run', '--silent', 'build']);
+/**
+ * Builds and packs the package into `folder`, and describes the tarball.
+ *
+ * @param reusesBuild whether it packs `dist` as it is, unless a source file is newer
+ */
+export function pack(folder, { reusesBuild = false } = {}) {
+  run('npm', ['run', '--silent', reusesBuild ? 'prepare' : 'build']);
   const [packed] = JSON.parse(run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]));
 
   return {

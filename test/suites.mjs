@@ -74,7 +74,17 @@ const onOneDatabase = [
   'test/conformance/mikro-orm.test.ts',
 ];
 
-/** The files in those folders that use no database, so that `rest` has nothing to repeat. */
+/** Slow files of `rest` that prove the same rules on each database, and whose SQL the conformance tests cover. */
+const onPostgresql = [
+  'test/examples/task-outbox.',
+  'test/executor/crash-isolation.',
+  'test/executor/problems.',
+  'test/hostile/thrown.',
+  'test/processes/poison.',
+  'test/processes/traces.',
+];
+
+/** The files in `onOneDatabase` that use no database, so that `rest` has nothing to repeat. */
 const withoutDatabase = [
   'test/adapter/notifications.test.ts',
   'test/control/control.test.ts',
@@ -200,6 +210,29 @@ const onMysql = {
   },
 };
 
+/** These run in Jest's sandbox, with modules of their own. The others share MikroORM and `src`; see `test/support/runner.mjs`. */
+export const isolated = [
+  // These fake timers.
+  'test/core/waiting.',
+  'test/dashboard/handle-request.',
+  'test/executor/idle.',
+  'test/executor/lease-survival.',
+  'test/executor/stalled-run.',
+  'test/mysql/bullmq-port.',
+  'test/steps/attempts.',
+  'test/steps/failures.',
+  'test/transports/held-messages.',
+  // These test what happens when a module is loaded, or an entity is discovered, for the first time.
+  'test/adapter/tables/loaded-in-request.',
+  'test/entities/',
+  // These change what a process has once: prototypes, telemetry providers, signal listeners, or the jobs under suspicion.
+  'test/adapter/patches.',
+  'test/executor/crash-isolation.',
+  'test/executor/hung-handlers.',
+  'test/executor/signals.',
+  'test/opentelemetry/',
+];
+
 const everything = {
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
@@ -219,7 +252,13 @@ const suites = {
     ...everything,
     testMatch: [...rest, ...onOneDatabase].map(matcherOf),
     testPathIgnorePatterns: [...everything.testPathIgnorePatterns, ...withoutDatabase.map(file => `<rootDir>/${file}`)],
-    testEnvironmentOptions: { databases: 'postgresql', of: onOneDatabase, repeated: onOneDatabase, except: rest },
+    testEnvironmentOptions: {
+      databases: 'postgresql',
+      of: onOneDatabase,
+      repeated: onOneDatabase,
+      except: rest,
+      also: onPostgresql,
+    },
   },
   oldest: {
     ...everything,

@@ -1,6 +1,7 @@
 import { TestEnvironment } from 'jest-environment-node';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import vm from 'node:vm';
+import { isolated } from '../suites.mjs';
 
 // A worker with an empty event loop would first free the memory of all its modules. That takes longer than the half second after
 // which Jest kills it and reports a leak. A worker that does leak a handle never gets here.
@@ -9,7 +10,7 @@ if (process.send) process.on('exit', () => process.exit());
 
 /**
  * The storages that the current test file has enabled. Before Node 24, each one slows down every promise of the process until it is
- * disabled, and every file loads its own copies of MikroORM and `src`, with their storages.
+ * disabled, and every isolated file loads its own copies of MikroORM and `src`, with their storages.
  */
 const enabledStorages = new Set();
 
@@ -24,6 +25,7 @@ for (const method of ['run', 'enterWith']) {
 
 /**
  * Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only.
+ * So do those in `also`.
  * A file under the paths of some of the `servers` runs on those, if `DRIVERS` has any of them.
  * Another suite runs the files in `repeated`, but not in `except`, on the memory store too; see `describeInMemory`.
  */
@@ -39,9 +41,17 @@ export default class extends TestEnvironment {
       vm.createContext = createContext;
     }
 
-    const { databases, of = [], except = [], servers = {}, repeated = [] } = projectConfig.testEnvironmentOptions;
+    const {
+      databases,
+      of = [],
+      except = [],
+      also = [],
+      servers = {},
+      repeated = [],
+    } = projectConfig.testEnvironmentOptions;
     const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
-    if (isIn(of) && !isIn(except)) {
+    this.isIsolated = isIn(isolated);
+    if ((isIn(of) && !isIn(except)) || isIn(also)) {
       this.global.process.env.DRIVERS ??= databases;
     }
 
