@@ -102,6 +102,18 @@ forEachDatabase(
         expect(await world.history('j')).toEqual(['a done', 'b done']);
       });
 
+      test('are written although it has created and removed an entity', async () => {
+        await run(job =>
+          job.step('a', async () => {
+            const cart = await job.em.findOneOrFail(Cart, 1, { populate: ['lines'] });
+            cart.lines.remove(job.em.create(Line, { id: 9, amount: 0, cart }));
+            cart.amount++;
+          }),
+        );
+
+        expect([await amount(), await world.orm.em.fork().count(Line), world.log.troubles]).toEqual([1, 3, []]);
+      });
+
       test('are not written if its own transaction has rolled them back', async () => {
         await run(async job => {
           const cart = await load(job.em);

@@ -30,6 +30,12 @@ export function removedIn(em: EntityManager): object[] {
   return [...unitOfWork.getRemoveStack(), ...[...unitOfWork.getOrphanRemoveStack()].filter(isStored)];
 }
 
+/** Also true for a new entity, which the next flush then doesn't insert. */
+export function isRemoved(em: EntityManager, entity: object): boolean {
+  const unitOfWork = em.getUnitOfWork(false);
+  return unitOfWork.getRemoveStack().has(entity) || unitOfWork.getOrphanRemoveStack().has(entity);
+}
+
 export function isChanged(em: EntityManager, entity: object): boolean {
   const { relations, readonly } = helper(entity).__meta;
   if (!isStored(entity)) {
@@ -49,14 +55,19 @@ export function collectionAtRisk(em: EntityManager, loading: EntityProperty): Co
   const inverse = loading.inversedBy || loading.mappedBy;
   const names = inverse ? [loading.name, inverse] : [loading.name];
 
-  // A loop may load one collection of each entity, so this scan has to be cheap.
-  for (const entity of [...entitiesOf(em), ...em.getUnitOfWork(false).getPersistStack()]) {
-    for (const name of names) {
-      const value = (entity as Values)[name];
-      if (!Utils.isCollection<object>(value) || !value.isDirty()) continue;
+  const unitOfWork = em.getUnitOfWork(false);
+  const pivot = em.getMetadata().find(loading.pivotEntity as never);
+  const roots = new Set([loading, ...(pivot?.relations ?? [])].flatMap(({ targetMeta }) => targetMeta?.root ?? []));
+  const stores = [...roots].map(root => unitOfWork.getIdentityMap().getStore<object>(root));
 
-      const isReached = value.property.pivotEntity === loading.pivotEntity && (inverse || !value.isInitialized());
-      if (isReached && isRelationChanged(entity, value.property)) return value;
+  // A loop may load one collection of each entity, so this scan copies nothing, and skips other classes.
+  for (const entities of [...stores, unitOfWork.getPersistStack()]) {
+    for (const name of names) {
+      for (const entity of entities.values()) {
+        const value = (entity as Values)[name] as Collection<object> | undefined;
+        if (!value?.isDirty?.() || value.property.pivotEntity !== loading.pivotEntity) continue;
+        if ((inverse || !value.isInitialized()) && isRelationChanged(entity, value.property)) return value;
+      }
     }
   }
 

@@ -17,7 +17,7 @@ import {
 } from '../transactions/entity-graph.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { EntityWarnings } from './entity-warnings.ts';
-import { hasUnflushed, isNew, PendingChanges, removedIn } from './pending-changes.ts';
+import { hasUnflushed, isNew, isRemoved, PendingChanges, removedIn } from './pending-changes.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
 import { rawValues } from './settled-transaction.ts';
 
@@ -158,7 +158,8 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       return 'rolled_back';
     }
 
-    return period.pending.entities.length > 0 || pending.entities.some(isIncomplete) ? 'unready' : 'ready';
+    const hasIncomplete = pending.entities.some(entity => isIncomplete(entity) && !isRemoved(this.#em, entity));
+    return period.pending.entities.length > 0 || hasIncomplete ? 'unready' : 'ready';
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {

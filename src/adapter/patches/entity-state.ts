@@ -84,7 +84,8 @@ export function withoutReferencesTo(deleted: readonly object[], entities: readon
   for (const entity of entities.filter(each => !isStored(each))) {
     collectionsOf(entity).forEach(collection => forgetItems(collection, item => gone.has(item)));
     for (const relation of helper(entity).__meta.relations) {
-      if (relation.nullable && targetsOf(entity, relation).some(target => gone.has(target))) {
+      const isOptional = relation.nullable || relation.persist === false;
+      if (isOptional && targetsOf(entity, relation).some(target => gone.has(target))) {
         assign(entity, relation, null);
       }
     }
