@@ -225,12 +225,16 @@ export const isolated = [
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
   'test/adapter/tables/loaded-in-request.',
   'test/entities/',
-  // These change what a process has once: prototypes, telemetry providers, signal listeners, or the jobs under suspicion.
+  // These change what a process has once: prototypes, telemetry providers, loggers, signal listeners, or the jobs under suspicion.
   'test/adapter/patches.',
+  'test/brokers/nats.',
+  'test/brokers/rabbitmq.',
   'test/executor/crash-isolation.',
   'test/executor/hung-handlers.',
   'test/executor/signals.',
+  'test/nestjs/',
   'test/opentelemetry/',
+  'test/plans/',
 ];
 
 const everything = {
