@@ -81,6 +81,7 @@ const onPostgresql = [
   'test/executor/problems.',
   'test/hostile/thrown.',
   'test/processes/poison.',
+  'test/processes/relays.',
   'test/processes/traces.',
 ];
 

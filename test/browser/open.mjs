@@ -12,8 +12,11 @@ export const executablePath = [
 ].find(file => file && fs.existsSync(file));
 
 export function openBrowser() {
-  // Chromium's sandbox refuses to run as root.
-  return chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] });
+  // Without a GPU, Chromium would emulate one, which costs more than drawing in software.
+  const args = ['--disable-gpu', '--disable-software-rasterizer'];
+
+  // Its sandbox refuses to run as root.
+  return chromium.launch({ executablePath, args: process.getuid?.() === 0 ? [...args, '--no-sandbox'] : args });
 }
 
 const children = [];

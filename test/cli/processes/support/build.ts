@@ -8,12 +8,11 @@ const [folder = ''] = process.argv.slice(2);
 fs.mkdirSync(folder, { recursive: true });
 fs.copyFileSync('package.json', path.join(folder, 'package.json'));
 
-const { cjs: _, ...format } = (config as { readonly format: Readonly<Record<string, object>> }).format;
+const { esm } = (config as { readonly format: Readonly<Record<string, object>> }).format;
 await build({
   ...(config as InlineConfig),
-  format,
+  format: { esm: { ...esm, dts: false } },
   config: false,
-  dts: false,
   outDir: path.join(folder, 'dist'),
   logLevel: 'error',
 } as InlineConfig);
