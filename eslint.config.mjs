@@ -78,6 +78,7 @@ export default defineConfig(
   {
     files: ['test/**/*.ts'],
     rules: {
+      '@typescript-eslint/no-misused-promises': 'off', // the slowest rule; an unhandled rejection fails the test anyway
       '@typescript-eslint/no-unsafe-argument': 'off',
       '@typescript-eslint/no-unsafe-assignment': 'off',
       '@typescript-eslint/no-unsafe-call': 'off',

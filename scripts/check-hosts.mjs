@@ -1,5 +1,6 @@
 // Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
 //   npm run check -- hosts [<part of a scenario's name>…]
+// The whole check leaves out the scenarios with `isVariant`, which repeat another one with another tool or version.
 import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -21,6 +22,7 @@ const systemPath = process.env.PATH.split(path.delimiter)
 const scenarios = [
   {
     name: 'git URL with pnpm',
+    isVariant: true,
     application: 'mikro7',
     install: 'npx --yes pnpm@12.30.1 add --prod --allow-build="mikro-orm-jobs@$GIT_URL" "$GIT_URL"',
     runs: ['npm start'],
@@ -55,6 +57,7 @@ const scenarios = [
   },
   ...[10, 11, 12].map(version => ({
     name: `tarball with Nest ${version}`,
+    isVariant: version === 12, // the examples use it too
     application: 'nest',
     install: `cp ${version}/* . && npm install ../mikro-orm-jobs.tgz`,
     types: ['tsconfig.json'],
@@ -108,12 +111,15 @@ const scenarios = [
 ];
 
 const parts = process.argv.slice(2);
-const chosen = scenarios.filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
+const isInWholeCheck = Boolean(process.env.TEST_IN_BACKGROUND);
+const chosen = scenarios
+  .filter(({ isVariant }) => !(isVariant && isInWholeCheck))
+  .filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
 if (chosen.length === 0)
   throw new Error(`No scenario matches. Choose from: ${scenarios.map(({ name }) => name).join(', ')}`);
 
 await inTemporaryFolder(async folder => {
-  const { tarball } = pack(folder, { reusesBuild: Boolean(process.env.TEST_IN_BACKGROUND) });
+  const { tarball } = pack(folder, { reusesBuild: isInWholeCheck });
   fs.renameSync(tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
   fs.symlinkSync(root, path.join(folder, 'mikro-orm-jobs'));
   const GIT_URL = createRepository(path.join(folder, 'repository'));
@@ -122,7 +128,7 @@ await inTemporaryFolder(async folder => {
 
   // Beside the suites, this process may get no CPU for minutes. So it runs no application until they have ended and stdin closes, and a
   // preparation that fails, as a stalled download does, is repeated then.
-  if (process.env.TEST_IN_BACKGROUND) {
+  if (isInWholeCheck) {
     await forEachScenario(2, scenario =>
       prepare(scenario, 3_600_000).then(
         () => prepared.add(scenario),

@@ -28,3 +28,6 @@ jobs:
           init-shell: none
       - run: node scripts/upgrade-mikro-orm.mjs
       - run: .ci/run
+      # The check leaves these out to save time.
+      - run: npm run check -- hosts
+      - run: npm test -- --suite servers rabbitmq-cluster

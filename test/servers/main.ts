@@ -7,6 +7,7 @@ import { debianUnstablePrograms } from './debian-unstable.ts';
 interface Run {
   readonly driver: string;
   readonly tests: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
   /** Installs the server, and returns the folder with its programs. Without it, the run uses the check's server. */
   readonly install?: () => string;
 }
@@ -29,6 +30,11 @@ const runs: Record<string, Run> = {
   'mariadb-newest': { driver: 'mariadb', tests: ofMysql, install: debianUnstablePrograms },
   'nats-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/nats'], install: debianUnstablePrograms },
   'rabbitmq-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/rabbitmq'], install: debianUnstablePrograms },
+  'rabbitmq-cluster': {
+    driver: 'postgresql',
+    tests: ['test/brokers/chain.test.ts'],
+    env: { CHAIN_BROKER: 'RabbitMQ' },
+  },
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
@@ -52,10 +58,11 @@ const results = Object.entries(runs)
 console.table(results);
 process.exitCode = results.every(({ passed }) => passed) ? 0 : 1;
 
-function passes({ driver, tests, install }: Run): boolean {
+function passes({ driver, tests, install, env: own }: Run): boolean {
   try {
     const env = {
       ...process.env,
+      ...own,
       PATH: [install?.() ?? [], process.env.PATH].flat().join(path.delimiter),
       DRIVERS: driver,
       REQUIRE_SERVERS: '1',
