@@ -135,7 +135,8 @@ forEachDriver(driver => {
     await jobs.submit(flow.create({}));
     await testJobs(jobs).drain({ handlers: [handler] });
 
-    expect(logged).toEqual(Array(count).fill({ event: warning.event, message: warning.message, step: 'step:1' }));
+    const fields = { scope: '', id: expect.any(String), attempt: 1, step: 'step:1' };
+    expect(logged).toEqual(Array(count).fill({ event: warning.event, message: warning.message, ...fields }));
   });
 
   test("it is not reported in a plain step, in the application's transaction, or after the commit", async () => {

@@ -220,7 +220,9 @@ forEachDatabase(
       });
 
       expect(ids).toEqual([1]);
-      expect(world.log.of('outdated_entity')).toMatchObject([{ step: 'a', entity: 'Cart', collection: 'lines' }]);
+      expect(world.log.of('outdated_entity')).toMatchObject([
+        { id: 'j', attempt: 1, step: 'a', entity: 'Cart', collection: 'lines' },
+      ]);
     });
 
     describe.each<[string, (em: Em) => Promise<unknown>]>([

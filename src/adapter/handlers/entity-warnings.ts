@@ -49,15 +49,17 @@ type Kind = keyof typeof warnings;
 export class EntityWarnings {
   readonly #em: EntityManager;
   readonly #logger: Logger;
+  readonly #logFields: object;
   readonly #detached: DetachedEntities;
   readonly #logged = new Set<Kind>();
   /** The new entities that flushes have left unwritten, each with the transaction of its flush. */
   readonly #leftOver = new Map<object, DriverTransaction | undefined>();
   #isIgnoringLoads = false;
 
-  constructor(em: EntityManager, logger: Logger, detached: DetachedEntities) {
+  constructor(em: EntityManager, logger: Logger, logFields: object, detached: DetachedEntities) {
     this.#em = em;
     this.#logger = logger;
+    this.#logFields = logFields;
     this.#detached = detached;
     beforeManyToManyLoad(em, relation => this.#loading(relation));
   }
@@ -72,7 +74,7 @@ export class EntityWarnings {
     this.#warnOnce('differentItems', () => {
       // Unflushed changes explain a difference too, and their flush removes it.
       const pending = collections.length === 0 ? [] : [...changedIn(this.#em), ...removedIn(this.#em)];
-      const pendingRoots = new Set(pending.map(entity => helper(entity).__meta.root));
+      const pendingRoots = new Set<object>(pending.map(entity => helper(entity).__meta.root));
       const collection = collections.find(each => !each.isDirty() && !pendingRoots.has(each.property.targetMeta!.root));
 
       return collection !== undefined && { step, ...fieldsOf(collection) };
@@ -147,7 +149,7 @@ export class EntityWarnings {
     const fields = !this.#logged.has(kind) && detect();
     if (fields) {
       this.#logged.add(kind);
-      this.#logger.warn({ event: warnings[kind].event, ...fields }, warnings[kind].message);
+      this.#logger.warn({ event: warnings[kind].event, ...this.#logFields, ...fields }, warnings[kind].message);
     }
   }
 }

@@ -131,10 +131,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return this.#transaction(em, work, settle, signal);
   }
 
-  stepEntities(lazy: LazyEm<Em>): StepEntities<Em> {
+  stepEntities(lazy: LazyEm<Em>, logFields: object): StepEntities<Em> {
     (lazy as HandlerForks<Em>).hasOwnEvents = true;
 
-    return new MikroOrmStepEntities(lazy.em, this.#logger, (from, { work, checkpoint, signal }) => {
+    return new MikroOrmStepEntities(lazy.em, this.#logger, logFields, (from, { work, checkpoint, signal }) => {
       return this.#transaction(from, work, checkpoint, signal);
     });
   }

@@ -4,6 +4,7 @@ import {
   Utils,
   type Collection,
   type EntityManager,
+  type EntityMetadata,
   type EntityProperty,
 } from '@mikro-orm/core';
 import { entitiesOf, isLoaded, isStored, snapshotOf, targetsOf, type Values } from '../transactions/entity-graph.ts';
@@ -58,7 +59,7 @@ export function collectionAtRisk(em: EntityManager, loading: EntityProperty): Co
   const unitOfWork = em.getUnitOfWork(false);
   const pivot = em.getMetadata().find(loading.pivotEntity as never);
   const roots = new Set([loading, ...(pivot?.relations ?? [])].flatMap(({ targetMeta }) => targetMeta?.root ?? []));
-  const stores = [...roots].map(root => unitOfWork.getIdentityMap().getStore<object>(root));
+  const stores = [...roots].map(root => unitOfWork.getIdentityMap().getStore(root as EntityMetadata<object>));
 
   // A loop may load one collection of each entity, so this scan copies nothing, and skips other classes.
   for (const entities of [...stores, unitOfWork.getPersistStack()]) {

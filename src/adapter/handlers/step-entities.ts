@@ -80,12 +80,12 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   #transaction: { readonly em: Em; readonly isPage: boolean } | null = null;
 
   /** @param em the handler's, with an event manager of its own */
-  constructor(em: Em, logger: Logger, transact: Transact<Em>) {
+  constructor(em: Em, logger: Logger, logFields: object, transact: Transact<Em>) {
     this.#em = em;
     this.#transact = transact;
     this.#connections = new HeldConnections(em);
     this.#detached = new DetachedEntities(em);
-    this.#warnings = new EntityWarnings(em, logger, this.#detached);
+    this.#warnings = new EntityWarnings(em, logger, logFields, this.#detached);
 
     const atStart = new WeakMap<EntityManager, PendingChanges>();
     const isInPlainStep = () => this.#period !== null && this.#transaction === null;

@@ -202,11 +202,11 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     return result;
   }
 
-  stepEntities({ em }: LazyEm<Em>): StepEntities<Em> {
+  stepEntities({ em }: LazyEm<Em>, logFields: object): StepEntities<Em> {
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
 
-    return new MikroOrmStepEntities(em, this.#logger, async (from, { work, checkpoint, signal }) => {
+    return new MikroOrmStepEntities(em, this.#logger, logFields, async (from, { work, checkpoint, signal }) => {
       const result = await settledTransaction(
         from,
         cancelOptions(signal, em),

@@ -4,16 +4,15 @@ import {
   type EntityManager,
   type EntityMetadata,
   type EntityProperty,
-  type PopulateOptions,
 } from '@mikro-orm/core';
 
-type Hints = ReadonlyArray<PopulateOptions<object>>;
+type Hints = ReadonlyArray<{ readonly field: string; readonly children?: Hints }>;
 type Listener = (relation: EntityProperty) => void;
 
 /** The driver methods that MikroORM 6 and 7 have in common. */
 interface Driver {
   /** Gets the rows of every joined load, also those of a query builder, before they are hydrated. */
-  mergeJoinedResult?(rows: unknown, meta: EntityMetadata, joined: Hints): unknown;
+  mergeJoinedResult?: (rows: unknown, meta: EntityMetadata, joined: Hints) => unknown;
   loadFromPivotTable(relation: EntityProperty, ...args: unknown[]): Promise<unknown>;
 }
 
@@ -58,7 +57,7 @@ function observe(driver: Driver, contextName: string): void {
 
 function manyToManyIn(meta: EntityMetadata | undefined, hints: Hints): EntityProperty[] {
   return hints.flatMap(({ field, children = [] }) => {
-    const relation = meta?.properties[String(field).split(':')[0]!];
+    const relation = meta?.properties[field.split(':')[0]!];
     const nested = manyToManyIn(relation?.targetMeta, children);
 
     return relation?.kind === ReferenceKind.MANY_TO_MANY ? [relation, ...nested] : nested;

@@ -11,8 +11,12 @@ export interface StepEnvironment<Em> {
   readonly hasOneConnection?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
-  /** Call once per attempt, before anything reads `lazy.em`. */
-  stepEntities(lazy: LazyEm<Em>): StepEntities<Em>;
+  /**
+   * Call once per attempt, before anything reads `lazy.em`.
+   *
+   * @param logFields identify the attempt in warnings
+   */
+  stepEntities(lazy: LazyEm<Em>, logFields: object): StepEntities<Em>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
   resolvesTo(given: Em, transaction: Em): boolean;
 }

@@ -127,7 +127,7 @@ export class AttemptSteps {
     transactional: Transactional,
   ): StepMethods<unknown> & { transactional: Transactional } {
     const own = { sequence: this.#sequence, history: this.#history, checkpoints: this.#checkpoints };
-    const entities = this.#parts.environment.stepEntities(lazy);
+    const entities = this.#parts.environment.stepEntities(lazy, attemptFields(this.#run.attempt));
     const shared = { ...this.#parts, ...own, run: this.#run, lazy, entities };
     const parts = { ...shared, plainSteps: (this.#plainSteps = new PlainSteps(shared)) };
     const transactions = new StepTransactions(parts);
