@@ -1,6 +1,6 @@
 // Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
 //   npm run check -- hosts [<part of a scenario's name>…]
-// The whole check leaves out the scenarios with `isVariant`, which repeat another one with another tool or version.
+// The whole check leaves out the scenarios with `isVariant`, whose subject another one covers too.
 import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -22,7 +22,6 @@ const systemPath = process.env.PATH.split(path.delimiter)
 const scenarios = [
   {
     name: 'git URL with pnpm',
-    isVariant: true,
     application: 'mikro7',
     install: 'npx --yes pnpm@12.30.1 add --prod --allow-build="mikro-orm-jobs@$GIT_URL" "$GIT_URL"',
     runs: ['npm start'],
