@@ -31,7 +31,7 @@ export function removedIn(em: EntityManager): object[] {
   return [...unitOfWork.getRemoveStack(), ...[...unitOfWork.getOrphanRemoveStack()].filter(isStored)];
 }
 
-/** Also true for a new entity, which the next flush then doesn't insert. */
+/** Whether the entity was removed or orphaned since the last flush. If it is new, the next flush doesn't insert it. */
 export function isRemoved(em: EntityManager, entity: object): boolean {
   const unitOfWork = em.getUnitOfWork(false);
   return unitOfWork.getRemoveStack().has(entity) || unitOfWork.getOrphanRemoveStack().has(entity);

@@ -11,7 +11,10 @@ type Listener = (relation: EntityProperty) => void;
 
 /** The driver methods that MikroORM 6 and 7 have in common. */
 interface Driver {
-  /** Gets the rows of every joined load, also those of a query builder, before they are hydrated. */
+  /**
+   * Gets the rows of every joined load, also those of a query builder, before they are hydrated. It is internal to
+   * MikroORM, so its absence must not fail a job.
+   */
   mergeJoinedResult?: (rows: unknown, meta: EntityMetadata, joined: Hints) => unknown;
   loadFromPivotTable(relation: EntityProperty, ...args: unknown[]): Promise<unknown>;
 }
@@ -42,7 +45,7 @@ function observe(driver: Driver, contextName: string): void {
   };
 
   const merge = driver.mergeJoinedResult?.bind(driver);
-  // It calls itself for the relations of each row.
+  // `mergeJoinedResult()` is recursive, and only its outermost call stands for a query.
   let depth = 0;
   driver.mergeJoinedResult &&= (rows, meta, joined) => {
     if (depth === 0) manyToManyIn(meta, joined).forEach(report);
