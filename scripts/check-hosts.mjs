@@ -114,8 +114,9 @@ const isInWholeCheck = Boolean(process.env.TEST_IN_BACKGROUND);
 const chosen = scenarios
   .filter(({ isVariant }) => !(isVariant && isInWholeCheck))
   .filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
-if (chosen.length === 0)
+if (chosen.length === 0) {
   throw new Error(`No scenario matches. Choose from: ${scenarios.map(({ name }) => name).join(', ')}`);
+}
 
 await inTemporaryFolder(async folder => {
   const { tarball } = pack(folder, { reusesBuild: isInWholeCheck });

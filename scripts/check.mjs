@@ -16,7 +16,7 @@ const npm = ['npm', 'run', '--silent'];
 const suite = name => [...npm, 'test', '--', '--suite', name];
 
 const steps = {
-  format: ['prettier', '--check', '.', '--log-level', 'warn'],
+  format: ['oxfmt', '--check'],
   lint: [...npm, 'lint', '--'],
   files: [...node, 'scripts/check-files.mjs'],
   typecheck: [...npm, 'typecheck', '--'],

@@ -33,7 +33,7 @@ const names = {
   ...interfaceNames(),
 };
 fs.writeFileSync(path.join(folder, 'names.json'), `${JSON.stringify(names, null, 2)}\n`);
-run('prettier', ['--write', path.join(folder, 'names.json')]);
+run('oxfmt', [path.join(folder, 'names.json')]);
 
 keepSamples(version, pages);
 

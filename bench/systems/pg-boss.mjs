@@ -23,8 +23,9 @@ export async function open({ url, queues, connections, options: { notify = false
     },
     submit: ({ kind, data, ...job }) => boss.send(queueOf(kind), data, job),
     async submitMany(list) {
-      for (const [queue, jobs] of Map.groupBy(list, ({ kind }) => queueOf(kind)))
+      for (const [queue, jobs] of Map.groupBy(list, ({ kind }) => queueOf(kind))) {
         await boss.insert(queue, options.groupConcurrency ? jobs.map(inGroup) : jobs);
+      }
     },
     stage: (em, { kind, data, ...job }) =>
       boss.send(queueOf(kind), data, { ...job, db: fromKysely(em.getTransactionContext()) }),

@@ -98,7 +98,7 @@ const systemClock: Clock = { now: () => Date.now() * 1000 };
 const consoleLogger: Logger = {
   info: () => {},
   warn: () => {},
-  // eslint-disable-next-line no-console -- for applications without a logger
+  // oxlint-disable-next-line no-console -- for applications without a logger
   error: (fields, message) => console.error(`[mikro-orm-jobs] ${message}`, fields),
 };
 

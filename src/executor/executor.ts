@@ -29,7 +29,7 @@ import { StartedExecutor } from './started-executor.ts';
  * It holds its jobs under a lease, so any number of processes can run executors on one database. With `lease: false`,
  * only one process at a time may. A process can have several executors, for example for different queues.
  */
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- a property for any executor is of the type `Executor`
+// oxlint-disable-next-line typescript/no-explicit-any -- a property for any executor is of the type `Executor`
 export class Executor<Em = any> {
   readonly #host: RunningHost<Em>;
   readonly #handlers: HandlerList<Em>;

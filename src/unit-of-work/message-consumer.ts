@@ -271,7 +271,8 @@ const lost: Consumed = Object.freeze({ outcome: 'lost', reply: 'requeue' });
 
 /** What happens to an incoming message after its `jobs.unitOfWork.consume()` callback has thrown. */
 type Verdict =
-  { readonly kind: 'failed' | 'snoozed'; readonly nextAttemptAt: Micros } | { readonly kind: 'dead_lettered' };
+  | { readonly kind: 'failed' | 'snoozed'; readonly nextAttemptAt: Micros }
+  | { readonly kind: 'dead_lettered' };
 
 const hourInMs = 3_600_000;
 

@@ -88,7 +88,7 @@ export const writtenValues: ReadonlyArray<readonly [title: string, value: unknow
   ['a toJSON that is not a function', { toJSON: 1 }, '{"toJSON":1}'],
   ['a Map with a toJSON', Object.assign(new Map([[1, 2]]), { toJSON: () => ['map'] }), '["map"]'],
   ['a list with members', Object.assign([1], { extra: 2 }), '[1]'],
-  ['arguments', (function (..._: unknown[]) { return arguments; })(1, 2), '{"0":1,"1":2}'], // eslint-disable-line prefer-rest-params
+  ['arguments', (function (..._: unknown[]) { return arguments; })(1, 2), '{"0":1,"1":2}'], // oxlint-disable-line prefer-rest-params
   ['a proxy', new Proxy({ a: [1] }, {}), '{"a":[1]}'],
   ['a proxy of a list', new Proxy([1, 2], {}), '[1,2]'],
   ['Math', Math, '{}'],

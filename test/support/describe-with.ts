@@ -12,7 +12,7 @@ export function describeWith(program: string, isInstalled: boolean): (title: str
   if (process.env.REQUIRE_SERVERS) throw new Error(message);
 
   console.warn(message);
-  // eslint-disable-next-line no-restricted-syntax -- Not every machine can have it.
+  // oxlint-disable-next-line no-restricted-properties -- Not every machine can have it.
   return describe.skip;
 }
 

@@ -3,8 +3,9 @@ import fs from 'node:fs';
 
 /** @param {Array<{ title: string, message: string }>} failures */
 export function recordResults(passed, failures) {
-  if (process.env.TEST_RESULTS)
+  if (process.env.TEST_RESULTS) {
     fs.appendFileSync(process.env.TEST_RESULTS, `${JSON.stringify({ passed, failures })}\n`);
+  }
 }
 
 export function readResults(file) {

@@ -117,7 +117,7 @@ async function whileIntercepting(
   sendCommit: <T>(send: () => T) => T,
   commit: () => Promise<unknown>,
 ): Promise<unknown> {
-  // eslint-disable-next-line @typescript-eslint/unbound-method
+  // oxlint-disable-next-line typescript/unbound-method
   const { executeQuery } = connection;
   const intercept: typeof executeQuery = (query, options) => {
     const send = () => executeQuery.call(connection, query, options);

@@ -151,7 +151,8 @@ function defaultOf(module: unknown): unknown {
 async function optionsOf(exported: unknown, context: string, file: string): Promise<object> {
   for (const each of Array.isArray(exported) ? (exported as unknown[]) : [exported]) {
     const options = (typeof each === 'function' ? await (each as (context: string) => unknown)(context) : each) as
-      { readonly contextName?: string } | undefined;
+      | { readonly contextName?: string }
+      | undefined;
     const isStatic = typeof each !== 'function';
     if (typeof options === 'object' && (options.contextName ?? (isStatic ? 'default' : context)) === context) {
       return options;
@@ -206,7 +207,7 @@ export function cliOverrides(): Partial<Options> {
   } as Partial<Options>;
 }
 
-/* eslint-disable no-console -- intercepts the console output of other code */
+/* oxlint-disable no-console -- intercepts the console output of other code */
 
 /** Runs `work`, and returns its `console.warn` output instead of printing it. */
 async function captureWarnings(work: () => Promise<unknown>): Promise<string> {

@@ -216,7 +216,8 @@ const begin = 'rollback; begin read only; set local statement_timeout = 10000';
  */
 function readOnlyOptions(configuration: { get(option: never): unknown }): Partial<Options> {
   const host = configuration.get('onReserveConnection' as never) as
-    ((connection: unknown) => Promise<void>) | undefined;
+    | ((connection: unknown) => Promise<void>)
+    | undefined;
   const onReserveConnection = async (connection: Reserved) => {
     await host?.(connection);
     await connection.executeQuery({ sql: begin, parameters: [] });

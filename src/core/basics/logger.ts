@@ -15,14 +15,14 @@ export interface LogFields {
   readonly [field: string]: unknown;
 }
 
-/* eslint-disable no-console -- the one place that writes there */
+/* oxlint-disable no-console -- the one place that writes there */
 /** The default logger. Writes warnings and errors to the console, and drops `info` entries. */
 export const consoleLogger: Logger = {
   info: () => {},
   warn: (fields, message) => console.warn(`[mikro-orm-jobs] ${message}`, fields),
   error: (fields, message) => console.error(`[mikro-orm-jobs] ${message}`, fields),
 };
-/* eslint-enable no-console */
+/* oxlint-enable no-console */
 
 /** @throws InvalidOptionError unless the logger has `info`, `warn` and `error` methods */
 export function checkedLogger(logger: Logger): Logger {

@@ -17,7 +17,13 @@ export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
  * was cancelled or was deleted.
  */
 export type RetryAnswer =
-  'queued' | 'awaiting' | 'no_starts_left' | 'not_finished' | 'succeeded' | 'parents_not_succeeded' | 'not_found';
+  | 'queued'
+  | 'awaiting'
+  | 'no_starts_left'
+  | 'not_finished'
+  | 'succeeded'
+  | 'parents_not_succeeded'
+  | 'not_found';
 
 /** Like `RetryAnswer`, except that a resurrected job always has attempts left. */
 export type ResurrectAnswer = Exclude<RetryAnswer, 'no_starts_left'>;
@@ -100,7 +106,8 @@ export interface BulkChanges {
  * attempts, like `resurrect`, whose other options apply only to the job itself.
  */
 export type FamilyReturn =
-  ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy) | ({ readonly budget: 'fresh' } & Resurrection);
+  | ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy)
+  | ({ readonly budget: 'fresh' } & Resurrection);
 
 /** The result of `BulkChanges.returnFamily()`. */
 export interface FamilyAnswer {

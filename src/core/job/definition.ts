@@ -50,7 +50,7 @@ export interface JobDefinitionWithResult<
 }
 
 /** A definition with any payload: the constraint for code that is generic in the definition. */
-// eslint-disable-next-line @typescript-eslint/no-explicit-any -- the only type that every definition is assignable to
+// oxlint-disable-next-line typescript/no-explicit-any -- the only type that every definition is assignable to
 export type AnyDefinition = JobDefinition<any, any>;
 /** The payload type that a definition's `create` accepts. */
 export type PayloadInput<D> = D extends { readonly [types]?: { readonly input: infer I } } ? I : never;

@@ -12,7 +12,8 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 }
 
 type StandardResult<Output> =
-  { readonly value: Output; readonly issues?: undefined } | { readonly issues: ReadonlyArray<StandardIssue> };
+  | { readonly value: Output; readonly issues?: undefined }
+  | { readonly issues: ReadonlyArray<StandardIssue> };
 
 interface StandardIssue {
   readonly message: string;

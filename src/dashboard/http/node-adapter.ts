@@ -2,7 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 
 /** A `node:http`, Express or Fastify request. */
 export type NodeRequest =
-  (IncomingMessage & { readonly body?: unknown }) | { readonly raw: IncomingMessage; readonly body?: unknown };
+  | (IncomingMessage & { readonly body?: unknown })
+  | { readonly raw: IncomingMessage; readonly body?: unknown };
 
 /** A `node:http` or Express response, or a Fastify reply. */
 export type NodeResponse = ServerResponse | FastifyReply;

@@ -243,7 +243,9 @@ export type Ending = Extract<Outcome, { readonly kind: 'returned' | 'threw' | 'p
 
 /** How to conclude an attempt. `recover`: the shutdown interrupted it, so the job's `onInterrupt` applies. */
 type Verdict =
-  { readonly kind: 'settle'; readonly outcome: Outcome } | { readonly kind: 'recover' } | { readonly kind: 'nothing' };
+  | { readonly kind: 'settle'; readonly outcome: Outcome }
+  | { readonly kind: 'recover' }
+  | { readonly kind: 'nothing' };
 
 /**
  * Decides how to conclude an attempt; the checks are in order of precedence. Only the executor's own aborts count,

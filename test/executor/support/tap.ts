@@ -36,7 +36,8 @@ export function tapped<S extends object>(store: S, taps: Taps): S {
 
       const call = (...args: unknown[]) => member.apply(target, args);
       const tap = taps[property as Method | KeyMethod] as
-        ((call: () => unknown, ...args: unknown[]) => unknown) | undefined;
+        | ((call: () => unknown, ...args: unknown[]) => unknown)
+        | undefined;
 
       return (...args: unknown[]) => (tap === undefined ? call(...args) : tap(() => call(...args), ...args));
     },

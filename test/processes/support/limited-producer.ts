@@ -30,9 +30,9 @@ export class LimitedProducer {
 
   /** Every host stages jobs for each key that runs short. */
   async topUp(driver: Driver): Promise<void> {
-    const unfinished = await this.#hosts
-      [0]!.orm.em.fork()
-      .execute<Array<{ id: string }>>(`select id from durable_job where state <> 'succeeded'`);
+    const unfinished = await this.#hosts[0]!.orm.em.fork().execute<Array<{ id: string }>>(
+      `select id from durable_job where state <> 'succeeded'`,
+    );
     const isShort = (key: string) => unfinished.filter(({ id }) => parseId(id).key === key).length < backlogPerKey;
     const batch = keys.filter(isShort).flatMap(key => [key, key, key]);
     if (batch.length === 0) return;

@@ -40,7 +40,8 @@ export const mysqlKeys: KeyStatements = {
   // Without a range on `created_at`, the server would read the key's jobs forwards and sort them.
   newestOfLimitKeys: (t, keys) =>
     readLatest(lock => {
-      const newest = (key: string) => (state: string) => sql`
+      const newest = (key: string) => (state: string) =>
+        sql`
         select limit_key, created_at from ${t.job} force index (durable_job_key_order)
         where state = ${state} and limit_key = ${key} and created_at >= 0 order by created_at desc limit 1 ${lock}
       `;

@@ -163,7 +163,8 @@ async function readStarts(run: Run, t: Tables, keys: readonly AskedKey[], now: M
 }
 
 export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement {
-  const nthOf = (question: StartQuestion, index: number) => (key: string) => sql`
+  const nthOf = (question: StartQuestion, index: number) => (key: string) =>
+    sql`
     select ${index} as question, a.limit_key, a.started_at, a.ended_at, a.scope_hash, a.job_id
     ${startsOf(t, { ...question, keys: [key] })} order by a.started_at desc limit 1 offset ${question.n - 1}
   `;
