@@ -166,26 +166,32 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
   });
 });
 
-for (const [colorScheme, width] of [['light', 1280], ['dark', 1280], ['light', 360], ['dark', 360]]) {
-  // The dark scheme changes only colors.
-  const rules = colorScheme === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined;
-
-  test(`every page fits and passes the accessibility checks: ${colorScheme}, ${width} px`, options, () =>
+for (const width of [1280, 360]) {
+  test(`every page fits and passes the accessibility checks, light and dark: ${width} px`, options, () =>
     visit(
       sites.shop,
       async (page, open) => {
         for (const [name, query] of Object.entries(addresses)) {
-          const { status } = await open(query).then(answer => ({ status: answer.status() }));
-          assert.equal(status, 200, name);
+          await page.emulateMedia({ colorScheme: 'light' });
+          assert.equal((await open(query)).status(), 200, name);
           await fits(page, name);
           await panelsFit(page, name);
-          assert.deepEqual(await accessibilityProblems(page, rules), [], name);
+          assert.deepEqual(await accessibilityProblems(page), [], name);
+
+          // The dark scheme changes only colors.
+          await page.emulateMedia({ colorScheme: 'dark' });
+          assert.deepEqual(
+            await accessibilityProblems(page, ['color-contrast', 'link-in-text-block']),
+            [],
+            `${name}, dark`,
+          );
         }
       },
-      { colorScheme, viewport: { width, height: 740 } },
+      // Otherwise colors would be read in the middle of a transition.
+      { viewport: { width, height: 740 }, reducedMotion: 'reduce' },
     ),
   );
-} // prettier-ignore
+}
 
 test('a relative time shows its timestamp on keyboard focus', options, () =>
   visit(sites.shop, async (page, open) => {

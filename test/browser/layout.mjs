@@ -10,11 +10,12 @@ export async function fits(page, name) {
 }
 
 /** Checks all of axe's rules, or the named ones. */
-export function accessibilityProblems(page, rules) {
-  // Describing the nodes that pass takes longer than checking them.
-  const options = { resultTypes: ['violations'], runOnly: rules };
+export async function accessibilityProblems(page, rules) {
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(axe);
 
-  return page.evaluate(
-    `${axe}; axe.run(${JSON.stringify(options)}).then(({ violations }) => violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ': ' + html.slice(0, 200))))`,
-  );
+  // Describing the nodes that pass takes longer than checking them.
+  return page.evaluate(async runOnly => {
+    const { violations } = await window.axe.run({ resultTypes: ['violations'], runOnly });
+    return violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html.slice(0, 200)}`));
+  }, rules);
 }

@@ -5,10 +5,13 @@ import { chromium } from 'playwright-core';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
-/** Undefined if none is installed. */
+const onPath = name => (process.env.PATH ?? '').split(path.delimiter).map(folder => path.join(folder, name));
+
+/** Undefined if none is installed. The headless shell has the same engine, and needs half the CPU time. */
 export const executablePath = [
   process.env.CHROMIUM_PATH,
-  ...(process.env.PATH ?? '').split(path.delimiter).map(folder => path.join(folder, 'chromium')),
+  ...onPath('chromium-headless-shell'),
+  ...onPath('chromium'),
 ].find(file => file && fs.existsSync(file));
 
 export function openBrowser() {
