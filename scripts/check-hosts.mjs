@@ -18,12 +18,18 @@ const systemPath = process.env.PATH.split(path.delimiter)
   .filter(folder => !folder.includes('node_modules'))
   .join(path.delimiter);
 
+const pnpm = 'npx --yes pnpm@12.30.1';
+
+/** For the scenarios whose subject is not the installation. It creates npm's layout in a third of npm's CPU time. */
+const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ../mikro-orm-jobs.tgz`;
+const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
+
 /** Each scenario's commands run in its application's folder. The slowest scenarios come first. */
 const scenarios = [
   {
     name: 'git URL with pnpm',
     application: 'mikro7',
-    install: 'npx --yes pnpm@12.30.1 add --prod --allow-build="mikro-orm-jobs@$GIT_URL" "$GIT_URL"',
+    install: `${pnpm} add --prod --allow-build="mikro-orm-jobs@$GIT_URL" "$GIT_URL"`,
     runs: ['npm start'],
   },
   {
@@ -31,13 +37,6 @@ const scenarios = [
     application: 'mikro7',
     install: 'npm install --omit=dev "$GIT_URL"',
     runs: ['npm start'],
-  },
-  {
-    name: 'tarball with Next.js',
-    application: 'next',
-    install: 'npm install ../mikro-orm-jobs.tgz',
-    runs: ['npm run build', 'npm test'],
-    env: { NEXT_TELEMETRY_DISABLED: '1' },
   },
   {
     name: 'tarball with MikroORM 7',
@@ -54,11 +53,18 @@ const scenarios = [
     runs: ['npm start', 'npm test', 'npm run command-line'],
     env: { PATH: systemPath }, // tests Node 20, which MikroORM 6 supports, if that is the system's version
   },
+  {
+    name: 'tarball with Next.js',
+    application: 'next',
+    install: addTarballStrictly,
+    runs: ['npm run build', 'npm test'],
+    env: { NEXT_TELEMETRY_DISABLED: '1' },
+  },
   ...[10, 11, 12].map(version => ({
     name: `tarball with Nest ${version}`,
     isVariant: version === 12, // the examples use it too
     application: 'nest',
-    install: `cp ${version}/* . && npm install ../mikro-orm-jobs.tgz`,
+    install: `cp ${version}/* . && ${addTarballStrictly}`,
     types: ['tsconfig.json'],
     runs: ['npm start'],
   })),
@@ -66,7 +72,7 @@ const scenarios = [
   ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
     name: `tarball with the oldest MikroORM, ${version}`,
     application: 'oldest',
-    install: `npm install --legacy-peer-deps ../mikro-orm-jobs.tgz @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
+    install: `${addTarball} @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
     runs: ['npm test'],
     env: { ORM_VERSION: version },
   })),
@@ -79,20 +85,20 @@ const scenarios = [
   ...releases.map(release => ({
     name: `tarball with programs for ${release}`,
     application: `released-${release}`,
-    install: 'npm install ../mikro-orm-jobs.tgz',
-    types: ['tsconfig.json'],
-    runs: ['npm test'],
+    install: addTarballStrictly,
+    // Other scenarios cover the versions of `typescript`, which takes seven times as long.
+    runs: [`"${root}/node_modules/.bin/tsgo" -p .`, 'npm test'],
   })),
   {
     name: 'tarball with the Nest example of 0.2.0',
     application: 'released-0.2.0-nest',
-    install: 'npm install ../mikro-orm-jobs.tgz',
+    install: addTarballStrictly,
     runs: ['npm test'],
   },
   {
     name: 'tarball with web servers',
     application: 'servers',
-    install: 'npm install ../mikro-orm-jobs.tgz',
+    install: addTarballStrictly,
     runs: ['npm start'],
   },
   {
