@@ -175,9 +175,12 @@ forEachDriver(driver => {
       gate.open();
 
       await until(async () => (await world.job('a')).state === 'succeeded');
-      // The last tick may still be in flight.
-      let quietTurns = 0;
-      await until(() => (quietTurns = timers() === idle ? quietTurns + 1 : 0) === 500);
+      // The last tick may still be in flight, so no further timer may be seen for ten intervals.
+      let quietSince = performance.now();
+      await until(() => {
+        if (timers() !== idle) quietSince = performance.now();
+        return performance.now() - quietSince > 100;
+      });
     });
   }
 });

@@ -1,9 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { patience } from '../../support/until.ts';
+import { patience, pollDelaySince } from '../../support/until.ts';
 
 /** Polls until the condition returns a truthy value. */
 export async function eventually<T>(look: () => T | Promise<T>, patienceMs?: number): Promise<NonNullable<T>> {
   const goOn = patience(() => String(look), patienceMs);
+  const began = performance.now();
 
   for (;;) {
     const found = await look();
@@ -12,6 +13,6 @@ export async function eventually<T>(look: () => T | Promise<T>, patienceMs?: num
     }
 
     goOn();
-    await delay(10);
+    await delay(Math.max(pollDelaySince(began), 10));
   }
 }
