@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { EntitySchema, raw } from '@mikro-orm/core';
 import { latch } from '../executor/support/latch.ts';
+import { mikroOrmMajor } from '../support/orm.ts';
 import { errorOf, fail, given, hour, ignore, type Flow } from './flow.ts';
 import { Cart, Line, NoticeCopy, Remark, resetShop, shopSchemas, Tag } from './shop-model.ts';
 import { forEachDatabase, type Em } from './support.ts';
@@ -274,7 +275,7 @@ forEachDatabase(
       ['a transactional step', (job, work) => job.transactionalStep('a', work)],
       ['a page', (job, work) => job.iterate('pages', 0, work)],
       ['the final transaction', (job, work) => job.transactional(work)],
-    ])('what a hook persists in %s', (_, unit) => {
+    ])('what a hook persists in %s', (where, unit) => {
       const remark = async (em: Em) => void em.create(Remark, { id: 9, amount: 0, cart: 1 });
       const rolledBack = (em: Em) => remark(em).then(() => em.flush().then(() => fail()));
 
@@ -293,6 +294,29 @@ forEachDatabase(
 
         expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([count, troubles]);
       });
+
+      test.each([false, true])(
+        'is written or reported if it is only added to a collection (own flush: %s)',
+        async flushes => {
+          const work = async (em: Em) => {
+            const cart = await em.findOneOrFail(Cart, 1, { populate: ['lines'] });
+            const add = (id: number) => cart.lines.add(Object.assign(new Line(), { id }));
+            const afterCreate = ({ entity }: { entity: Line }) => void (entity.id === 10 && add(11));
+            em.getEventManager().registerSubscriber({ afterCreate } as object);
+            add(10);
+            if (flushes) await em.flush();
+            return undefined;
+          };
+
+          await run(job => unit(job, work));
+
+          // MikroORM 6 shows no change then, so no flush follows.
+          const isDropped = mikroOrmMajor === 6 && flushes && where === 'a plain step';
+          expect([await world.orm.em.fork().count(Line, { cart: 1 }), world.log.troubles]).toEqual(
+            isDropped ? [3, ['unflushed_work']] : [4, []],
+          );
+        },
+      );
     });
 
     test.each<[string, (em: Em, line: Line) => unknown, number, string[]]>([

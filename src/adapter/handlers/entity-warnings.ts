@@ -5,7 +5,7 @@ import { watchSavepoint } from '../patches/savepoints.ts';
 import { deletedBy } from '../transactions/entity-graph.ts';
 import { isRolledBack, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
 import type { DetachedEntities } from './detached-entities.ts';
-import { changedIn, collectionAtRisk, isNew, isRemoved, removedIn } from './pending-changes.ts';
+import { addedDuringFlush, changedIn, collectionAtRisk, isNew, isRemoved, removedIn } from './pending-changes.ts';
 
 const warnings = {
   otherContext: {
@@ -35,8 +35,8 @@ const warnings = {
   droppedEntity: {
     event: 'unflushed_work',
     message:
-      'an entity that was persisted during a flush, as by an `afterCreate` hook, was never written; persist it in ' +
-      '`beforeFlush`, or write it with `em.insert()`',
+      'an entity that was persisted or added to a collection during a flush, as by an `afterCreate` hook, was not ' +
+      'written; persist it in `beforeFlush`, or write it with `em.insert()`',
   },
 } as const;
 
@@ -108,7 +108,7 @@ export class EntityWarnings {
     const deleted = new Set(deletedBy(unitOfWork));
     if (this.#leftOver.size > 0) unitOfWork.getChangeSets().forEach(({ entity }) => this.#leftOver.delete(entity));
 
-    for (const entity of unitOfWork.getPersistStack()) {
+    for (const entity of [...unitOfWork.getPersistStack(), ...addedDuringFlush(em, [...deleted])]) {
       if (!isNew(entity) || deleted.has(entity) || isRemoved(em, entity)) continue;
 
       this.#leftOver.set(entity, transaction);

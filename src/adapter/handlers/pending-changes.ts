@@ -1,4 +1,5 @@
 import {
+  Cascade,
   helper,
   ReferenceKind,
   Utils,
@@ -7,7 +8,15 @@ import {
   type EntityMetadata,
   type EntityProperty,
 } from '@mikro-orm/core';
-import { entitiesOf, isLoaded, isStored, snapshotOf, targetsOf, type Values } from '../transactions/entity-graph.ts';
+import {
+  collectionsOf,
+  entitiesOf,
+  isLoaded,
+  isStored,
+  snapshotOf,
+  targetsOf,
+  type Values,
+} from '../transactions/entity-graph.ts';
 
 /** Whether a flush would write anything. */
 export function hasUnflushed(em: EntityManager): boolean {
@@ -24,6 +33,21 @@ export function changedIn(em: EntityManager): object[] {
 
   // What a hook persisted during an earlier flush is only in the identity map.
   return [...created, ...entitiesOf(em).filter(entity => isNew(entity) || isChanged(em, entity))];
+}
+
+/**
+ * The new entities that hooks have added to one-to-many collections during the flush that is ending. MikroORM 6 marks
+ * those collections as clean and doesn't persist their new items, so `changedIn()` misses them.
+ */
+export function addedDuringFlush(em: EntityManager, deleted: readonly object[]): object[] {
+  const cascades = ({ property: { kind, cascade = [] } }: Collection<object>) =>
+    kind === ReferenceKind.ONE_TO_MANY && (cascade.includes(Cascade.PERSIST) || cascade.includes(Cascade.ALL));
+  const gone = new Set(deleted);
+
+  return entitiesOf(em)
+    .flatMap(entity => collectionsOf(entity).filter(collection => !collection.isDirty() && cascades(collection)))
+    .flatMap(collection => collection.getItems(false))
+    .filter(item => isNew(item) && !gone.has(item) && !isRemoved(em, item));
 }
 
 export function removedIn(em: EntityManager): object[] {

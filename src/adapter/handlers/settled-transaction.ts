@@ -12,7 +12,7 @@ import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { markOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { assertNoSavepointConflict, recordFinalWrites, trackedCalls } from '../transactions/pending-calls.ts';
-import { changedIn } from './pending-changes.ts';
+import { addedDuringFlush, changedIn } from './pending-changes.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
@@ -90,7 +90,7 @@ class FinalFlush implements EventSubscriber {
 
 /** Writes what hooks have assigned or persisted during a flush. It takes a fork, because that flush is still running. */
 async function flushHookChanges(em: EntityManager, deleted: readonly object[]): Promise<void> {
-  const changed = withoutReferencesTo(deleted, changedIn(em));
+  const changed = withoutReferencesTo(deleted, [...changedIn(em), ...addedDuringFlush(em, deleted)]);
   if (changed.length === 0) {
     return;
   }
