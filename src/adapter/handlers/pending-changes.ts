@@ -40,8 +40,8 @@ export function changedIn(em: EntityManager): object[] {
  * those collections as clean and doesn't persist their new items, so `changedIn()` misses them.
  */
 export function addedDuringFlush(em: EntityManager, deleted: readonly object[]): object[] {
-  const cascades = ({ property: { kind, cascade = [] } }: Collection<object>) =>
-    kind === ReferenceKind.ONE_TO_MANY && (cascade.includes(Cascade.PERSIST) || cascade.includes(Cascade.ALL));
+  const cascades = ({ property: { kind, cascade } }: Collection<object>) =>
+    kind === ReferenceKind.ONE_TO_MANY && cascade?.some(type => type === Cascade.PERSIST || type === Cascade.ALL);
   const gone = new Set(deleted);
 
   return entitiesOf(em)
