@@ -80,6 +80,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 
 function nodeFlags(): string[] {
   const hooks = ['die-with-parent.mjs', 'cache-modules.mjs'];
+  if (process.env.TEST_BUNDLE) hooks.push('load-bundle.mjs');
   if (process.env.TEST_COMPAT || process.env.MIKRO_ORM_MAJOR === '6') hooks.push('mikro-orm-hooks.mjs');
 
   return [

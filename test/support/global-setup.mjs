@@ -1,8 +1,12 @@
+import { execFileSync } from 'node:child_process';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
 
 export default async function globalSetup() {
+  const builder = ['--disable-warning=ExperimentalWarning', `${import.meta.dirname}/build-bundle.mjs`];
+  process.env.TEST_BUNDLE = execFileSync(process.execPath, builder, { encoding: 'utf8' }).trim();
+
   globalThis.__MYSQL__ = [];
   for (const flavor of mysqlFlavors.filter(each => process.env.DRIVERS?.split(',').includes(each))) {
     if (!process.env[urlVariables[flavor]]) {
