@@ -157,6 +157,7 @@ const aboveTheDriver = [
   'test/adapter/staging/staged-events.',
   'test/dedupe/rules.',
   'test/limits/concurrency.',
+  'test/steps/entities.',
   'test/steps/random-entities.',
   'test/steps/random-handlers.',
   'test/steps/replay.',
@@ -273,7 +274,7 @@ const suites = {
     testMatch: oldest.map(matcherOf),
     testEnvironmentOptions: {
       databases: 'sqlite',
-      of: ['test/adapter/handler-context', 'test/steps/replay'],
+      of: ['test/adapter/handler-context', 'test/steps/entities', 'test/steps/replay'],
       repeated: onOneDatabase,
     },
   },

@@ -157,8 +157,10 @@ function getter(property: string): Error {
 }
 
 function chain(length: number): Error {
+  const { stackTraceLimit } = Error;
   let error: Error | undefined;
   for (let level = length - 1; level >= 0; level--) {
+    Error.stackTraceLimit = level < 100 ? stackTraceLimit : 0; // all of them would take seconds
     error = new Error(`level ${level}`, { cause: error });
   }
 
