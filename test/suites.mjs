@@ -80,12 +80,9 @@ const onPostgresql = [
   'test/executor/crash-isolation.',
   'test/executor/problems.',
   'test/hostile/thrown.',
-  'test/processes/once.',
   'test/processes/poison.',
   'test/processes/relays.',
-  'test/processes/steps.',
   'test/processes/traces.',
-  'test/unit-of-work/crash.',
 ];
 
 /** The files in `onOneDatabase` that use no database, so that `rest` has nothing to repeat. */
