@@ -295,28 +295,33 @@ forEachDatabase(
         expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([count, troubles]);
       });
 
-      test.each([false, true])(
-        'is written or reported if it is only added to a collection (own flush: %s)',
-        async flushes => {
-          const work = async (em: Em) => {
+      // MikroORM 6 marks the collection as clean, so a plain step doesn't flush again.
+      const isDropped = mikroOrmMajor === 6 && where === 'a plain step';
+      const flushAndRemove = (em: Em, cart: Cart) => em.flush().then(() => cart.lines.remove(({ id }) => id === 11));
+
+      test.each<[string, (em: Em, cart: Cart) => unknown, number, string[]]>([
+        ['is written by the last flush', () => {}, 4, []],
+        [
+          'is written or reported after a flush',
+          em => em.flush(),
+          isDropped ? 3 : 4,
+          isDropped ? ['unflushed_work'] : [],
+        ],
+        ['is not reported once it is removed', flushAndRemove, 3, []],
+      ])('if it is only added to a collection, it %s', async (_, finish, count, troubles) => {
+        await run(job =>
+          unit(job, async em => {
             const cart = await em.findOneOrFail(Cart, 1, { populate: ['lines'] });
             const add = (id: number) => cart.lines.add(Object.assign(new Line(), { id }));
             const afterCreate = ({ entity }: { entity: Line }) => void (entity.id === 10 && add(11));
             em.getEventManager().registerSubscriber({ afterCreate } as object);
             add(10);
-            if (flushes) await em.flush();
-            return undefined;
-          };
+            await finish(em, cart);
+          }),
+        );
 
-          await run(job => unit(job, work));
-
-          // MikroORM 6 shows no change then, so no flush follows.
-          const isDropped = mikroOrmMajor === 6 && flushes && where === 'a plain step';
-          expect([await world.orm.em.fork().count(Line, { cart: 1 }), world.log.troubles]).toEqual(
-            isDropped ? [3, ['unflushed_work']] : [4, []],
-          );
-        },
-      );
+        expect([await world.orm.em.fork().count(Line, { cart: 1 }), world.log.troubles]).toEqual([count, troubles]);
+      });
     });
 
     test.each<[string, (em: Em, line: Line) => unknown, number, string[]]>([

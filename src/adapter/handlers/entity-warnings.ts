@@ -36,11 +36,18 @@ const warnings = {
     event: 'unflushed_work',
     message:
       'an entity that was persisted or added to a collection during a flush, as by an `afterCreate` hook, was not ' +
-      'written; persist it in `beforeFlush`, or write it with `em.insert()`',
+      'written; persist it in `beforeFlush`, or write it with `em.insert(entity)`',
   },
 } as const;
 
 type Kind = keyof typeof warnings;
+
+/** A new entity that a flush has left unwritten. */
+interface LeftOver {
+  readonly transaction: DriverTransaction | undefined;
+  /** Set if the entity wasn't persisted, but only added to this collection. */
+  readonly collection: Collection<object> | undefined;
+}
 
 /**
  * Reports where a handler's rows can depend on whether its attempt was resumed. These handlers may well work, so an
@@ -52,8 +59,7 @@ export class EntityWarnings {
   readonly #logFields: object;
   readonly #detached: DetachedEntities;
   readonly #logged = new Set<Kind>();
-  /** The new entities that flushes have left unwritten, each with the transaction of its flush. */
-  readonly #leftOver = new Map<object, DriverTransaction | undefined>();
+  readonly #leftOver = new Map<object, LeftOver>();
   #isIgnoringLoads = false;
 
   constructor(em: EntityManager, logger: Logger, logFields: object, detached: DetachedEntities) {
@@ -108,16 +114,18 @@ export class EntityWarnings {
     const deleted = new Set(deletedBy(unitOfWork));
     if (this.#leftOver.size > 0) unitOfWork.getChangeSets().forEach(({ entity }) => this.#leftOver.delete(entity));
 
-    for (const entity of [...unitOfWork.getPersistStack(), ...addedDuringFlush(em, [...deleted])]) {
+    const persisted = unitOfWork.getPersistStack();
+    const added = addedDuringFlush(em, [...deleted]);
+    for (const entity of [...persisted, ...added.keys()]) {
       if (!isNew(entity) || deleted.has(entity) || isRemoved(em, entity)) continue;
 
-      this.#leftOver.set(entity, transaction);
+      this.#leftOver.set(entity, { transaction, collection: persisted.has(entity) ? undefined : added.get(entity) });
       if (transaction !== undefined) watchSavepoint(transaction);
     }
   }
 
   rolledBack(root: object): void {
-    for (const [entity, transaction] of this.#leftOver) {
+    for (const [entity, { transaction }] of this.#leftOver) {
       if (transaction !== undefined && rootOf(transaction) === root) this.#leftOver.delete(entity);
     }
   }
@@ -125,7 +133,8 @@ export class EntityWarnings {
   /** Call when no step is running, to report what the flushes since the last call have dropped. */
   checkFlushes(step: string | undefined): void {
     const unwritten = [...this.#leftOver].filter(
-      ([entity, within]) => isNew(entity) && !(within && isRolledBack(within)),
+      ([entity, { transaction, collection }]) =>
+        isNew(entity) && !(transaction && isRolledBack(transaction)) && (collection?.contains(entity, false) ?? true),
     );
     this.#leftOver.clear();
     this.#warnOnce('droppedEntity', () => {

@@ -36,18 +36,24 @@ export function changedIn(em: EntityManager): object[] {
 }
 
 /**
- * The new entities that hooks have added to one-to-many collections during the flush that is ending. MikroORM 6 marks
- * those collections as clean and doesn't persist their new items, so `changedIn()` misses them.
+ * The new entities that hooks have added to one-to-many collections during the flush that is ending, each with its
+ * collection. MikroORM 6 marks those collections as clean and doesn't persist their items, so `changedIn()` misses them.
  */
-export function addedDuringFlush(em: EntityManager, deleted: readonly object[]): object[] {
-  const cascades = ({ property: { kind, cascade } }: Collection<object>) =>
-    kind === ReferenceKind.ONE_TO_MANY && cascade?.some(type => type === Cascade.PERSIST || type === Cascade.ALL);
+export function addedDuringFlush(em: EntityManager, deleted: readonly object[]): Map<object, Collection<object>> {
   const gone = new Set(deleted);
+  const added = new Map<object, Collection<object>>();
 
-  return entitiesOf(em)
-    .flatMap(entity => collectionsOf(entity).filter(collection => !collection.isDirty() && cascades(collection)))
-    .flatMap(collection => collection.getItems(false))
-    .filter(item => isNew(item) && !gone.has(item) && !isRemoved(em, item));
+  for (const collection of entitiesOf(em).flatMap(collectionsOf)) {
+    const { kind, cascade } = collection.property;
+    const cascades = cascade?.some(type => type === Cascade.PERSIST || type === Cascade.ALL);
+    if (kind !== ReferenceKind.ONE_TO_MANY || !cascades || collection.isDirty()) continue;
+
+    for (const item of collection.getItems(false)) {
+      if (isNew(item) && !gone.has(item) && !isRemoved(em, item)) added.set(item, collection);
+    }
+  }
+
+  return added;
 }
 
 export function removedIn(em: EntityManager): object[] {

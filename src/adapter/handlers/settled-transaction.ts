@@ -90,7 +90,7 @@ class FinalFlush implements EventSubscriber {
 
 /** Writes what hooks have assigned or persisted during a flush. It takes a fork, because that flush is still running. */
 async function flushHookChanges(em: EntityManager, deleted: readonly object[]): Promise<void> {
-  const changed = withoutReferencesTo(deleted, [...changedIn(em), ...addedDuringFlush(em, deleted)]);
+  const changed = withoutReferencesTo(deleted, [...changedIn(em), ...addedDuringFlush(em, deleted).keys()]);
   if (changed.length === 0) {
     return;
   }
