@@ -10,7 +10,7 @@ const sources = fs.globSync('src/**/*.ts', { cwd: root }).filter(file => !file.s
 const files = [...sources.sort(), 'node_modules/kysely/dist/index.js'];
 
 const hash = createHash('sha256');
-for (const file of [...files, 'package-lock.json', import.meta.filename]) {
+for (const file of [...files, 'package.json', 'package-lock.json', 'tsconfig.json', import.meta.filename]) {
   hash.update(file).update(fs.readFileSync(path.resolve(root, file)));
 }
 
