@@ -86,7 +86,7 @@ const scenarios = [
     name: `tarball with programs for ${release}`,
     application: `released-${release}`,
     install: addTarballStrictly,
-    // Other scenarios cover the versions of `typescript`, which takes seven times as long.
+    // tsgo is seven times as fast as tsc, which other scenarios cover.
     runs: [`"${root}/node_modules/.bin/tsgo" -p .`, 'npm test'],
   })),
   {

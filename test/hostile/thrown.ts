@@ -160,7 +160,8 @@ function chain(length: number): Error {
   const { stackTraceLimit } = Error;
   let error: Error | undefined;
   for (let level = length - 1; level >= 0; level--) {
-    Error.stackTraceLimit = level < 100 ? stackTraceLimit : 0; // all of them would take seconds
+    // Capturing a stack trace at every level would take seconds.
+    Error.stackTraceLimit = level < 100 ? stackTraceLimit : 0;
     error = new Error(`level ${level}`, { cause: error });
   }
 
