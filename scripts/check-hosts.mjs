@@ -20,7 +20,7 @@ const systemPath = process.env.PATH.split(path.delimiter)
 
 const pnpm = 'npx --yes pnpm@12.30.1';
 
-/** For the scenarios whose subject is not the installation. It creates npm's layout in a third of npm's CPU time. */
+/** Scenarios that don't test the installation use pnpm, which creates npm's layout in a third of the CPU time. */
 const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ../mikro-orm-jobs.tgz`;
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
 
