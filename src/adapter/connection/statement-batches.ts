@@ -1,0 +1,74 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
+import type { RunBatch } from '../sql/session.ts';
+import type { Row, Statement } from '../sql/statement.ts';
+import { kyselyConnectionOf, onConnection, type PreparedStatements } from './prepared-statements.ts';
+import { runOn, withErrorMapping } from './run.ts';
+
+interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
+  /** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
+  run(build: () => readonly Statement[], onAcquired?: () => void): Promise<Row[]>;
+}
+
+type QueryCallback = (error: Error | null, results: ReadonlyArray<{ readonly rows: Row[] }>) => void;
+
+/** The part of a `pg` pool used here. */
+interface Pool {
+  readonly Client?: { readonly Query?: new (query: { text: string; callback: QueryCallback }) => object };
+}
+
+/**
+ * Sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
+ * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
+ * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
+ */
+export async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
+  if (!('getClient' in em.getConnection('write'))) {
+    // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
+    const run: SendBatch['run'] = (build, onAcquired) => {
+      onAcquired?.();
+      const send = runOn(em, undefined, null);
+      return withErrorMapping(async () => (await send(joined(build()))).at(-1) as unknown as Row[]);
+    };
+    return { run, buildsOnConnection: false };
+  }
+
+  const connection = kyselyConnectionOf(em);
+  const Query = ((await nativeClientOf(em)) as Pool | undefined)?.Client?.Query;
+  if (connection === null || Query === undefined) {
+    return null;
+  }
+
+  // Kysely drops the rows of a query with several statements, so they are taken from `pg`'s callback.
+  const send = (raw: RawConnection, { sql, params }: Statement) => {
+    const text = em.getPlatform().formatQuery(sql, params);
+    return new Promise<Row[]>((resolve, reject) => {
+      const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
+      raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
+    });
+  };
+
+  const run: SendBatch['run'] = (build, onAcquired) => {
+    let statements: readonly Statement[];
+    const batch = () => afterOnQuery(em, joined((statements = build())));
+
+    return withErrorMapping(() =>
+      onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
+        // Text that the application's `onQuery` hook adds would be missing from prepared statements.
+        return prepared?.sendBatch && whole.sql === joined(statements).sql
+          ? prepared.sendBatch(raw, statements, calls => send(raw, joined(calls)))
+          : send(raw, whole);
+      }),
+    );
+  };
+  return { run, buildsOnConnection: true };
+}
+
+function joined(statements: readonly Statement[]): Statement {
+  return { sql: statements.map(({ sql }) => sql).join(';'), params: statements.flatMap(({ params }) => params) };
+}
+
+function afterOnQuery(em: EntityManager, { sql, params }: Statement): Statement {
+  const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
+  return { sql: onQuery(sql, params), params };
+}
