@@ -102,6 +102,12 @@ const scenarios = [
     runs: ['npm start'],
   },
   {
+    name: 'tarball with other drivers and agents',
+    application: 'drivers',
+    install: addTarball,
+    runs: ['npm test'],
+  },
+  {
     name: 'monorepo with MikroORM 6 and 7',
     application: '.',
     install: 'npm install --omit=dev --workspaces ../mikro-orm-jobs.tgz',
