@@ -265,10 +265,14 @@ export class UnsupportedDriverError extends JobsError {
 export class ConnectionTimeoutError extends JobsError {
   readonly code = 'CONNECTION_TIMEOUT';
 
-  constructor(operation: string, options?: ErrorOptions) {
+  /** @param options `reason` replaces the usual causes and their advice in the message; it consists of whole sentences */
+  constructor(operation: string, options?: ErrorOptions & { reason?: string }) {
+    const reason =
+      options?.reason ??
+      "Usually the pool is busy, or the database isn't responding. If an open `em.begin()` holds the only " +
+        'connection, use that transaction (`stage()`), or make the call after it ends.';
     super(
-      `${operation} timed out waiting for a connection. If an open \`em.begin()\` holds the only connection, use that ` +
-        'transaction (`stage()`), or make the call after it ends. Nothing was written, and the call can be retried.',
+      `${operation} timed out waiting for a connection. ${reason} Nothing was written, and the call can be retried.`,
       options,
     );
   }
