@@ -11,6 +11,7 @@ import type {
 import type { HintListener } from '../../core/contracts/claims.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
+import { withPriority } from '../patches/pool-priority.ts';
 import { isRowRejected } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {
@@ -74,7 +75,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const spread = microsOfMs(leaseMs);
     const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
-    const rows = isOrdered ? await this.#claimFirstOfKeys(claim) : await this.#claimUnordered(claim);
+    // The lease runs from here until `settle()`, including the waits for a connection.
+    const rows = await withPriority(() => (isOrdered ? this.#claimFirstOfKeys(claim) : this.#claimUnordered(claim)));
 
     // RETURNING follows the rows' physical order, which changes when the database reuses the space of deleted rows.
     const messages = rows.map(toStored).sort((a, b) => a.createdAt - b.createdAt);
@@ -95,7 +97,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     }
 
     const write = (some: readonly MessageOutcomeRow[]) =>
-      this.#deps.dialect.settleMessages(this.#deps.session, token, some);
+      withPriority(() => this.#deps.dialect.settleMessages(this.#deps.session, token, some));
     return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id as string));
   }
 
