@@ -43,8 +43,12 @@ export class Submitter {
     });
   }
 
-  async submit(submissions: readonly Submission[]): Promise<StageResult[]> {
-    return submissions.length === 1 ? [await this.#one(submissions[0]!)] : this.#together(submissions);
+  submit(submissions: readonly Submission[]): Promise<StageResult[]> {
+    const { session, connectionTimeoutMs } = this.#deps;
+    const stored =
+      submissions.length === 1 ? this.#one(submissions[0]!).then(one => [one]) : this.#together(submissions);
+
+    return session.openCalls.track(stored, { jobs: submissions }, connectionTimeoutMs);
   }
 
   async #one(submission: Submission): Promise<StageResult> {
@@ -60,7 +64,8 @@ export class Submitter {
   }
 
   #session(): OwnSession {
-    return this.#deps.session.withAcquireTimeout({ ms: this.#deps.connectionTimeoutMs, operation: 'submit()' });
+    const { session, connectionTimeoutMs: ms } = this.#deps;
+    return session.withAcquireTimeout({ ms, operation: 'submit()', setTimer: session.openCalls.setTimer });
   }
 }
 

@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { msBetween, uptime, type Micros } from '../basics/clock.ts';
 import { longestTimerMs } from '../basics/duration.ts';
 
 /**
@@ -48,6 +49,25 @@ export async function withTimeout<T>(ms: number, message: string, work: (late: A
   } finally {
     clearTimeout(timer);
   }
+}
+
+/**
+ * Calls `onStall` after `ms` without progress, but no earlier than `ms` from now.
+ *
+ * @param progressAt the `uptime` of the last progress
+ * @returns a function that cancels the timer
+ */
+export function setStallTimer(ms: number, progressAt: () => Micros, onStall: () => void): () => void {
+  let seen = progressAt();
+  let timer = setTimeout(function check() {
+    if (progressAt() === seen) {
+      return onStall();
+    }
+    seen = progressAt();
+    timer = setTimeout(check, Math.max(Math.ceil(ms - msBetween(seen, uptime.now())), 1));
+  }, ms);
+
+  return () => clearTimeout(timer);
 }
 
 // Captured at load time, so that fake timers in an application's tests don't block this library's calls.

@@ -1,0 +1,40 @@
+/** Calls that follow one signal share one listener, because Node warns about more than ten listeners on a signal. */
+const followersOf = new WeakMap<AbortSignal, Set<AbortController>>();
+
+/**
+ * Runs `work` with a signal that is aborted as soon as any of `sources` is, until `work` ends. `AbortSignal.any()` is no
+ * alternative: in Node 22, a long-lived source keeps about 180 bytes for each signal that was derived from it.
+ */
+export async function withLinkedSignal<T>(
+  sources: ReadonlyArray<AbortSignal | undefined>,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const linked = new AbortController();
+  sources.forEach(source => source && follow(source, linked));
+
+  try {
+    return await work(linked.signal);
+  } finally {
+    sources.forEach(source => source && unfollow(source, linked));
+  }
+}
+
+function follow(source: AbortSignal, linked: AbortController): void {
+  if (source.aborted) {
+    return linked.abort(source.reason);
+  }
+
+  followersOf.set(source, (followersOf.get(source) ?? new Set<AbortController>()).add(linked));
+  source.addEventListener('abort', abortFollowers);
+}
+
+function unfollow(source: AbortSignal, linked: AbortController): void {
+  const followers = followersOf.get(source);
+  if (followers?.delete(linked) && followers.size === 0) {
+    source.removeEventListener('abort', abortFollowers);
+  }
+}
+
+function abortFollowers(this: AbortSignal): void {
+  followersOf.get(this)?.forEach(linked => linked.abort(this.reason));
+}
