@@ -1,3 +1,5 @@
+import fs from 'node:fs';
+import { Socket } from 'node:net';
 import os from 'node:os';
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,6 +12,7 @@ export function processTerminal(): Terminal {
   const host = os.hostname();
 
   return {
+    input: !stdin.isTTY && isRedirected(stdin) ? () => stdin : null,
     out: outputOf(stdout, env),
     err: outputOf(stderr, env),
     ask: stdin.isTTY && stderr.isTTY ? question => askOn(stderr, question) : null,
@@ -24,6 +27,11 @@ export function processTerminal(): Terminal {
       return interrupted.signal;
     },
   };
+}
+
+/** Node represents every kind of pipe as a socket, and both a file and the null device as a file stream. */
+function isRedirected(stdin: NodeJS.ReadableStream): boolean {
+  return stdin instanceof fs.ReadStream ? fs.fstatSync(0).size > 0 : stdin instanceof Socket;
 }
 
 function outputOf(stream: WriteStream, env: NodeJS.ProcessEnv): Output {

@@ -1,5 +1,7 @@
-/** A command's environment: its output streams, prompt, user and clock. */
+/** A command's environment: its streams, prompt, user and clock. */
 export interface Terminal {
+  /** Opens stdin. Null unless it is a pipe or a file with content. */
+  readonly input: (() => AsyncIterable<Uint8Array>) | null;
   /** The command's output (stdout). */
   readonly out: Output;
   /** Prompts, progress and errors (stderr). */

@@ -1,3 +1,4 @@
+import { listAdvice } from '../core/input/list-advice.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
@@ -246,7 +247,8 @@ function statesOf({ states, ...included }: ScopedDeadLetterFilter): readonly Dea
 /** @throws InvalidOptionError */
 function checkedListOf<T extends string>(option: string, known: readonly T[], values: unknown): readonly T[] {
   if (!isListOf(known, values)) {
-    throw new InvalidOptionError(option, `be an array of ${known.join(', ')}`, values);
+    const advice = listAdvice(values, value => isListOf(known, [value]));
+    throw new InvalidOptionError(option, `be an array of ${known.join(', ')}`, values, { advice });
   }
 
   return values;

@@ -1,3 +1,4 @@
+import { listAdvice } from '../core/input/list-advice.ts';
 import type { Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -237,7 +238,7 @@ export function checkedList(field: string, values: readonly string[] | undefined
   if (values !== undefined && (!Array.isArray(values) || values.length > maxValues || !values.every(isValue))) {
     const rule =
       known === undefined ? `be an array of up to ${maxValues} strings` : `be an array of ${known.join(', ')}`;
-    throw new InvalidOptionError(field, rule, values);
+    throw new InvalidOptionError(field, rule, values, { advice: listAdvice(values, isValue) });
   }
 }
 

@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import { warnOfAmbiguousQueues } from '../core/basics/input-warnings.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobCount } from '../core/contracts/job-queries.ts';
@@ -38,11 +39,16 @@ export interface QueueControl {
 
 export function queueControlOf(withStores: WithStores): QueueControl {
   const change = (operation: string, name: string, set: (queues: QueueStore) => Promise<void>) => {
-    return withStores(`queues.${operation}()`, async ({ queues, jobs }) => {
+    return withStores(`queues.${operation}()`, async ({ queues, jobs, logger }) => {
       checkedText('name', name);
       await set(queues);
 
-      return loadOf(jobs, name);
+      const load = await loadOf(jobs, name);
+      if (activeStates.every(state => load[state] === 0)) {
+        warnOfAmbiguousQueues(logger, [name]);
+      }
+
+      return load;
     });
   };
 

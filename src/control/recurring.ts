@@ -1,5 +1,6 @@
 import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import { warnOfAmbiguousSchedules } from '../core/basics/input-warnings.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
@@ -61,7 +62,7 @@ export interface RecurringControl {
 /** The methods for recurring jobs that can run in the application's transaction. */
 export type RecurringWrites = Pick<RecurringControl, 'upsert' | 'remove'>;
 
-type WithRecurring = WithStores<Pick<ControlStores, 'recurring'>>;
+type WithRecurring = WithStores<Pick<ControlStores, 'recurring'> & Partial<Pick<ControlStores, 'logger'>>>;
 
 export function recurringControlOf(scope: string, withStores: WithRecurring, clock: Clock): RecurringControl {
   const on = <T>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
@@ -71,21 +72,23 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
 
   return Object.freeze({
     upsert: (id: string, options: RecurringOptions | RecurringIntervalOptions) => {
-      return on('upsert', async store => {
+      return withStores('recurring.upsert()', async ({ recurring: store, logger }) => {
         const upsert = upsertOf(keyOf(id), options, clock.now());
         await refuseDeclared(store, [upsert]);
+        if (logger) warnOfAmbiguousSchedules(logger, [upsert]);
 
         return store.upsertRecurring(upsert);
       });
     },
     replaceAll: (jobs: Readonly<Record<string, RecurringOptions | RecurringIntervalOptions>>) => {
-      return on('replaceAll', async store => {
+      return withStores('recurring.replaceAll()', async ({ recurring: store, logger }) => {
         if (typeof jobs !== 'object' || jobs === null || Array.isArray(jobs)) {
           throw new InvalidOptionError('jobs', 'be an object that maps ids to recurring job options', jobs);
         }
         const now = clock.now();
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
         await refuseDeclared(store, upserts);
+        if (logger) warnOfAmbiguousSchedules(logger, upserts);
 
         return store.replaceRecurring(scope, upserts);
       });

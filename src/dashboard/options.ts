@@ -1,3 +1,4 @@
+import { listAdvice } from '../core/input/list-advice.ts';
 import {
   InvalidOptionError,
   type AnyDefinition,
@@ -78,11 +79,11 @@ export function checkedOptions(options: DashboardOptions): CheckedOptions {
 
   const { definitions = [], title = 'Jobs', links = () => [], redact = 'secrets', origins = [] } = options;
   const { jobs, maxLag, clock = systemClock, logger = consoleLogger } = options;
-  check('definitions', 'be an array of definitions from `defineJob()`', definitions, isListOf(has('createFromJson')));
+  checkList('definitions', 'be an array of definitions from `defineJob()`', definitions, has('createFromJson'));
   check('title', 'be a non-blank string', title, value => typeof value === 'string' && value.trim() !== '');
   check('links', 'be a function', links, isFunction);
   check('redact', `be 'secrets', 'all', 'none' or a function`, redact, isRedact);
-  check('origins', 'be an array of origins such as https://admin.example.org', origins, isListOf(isOrigin));
+  checkList('origins', 'be an array of origins such as https://admin.example.org', origins, isOrigin);
   check('clock', 'have a `now()` method', clock, has('now'));
   check('logger', 'have the methods of a pino logger', logger, has('error'));
 
@@ -108,8 +109,10 @@ function check(option: string, rule: string, value: unknown, isValid: (value: un
   }
 }
 
-function isListOf(isValid: (value: unknown) => boolean): (value: unknown) => boolean {
-  return value => Array.isArray(value) && value.every(isValid);
+function checkList(option: string, rule: string, values: unknown, isValid: (item: unknown) => boolean): void {
+  if (!Array.isArray(values) || !values.every(isValid)) {
+    throw new InvalidOptionError(option, rule, values, { advice: listAdvice(values, isValid) });
+  }
 }
 
 function has(method: string): (value: unknown) => boolean {

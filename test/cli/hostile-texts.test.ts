@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { stripVTControlCharacters } from 'node:util';
-import { escapeControlCharacters, terminalSafeJson } from '../../src/cli/output/span.ts';
+import { escapeControlCharacters } from '../../src/core/input/invisible-characters.ts';
+import { terminalSafeJson } from '../../src/cli/output/span.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { randomNumbers } from '../support/random.ts';

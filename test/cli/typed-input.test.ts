@@ -146,3 +146,39 @@ test('reschedule moves a waiting job, and reports the others', async () => {
 
   expect((await on.jobs.get('a'))!.nextRunAt).toEqual(new Date(on.clock.now() / 1000 + day));
 });
+
+describe('spaces in --metadata', () => {
+  beforeEach(() => on.jobs.submit(aSubmission({ id: 'plain', metadata: { orderId: '77' } })));
+
+  test.each(['orderId = 77', 'orderId=77\r'])('list ignores those of %j, and says so', async label => {
+    expect(await listed('list', '--metadata', label)).toBe('plain');
+    expect((await operator.types('list', '--metadata', label)).err).toContain('read as "orderId=77"');
+  });
+
+  test('list keeps them if any job has them', async () => {
+    await on.jobs.submit(aSubmission({ id: 'padded', queue: 'other', metadata: { orderId: ' 77' } }));
+
+    expect(await listed('list', '--metadata', 'orderId= 77')).toBe('padded');
+    expect(await listed('list', '--metadata', 'orderId= 77', '--queue', 'default')).toBe('');
+  });
+
+  test('a change keeps them, and says so', async () => {
+    const { err } = await operator.types('cancel', '--metadata', 'orderId = 77', ...confirmed);
+
+    expect(err).toContain('is matched with its spaces');
+    expect(await listed('list', '--state', 'queued')).toBe('plain');
+  });
+});
+
+test.each(['list --since 5M', 'limits set shop --rate 40/M'])('%s says that M is ambiguous', async line => {
+  expect(await operator.types(...line.split(' '))).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('`M` is ambiguous'),
+  });
+});
+
+test('recurring says how an ambiguous schedule is read', async () => {
+  await on.jobs.recurring.upsert('close', { cron: '@daily', timeZone: 'BST', job: aSubmission() });
+
+  expect((await operator.types('recurring')).err).toContain("close: The time zone 'BST' is read as Asia/Dhaka");
+});

@@ -41,6 +41,8 @@ export interface Change {
   readonly resultTexts: Readonly<Record<string, string>>;
   /** A line to print after a job was changed by id, such as a command to run next; null for none. */
   readonly adviceFor?: (jobs: Jobs, key: JobKey) => Promise<string | null>;
+  /** The JSON that a successful change by id has stored, to print with its result. */
+  readonly valueText?: (job: JobSnapshot) => string;
   /** Changes all matching jobs. */
   readonly changeMany: (
     jobs: Jobs,
@@ -66,7 +68,7 @@ function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean)
 /** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(
   invocation: Invocation,
-  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor'>,
+  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor' | 'valueText'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
   const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
@@ -95,9 +97,13 @@ export async function changeByIds(
     const { result, dependents } = await countingDependents(jobs, id, async () =>
       job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
     );
-    results.push({ id, scope: job?.scope ?? null, answer: result });
+    const valueText = job !== null && isSuccess(change, result) ? change.valueText?.(job) : undefined;
+    results.push({ id, scope: job?.scope ?? null, answer: result, valueText });
     if (!isJson) {
       stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
+      if (valueText !== undefined) {
+        stdout.line('  Value: ', valueText);
+      }
       if (dependents > 0) {
         stdout.line(styled('green', '✓ '), `${formatCount(dependents, 'dependent job')} requeued`);
       }

@@ -1,4 +1,4 @@
-import { formatRate, limitRules, parseConcurrency, parseRate } from '../../core/input/parse-limit.ts';
+import { formatRate, limitRules, parseConcurrency, parseRate, periodAdvice } from '../../core/input/parse-limit.ts';
 import type { LimitKeyStatus } from '../../index.ts';
 import { exitCodes, usageError } from '../cli-error.ts';
 import type { OptionValues } from '../options/option.ts';
@@ -142,8 +142,9 @@ function limitIn<T>(values: OptionValues, name: keyof typeof limitRules, parse: 
 
   const value = parse(text);
   if (value === null && text.trim().toLowerCase() !== 'default') {
+    const advice = periodAdvice(text) ?? 'To run no jobs, use `limits pause`.';
     throw usageError(
-      `Invalid --${name} "${text}". Use ${limitRules[name]}, or \`default\` for the definition's limit. To run no jobs, use \`limits pause\`.`,
+      `Invalid --${name} "${text}". Use ${limitRules[name]}, or \`default\` for the definition's limit. ${advice}`,
     );
   }
   return value;

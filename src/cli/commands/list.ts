@@ -1,5 +1,5 @@
 import { findByTypedId } from '../../core/input/search.ts';
-import type { JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
+import type { JobFilter, JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
@@ -27,17 +27,47 @@ export const list: Command = {
     const given = values.has('waiting-for-signal')
       ? { ...jobFilterOf(values, terminal.now(), ['queued']), waitsForSignal: true }
       : jobFilterOf(values, terminal.now());
-    const filter = await withGroup(invocation, await withBatch(invocation, given));
-    const order = areAllFinished(filter.states) ? 'ended' : 'created';
-    const found = await jobsMatching(jobs, filter, order, limitOf(values) ?? defaultLimit);
+    const selected = await withGroup(invocation, await withBatch(invocation, given));
+    const filter = await withTrimmedMetadata(invocation, selected);
+    const found = await jobsMatching(jobs, filter, orderOf(filter), limitOf(values) ?? defaultLimit);
 
     printJobs(invocation, found);
-    if (found.jobs.length === 0) {
+    if (found.jobs.length === 0 && filter === selected) {
       explainExactNames(values, invocation.stderr);
     }
     return exitCodes.ok;
   },
 };
+
+/**
+ * Ignores the spaces in `orderId = 77`, as the dashboard does, unless a job has the entry with them. Commands that change
+ * jobs never do this: once a `purge` had deleted the exact matches, repeating it would delete other jobs.
+ */
+async function withTrimmedMetadata({ jobs, stderr }: Invocation, filter: Selection): Promise<Selection> {
+  if (filter.metadata === undefined) {
+    return filter;
+  }
+
+  const entries = Object.entries(filter.metadata);
+  const trimmed = entries.map(([key, value]) => [key.trim(), value.trim()] as const);
+  if (entries.flat().every(text => text === text.trim())) {
+    return filter;
+  }
+  // A search is bounded, so the whole filter may reach older jobs than the metadata alone.
+  for (const exact of [filter, { metadata: filter.metadata }]) {
+    if ((await jobsMatching(jobs, exact, orderOf(exact), 1)).jobs.length > 0) {
+      return filter;
+    }
+  }
+
+  const labels = trimmed.map(entry => `"${entry.join('=')}"`).join(', ');
+  stderr.line(styled('yellow', '! '), `No job was found with the spaces in --metadata, so it is read as ${labels}.`);
+  return { ...filter, metadata: Object.fromEntries(trimmed) };
+}
+
+function orderOf({ states }: JobFilter): JobOrder {
+  return areAllFinished(states) ? 'ended' : 'created';
+}
 
 function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching): void {
   const { stdout, terminal, isJson } = invocation;

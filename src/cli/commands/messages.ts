@@ -11,7 +11,7 @@ import {
   type OutboxState,
 } from '../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
-import { limitOf, oneOf } from '../options/job-filter.ts';
+import { explainExactNames, limitOf, oneOf } from '../options/job-filter.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatTime } from '../output/format.ts';
@@ -48,6 +48,9 @@ export const messages: Command = {
     const outgoing = await jobs.outbox.list({ ...messageFilterOf(values, now), ...states }, { limit });
     const names = values.list('name');
     const received = await jobs.inbox.list(names === undefined ? {} : { names }, { limit });
+    if (outgoing.messages.length === 0) {
+      explainExactNames(values, invocation.stderr);
+    }
     if (isJson) {
       stdout.json({ counts, outgoing, received });
       return exitCodes.ok;

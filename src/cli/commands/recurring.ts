@@ -1,3 +1,4 @@
+import { scheduleAmbiguities } from '../../core/input/schedule-advice.ts';
 import type { Jobs, RecurringControl, RecurringSnapshot } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { confirm, type Impact } from './confirm.ts';
@@ -42,6 +43,9 @@ const list: Command = {
         job.lastState === null ? '' : stateOf(job.lastState),
       ]),
     );
+    for (const job of recurring) {
+      scheduleAmbiguities(job).forEach(text => invocation.stderr.line(styled('yellow', '! '), `${job.id}: ${text}`));
+    }
     return exitCodes.ok;
   },
 };

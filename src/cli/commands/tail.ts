@@ -1,6 +1,6 @@
 import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
-import { filterOptions, areAllFinished, jobFilterOf } from '../options/job-filter.ts';
+import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';
 import { databaseLabel, formatTime } from '../output/format.ts';
 import { styled, type Span } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
@@ -30,6 +30,7 @@ export const tail: Command = {
     if (!isJson) {
       stdout.line(databaseLabel(invocation), ' · press Ctrl+C to stop');
     }
+    explainExactNames(values, stderr);
 
     while (!interrupted.aborted && !terminal.out.isClosed()) {
       const now = terminal.now();

@@ -1,3 +1,4 @@
+import { isPadded } from '../../core/input/invisible-characters.ts';
 import {
   failureReasons,
   finishedStates,
@@ -57,11 +58,23 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
 /** Explains an empty result. Names may contain commas, spaces and `@`, so they can't be split or trimmed instead. */
 export function explainExactNames(values: OptionValues, stderr: Printer): void {
   for (const option of ['name', 'queue']) {
-    const suspect = values.list(option)?.find(value => /[,@*]|^\s|\s$/.test(value));
+    const suspect = values.list(option)?.find(value => /[,@*]/.test(value) || isPadded(value));
     if (suspect !== undefined) {
       const version = option === 'name' ? ', without a version' : '';
       stderr.line(`--${option} "${suspect}" is matched exactly. Pass one name per --${option}${version}.`);
     }
+  }
+  for (const option of ['metadata', 'scope', 'text', 'destination', 'key']) {
+    const suspect = values
+      .list(option)
+      ?.find(value => (option === 'metadata' ? value.split('=') : [value]).some(isPadded));
+    if (suspect !== undefined) {
+      stderr.line(`--${option} "${suspect}" is matched with its spaces. Remove them unless they are stored too.`);
+    }
+  }
+  const joined = values.list('metadata')?.find(label => /=.*[,;&].*=/.test(label));
+  if (joined !== undefined) {
+    stderr.line(`--metadata "${joined}" is read as one entry. Pass one KEY=VALUE per --metadata.`);
   }
 }
 

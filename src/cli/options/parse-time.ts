@@ -1,4 +1,4 @@
-import { parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
+import { durationAdvice, parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import { usageError } from '../cli-error.ts';
 
 /** Each option's direction from now, and the word for it that may accompany a duration. */
@@ -21,7 +21,7 @@ export function parseTime(option: keyof typeof timeOptions, typed: string, now: 
 
   if (at === null || Number.isNaN(at.getTime())) {
     throw usageError(
-      `Invalid --${option} "${typed}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24.`,
+      `Invalid --${option} "${typed}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24. ${durationAdvice(text) ?? ''}`.trimEnd(),
     );
   }
 

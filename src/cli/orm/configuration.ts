@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
 import { jobEntities } from '../../index.ts';
 import { CliError, exitCodes } from '../cli-error.ts';
+import { encodingOf } from '../options/read-text.ts';
 
 /** The parts of `@mikro-orm/cli` that are used here. */
 interface MikroOrmCli {
@@ -30,18 +31,62 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
     throw noConfiguration(`Invalid --config "${selector.config}": file not found.`);
   }
   const entry = resolvePackage(folder, '@mikro-orm/cli');
+  let cli: MikroOrmCli | null = null;
 
   try {
-    return entry === null
+    cli = entry === null ? null : await importCli(entry);
+    return cli === null
       ? await resolved(await loadConfigurationWithoutCli(selector, folder))
-      : await configurationOf(await importCli(entry), selector);
+      : await configurationOf(cli, selector, folder);
   } catch (error) {
+    // Throws for a broken package.json, which MikroORM ignores and Node reports as a failure of the configuration.
+    settingsIn(folder);
     if (error instanceof CliError) {
       throw error;
     }
-    // MikroORM colours some messages, and the output would show the escape sequences as text.
-    const message = stripVTControlCharacters(error instanceof Error ? error.message : String(error));
-    throw noConfiguration(`Failed to load the MikroORM configuration: ${message}`, error);
+
+    const paths =
+      selector.config === undefined
+        ? ((await cli?.CLIHelper.getConfigPaths()) ?? searchPaths(folder))
+        : [selector.config];
+    throw loadFailure(error, firstExisting(paths, folder), folder);
+  }
+}
+
+function firstExisting(paths: readonly string[], folder: string): string | undefined {
+  return paths.find(candidate => fs.existsSync(path.resolve(folder, candidate)));
+}
+
+/** @param file undefined if the configuration consists of environment variables */
+function loadFailure(error: unknown, file: string | undefined, folder: string): CliError {
+  // MikroORM colours some messages, and the output would show the escape sequences as text.
+  const message = stripVTControlCharacters(error instanceof Error ? error.message : String(error));
+  if (file === undefined) {
+    return noConfiguration(`Failed to load the MikroORM configuration: ${message}`, error);
+  }
+
+  // Without a default export, MikroORM takes the module itself as the options.
+  const lacksExport = /Cannot add property extensions|No driver specified/.test(message);
+  const advice = lacksExport
+    ? "\nThe file's default export must be the options, as in `export default defineConfig({ … })`."
+    : error instanceof SyntaxError
+      ? '\nThe syntax error is in that file, or in one that it loads.'
+      : '';
+  const problem = fileProblem(path.resolve(folder, file)) ?? message + advice;
+
+  return noConfiguration(`Failed to load the MikroORM configuration ${file}: ${problem}`, error);
+}
+
+/** Names a fault of a whole file, for which a parser's message would mislead. */
+function fileProblem(file: string): string | null {
+  try {
+    const bytes = fs.readFileSync(file);
+    if (encodingOf(bytes) !== 'utf-8') {
+      return "the file isn't UTF-8 text. Save it as UTF-8.";
+    }
+    return bytes.toString().trim() === '' ? 'the file is empty.' : null;
+  } catch (error) {
+    return (error as Error).message;
   }
 }
 
@@ -67,7 +112,11 @@ async function importCli(entry: string): Promise<MikroOrmCli> {
   return module.CLIHelper === undefined ? module.default! : module;
 }
 
-async function configurationOf(cli: MikroOrmCli, { config, context }: OrmSelector): Promise<Configuration> {
+async function configurationOf(
+  cli: MikroOrmCli,
+  { config, context }: OrmSelector,
+  folder: string,
+): Promise<Configuration> {
   const { CLIHelper, CLIConfigurator } = cli;
   const paths = config === undefined ? undefined : [config];
   const load = () => CLIHelper.getConfiguration(context, paths, libraryEntities());
@@ -80,7 +129,10 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: OrmSelecto
     return await load();
   } catch (error) {
     if (!isNotFound(error)) {
-      throw isAboutTypeScript(error) ? new Error(`${error.message}\n${warnings}`.trim(), { cause: error }) : error;
+      const file = firstExisting(paths ?? (await CLIHelper.getConfigPaths()), folder);
+      throw isAboutTypeScript(error, file)
+        ? new Error(`${error.message}\n${warnings}`.trim(), { cause: error })
+        : error;
     }
   }
 
@@ -97,9 +149,12 @@ async function configurationOf(cli: MikroOrmCli, { config, context }: OrmSelecto
 
 const canReadTypeScript = Boolean((process.features as { readonly typescript?: unknown }).typescript);
 
-/** Whether the error names a TypeScript file, or is a syntax error, as from parsing TypeScript as JavaScript. */
-function isAboutTypeScript(error: unknown): error is Error {
-  return error instanceof Error && (error instanceof SyntaxError || /\.[mc]?ts\b/.test(error.message));
+/** Whether the error names a TypeScript file, or is a syntax error in one, as from parsing it as JavaScript. */
+function isAboutTypeScript(error: unknown, file = ''): error is Error {
+  return (
+    error instanceof Error &&
+    ((error instanceof SyntaxError && /\.[mc]?ts$/.test(file)) || /\.[mc]?ts\b/.test(error.message))
+  );
 }
 
 function isNotFound(error: unknown): boolean {
@@ -114,7 +169,7 @@ function isNotFound(error: unknown): boolean {
  */
 async function loadConfigurationWithoutCli(selector: OrmSelector, folder: string): Promise<object> {
   const paths = selector.config === undefined ? searchPaths(folder) : [selector.config];
-  const file = paths.find(candidate => fs.existsSync(path.resolve(folder, candidate)));
+  const file = firstExisting(paths, folder);
   if (file === undefined) {
     throw configurationNotFound(paths, 'To load a TypeScript configuration, install @mikro-orm/cli.');
   }
@@ -134,12 +189,16 @@ function searchPaths(folder: string): readonly string[] {
   );
 }
 
-/** The `mikro-orm` section of `package.json`. */
+/** The `mikro-orm` section of `package.json`. @throws CliError */
 function settingsIn(folder: string): { readonly configPaths?: readonly string[] } {
   const file = path.join(folder, 'package.json');
-  const manifest = fs.existsSync(file) ? (JSON.parse(fs.readFileSync(file, 'utf8')) as object) : {};
-
-  return (manifest as { readonly 'mikro-orm'?: { readonly configPaths?: readonly string[] } })['mikro-orm'] ?? {};
+  try {
+    // `trim()` removes a byte order mark, which Node and npm accept.
+    const manifest: unknown = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file, 'utf8').trim()) : {};
+    return (manifest as { readonly 'mikro-orm'?: { readonly configPaths?: readonly string[] } })['mikro-orm'] ?? {};
+  } catch (error) {
+    throw noConfiguration(`Failed to read ${file}: ${fileProblem(file) ?? (error as Error).message}`, error);
+  }
 }
 
 /** Unwraps a default export. An ES module that was compiled to CommonJS has two levels of `default`. */

@@ -1,5 +1,6 @@
+import { controlCharacters } from '../../core/input/invisible-characters.ts';
 import type { Invocation } from '../commands/command.ts';
-import { controlCharacters, styled, type Span } from './span.ts';
+import { styled, type Span } from './span.ts';
 
 const units = [
   ['d', 86_400_000],

@@ -1,3 +1,4 @@
+import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { Logger } from '../../core/basics/logger.ts';
@@ -67,7 +68,13 @@ function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void
     asOption('text', text, value => checkedName('text', value, maxTextLength));
   }
   if (textIn !== undefined && (text === undefined || !isListOf(searchedTexts, textIn) || textIn.length === 0)) {
-    throw new InvalidOptionError('textIn', `be an array of ${searchedTexts.join(', ')}, and requires \`text\``, textIn);
+    const advice = listAdvice(textIn, item => isListOf(searchedTexts, [item]));
+    throw new InvalidOptionError(
+      'textIn',
+      `be an array of ${searchedTexts.join(', ')}, and requires \`text\``,
+      textIn,
+      { advice },
+    );
   }
 }
 
@@ -81,7 +88,8 @@ function checkLabels(metadata: Readonly<Record<string, string>>): void {
 function checkList(filter: JobFilter, field: 'states' | 'reasons', known: readonly unknown[]): void {
   const values: readonly unknown[] | undefined = filter[field];
   if (values !== undefined && !isListOf(known, values)) {
-    throw new InvalidOptionError(field, `be an array of ${known.join(', ')}`, values);
+    const advice = listAdvice(values, value => known.includes(value));
+    throw new InvalidOptionError(field, `be an array of ${known.join(', ')}`, values, { advice });
   }
 }
 

@@ -1,4 +1,4 @@
-import { parseDuration, type DurationUnit } from '../input/parse-time.ts';
+import { durationAdvice, parseDuration, type DurationUnit } from '../input/parse-time.ts';
 import { InvalidOptionError } from './errors.ts';
 
 /**
@@ -30,6 +30,7 @@ export function durationMs(duration: Duration, option: string): number {
       option,
       `be milliseconds or a number with a unit such as '30s', up to 100 years`,
       duration,
+      { advice: typeof duration === 'string' ? durationAdvice(duration) : undefined },
     );
   }
 

@@ -1,3 +1,4 @@
+import { escapeInvisible } from '../input/invisible-characters.ts';
 import type { JobKey } from './job-key.ts';
 
 const brand = Symbol.for('mikro-orm-jobs.error');
@@ -8,6 +9,7 @@ export abstract class JobsError extends Error {
 
   constructor(message: string, options?: ErrorOptions) {
     super(message, options);
+    // The build makes the names of the library's error classes literal, so that minifiers keep them.
     this.name = new.target.name;
     Object.defineProperty(this, brand, { value: true });
   }
@@ -26,7 +28,7 @@ export class InvalidSubmissionError extends JobsError {
 
   /** @param options `got` is the value to show in the message; `message` replaces the whole message */
   constructor(field: string, rule: string, options: ErrorOptions & { got?: unknown; message?: string } = {}) {
-    const got = 'got' in options ? `, got ${shown(options.got)}` : '';
+    const got = 'got' in options ? `, got ${shownWithType(options.got)}` : '';
     super(options.message ?? `Invalid submission: \`${field}\` must ${rule}${got}.`, options);
     this.field = field;
     this.rule = rule;
@@ -40,9 +42,10 @@ export class InvalidOptionError extends JobsError {
   readonly rule: string;
   readonly value: unknown;
 
-  /** @param options `message` replaces the whole message */
-  constructor(option: string, rule: string, value: unknown, options: { message?: string } = {}) {
-    super(options.message ?? `Invalid option: \`${option}\` must ${rule}, got ${shown(value)}.`);
+  /** @param options `advice` ends the message; `message` replaces the whole message */
+  constructor(option: string, rule: string, value: unknown, options: { message?: string; advice?: string } = {}) {
+    const advice = options.advice === undefined ? '' : ` ${options.advice}`;
+    super(options.message ?? `Invalid option: \`${option}\` must ${rule}, got ${shownWithType(value)}.${advice}`);
     this.option = option;
     this.rule = rule;
     this.value = value;
@@ -339,11 +342,17 @@ export function shown(value: unknown): string {
       return keys === '' ? 'an empty object' : `an object with keys ${keys}`;
     }
 
-    return typeof value === 'string' ? `'${value.slice(0, 100)}'` : String(value).slice(0, 100);
+    return typeof value === 'string' ? `'${escapeInvisible(value.slice(0, 100))}'` : String(value).slice(0, 100);
   } catch {
     // An object without a prototype, or one whose toString throws.
     return `a value of type ${typeof value}`;
   }
+}
+
+/** A number or boolean from an environment variable is a string, which its quotes alone don't make obvious. */
+function shownWithType(value: unknown): string {
+  const isLookalike = typeof value === 'string' && /^(-?\d+(\.\d+)?|true|false|null)$/.test(value.trim());
+  return isLookalike ? `${shown(value)} (a string)` : shown(value);
 }
 
 /** Whether `String(value)` would return only `[object Object]`. */

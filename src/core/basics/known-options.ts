@@ -1,3 +1,4 @@
+import { escapeInvisible } from '../input/invisible-characters.ts';
 import { InvalidOptionError } from './errors.ts';
 
 /**
@@ -12,7 +13,7 @@ export function checkKnown<T extends object>(options: T, known: readonly string[
   }
   for (const [option, value] of Object.entries(options)) {
     if (!known.includes(option)) {
-      const message = `Unknown option \`${path}${option.slice(0, 100)}\`. ${adviceFor(option, known, path)}`;
+      const message = `Unknown option \`${path}${escapeInvisible(option.slice(0, 100))}\`. ${adviceFor(option, known, path)}`;
       throw new InvalidOptionError(path + option, `be a known option (${listed(known)})`, value, { message });
     }
   }

@@ -1,4 +1,4 @@
-import { parseDuration } from './parse-time.ts';
+import { durationAdvice, parseDuration } from './parse-time.ts';
 
 interface Rate {
   readonly max: number;
@@ -37,7 +37,7 @@ function parseCount(text: string, max: number): number | null {
  * @returns null if the string isn't a valid rate limit
  */
 export function parseRate(text: string): Rate | null {
-  const [count = '', period = '', ...others] = text.split(/\/|\sper\s/i).map(part => part.trim());
+  const [count = '', period = '', ...others] = partsOfRate(text);
   const max = parseCount(count, maxStarts);
   const perMs = parseDuration(/^[a-z]+$/i.test(period) ? `1${period}` : period);
   // 1.1s is 1100.0000000000002 ms.
@@ -45,6 +45,15 @@ export function parseRate(text: string): Rate | null {
   const isWholeMs = rounded > 0 && rounded <= maxPeriodMs && Math.abs(perMs - rounded) < 1e-6;
 
   return max !== null && isWholeMs && others.length === 0 ? { max, perMs: rounded } : null;
+}
+
+/** Names the fix for the period of an invalid rate, if it has a common mistake. */
+export function periodAdvice(text: string): string | undefined {
+  return durationAdvice(partsOfRate(text)[1] ?? '');
+}
+
+function partsOfRate(text: string): string[] {
+  return text.split(/\/|\sper\s/i).map(part => part.trim());
 }
 
 const units = [

@@ -1,8 +1,56 @@
-/** Parses the JSON that an operator has typed. A blank string is null. @returns undefined if it isn't JSON */
-export function parseSignalValue(text: string): unknown {
+interface SignalValue {
+  readonly value: unknown;
+  /** Says what parsing has lost of the text, such as the last digits of a number. Null if nothing. */
+  readonly loss: string | null;
+}
+
+/** Parses the JSON that an operator has typed. A blank string is null. @returns the error if it isn't JSON */
+export function parseSignalValue(text: string): SignalValue | SyntaxError {
+  const json = text.trim() || 'null';
+  let value: unknown;
   try {
-    return JSON.parse(text.trim() || 'null');
-  } catch {
-    return undefined;
+    value = JSON.parse(json);
+  } catch (error) {
+    return error as SyntaxError;
   }
+
+  return { value, loss: lossIn(json) };
+}
+
+/** In valid JSON: a string, with its colon if it is a key, a number, or a brace. */
+const token = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|(-?\d[\d.e+-]*)|[{}]/gi;
+
+function lossIn(json: string): string | null {
+  const keysByDepth: Array<Set<unknown>> = [];
+
+  for (const [text, string, colon, number] of json.matchAll(token)) {
+    if (text === '{') {
+      keysByDepth.push(new Set());
+    } else if (text === '}') {
+      keysByDepth.pop();
+    } else if (number !== undefined && !isPreserved(number)) {
+      return `The number ${number.slice(0, 100)} is read as ${Number(number)}. To keep its digits, put it in double quotes.`;
+    } else if (colon !== undefined) {
+      const key: unknown = JSON.parse(string!);
+      if (keysByDepth.at(-1)!.has(key)) {
+        return `The key ${string!.slice(0, 100)} is repeated, and only its last value is read. Remove the others.`;
+      }
+      keysByDepth.at(-1)!.add(key);
+    }
+  }
+
+  return null;
+}
+
+/** Whether the number is stored with the same value, however it is spelt. */
+function isPreserved(typed: string): boolean {
+  const number = Number(typed);
+  // Programs in other languages print a fraction with 17 digits, as in 0.10000000000000001 for 0.1.
+  const spellings = Number.isInteger(number) ? [String(number)] : [String(number), number.toPrecision(17)];
+
+  return spellings.map(significantDigits).includes(significantDigits(typed));
+}
+
+function significantDigits(number: string): string {
+  return /[1-9](\d*[1-9])?/.exec(number.replace(/e.*|\./gi, ''))?.[0] ?? '';
 }

@@ -36,6 +36,20 @@ export function parseDuration(text: string): number {
   return parsedLength > 0 && parsedLength === trimmed.length ? totalMs : NaN;
 }
 
+const durationMistakes: ReadonlyArray<readonly [RegExp, advice: string]> = [
+  [/^\d+(\.\d+)?$/, 'A duration in a string needs a unit: ms, s, m, h, d or w.'],
+  [/^P(T|\d)/i, "ISO 8601 durations aren't supported: write 1h30m for PT1H30M."],
+  [/(?<![A-Za-z])M(?![A-Za-z])/, '`M` is ambiguous: write `m` for minutes, or days for months, such as 30d.'],
+  [/(?<![a-z])(mo|month|y|yr|year)s?\b/i, 'Months and years have no fixed length: use days, such as 30d.'],
+  [/\d[,_]\d/, 'Write a number without separators, and with a decimal point: 1500ms or 1.5s.'],
+  [/^["']/, 'Remove the quotes from the value.'],
+];
+
+/** Names the fix for a string that isn't a duration, if it has a common mistake. */
+export function durationAdvice(text: string): string | undefined {
+  return durationMistakes.find(([pattern]) => pattern.test(text.trim()))?.[1];
+}
+
 /**
  * Parses an ISO 8601 date or timestamp as `Date` does. Returns null for what `Date` would misread: 1.2.2026 as a day in
  * January, and 2026-02-30 as one in March.

@@ -2,6 +2,8 @@ import { Cron } from 'croner';
 import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { microsOf, type Micros } from '../basics/clock.ts';
+import { escapeInvisible, isPadded } from '../input/invisible-characters.ts';
+import { cronAdvice } from '../input/schedule-advice.ts';
 import type { Missed } from '../contracts/recurring-store.ts';
 
 /**
@@ -143,7 +145,8 @@ function parsed(typed: string, timeZone: string): Cron {
   const cron = expandCron(typed);
   if (typeof cron !== 'string' || cron.length > 255 || ![5, 6].includes(cron.trim().split(/\s+/).length)) {
     const rule = `be a cron expression of five fields, or six with seconds first, or an alias such as '@daily'`;
-    throw new InvalidOptionError('cron', `${rule} (for an interval, use \`every\`)`, typed);
+    const advice = typeof typed === 'string' ? cronAdvice(typed) : undefined;
+    throw new InvalidOptionError('cron', `${rule} (for an interval, use \`every\`)`, typed, { advice });
   }
   // croner reads a string with a colon as the date of a single run. Without a year, it is a mistyped expression.
   if (cron.includes(':') && !/\b\d{4}\b/.test(cron)) {
@@ -160,8 +163,11 @@ function parsed(typed: string, timeZone: string): Cron {
     }
   } catch (error) {
     const { message } = error as Error;
-    const advice = message.includes('steps cannot be greater') ? '; for a longer interval, use `every`' : '';
-    throw new InvalidOptionError('cron', `be a valid cron expression (${message}${advice})`, typed);
+    const advice = cronAdvice(typed);
+    const forSteps = message.includes('steps cannot be greater') ? '; for a longer interval, use `every`' : '';
+    // croner describes the symptom of a common mistake, which would distract from the advice.
+    const detail = advice === undefined ? ` (${escapeInvisible(message)}${forSteps})` : '';
+    throw new InvalidOptionError('cron', `be a valid cron expression${detail}`, typed, { advice });
   }
 
   throw new InvalidOptionError('cron', 'match at least one date', typed);
@@ -192,7 +198,9 @@ function checkZone(timeZone: string): void {
   try {
     new Intl.DateTimeFormat('en', { timeZone });
   } catch {
-    throw new InvalidOptionError('timeZone', `be an IANA time zone such as 'Europe/Berlin'`, timeZone);
+    const hasPadding = typeof timeZone === 'string' && isPadded(timeZone);
+    const advice = hasPadding ? 'Remove the whitespace around it.' : undefined;
+    throw new InvalidOptionError('timeZone', `be an IANA time zone such as 'Europe/Berlin'`, timeZone, { advice });
   }
 }
 

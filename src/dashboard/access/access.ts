@@ -1,3 +1,4 @@
+import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../index.ts';
 
 /** The permissions of a dashboard user. Your application supplies them with each request. */
@@ -92,16 +93,19 @@ function checkActor(actor: unknown): void {
 }
 
 function checkMay(may: unknown): void {
-  const isPermissionList =
-    Array.isArray(may) && may.every(permission => permissions.includes(permission as Permission));
-  if (may !== 'read' && may !== 'act' && !isPermissionList) {
-    throw new InvalidOptionError('access.may', `be 'read', 'act' or an array of ${permissions.join(', ')}`, may);
+  const isPermission = (item: unknown) => permissions.includes(item as Permission);
+  if (may !== 'read' && may !== 'act' && !(Array.isArray(may) && may.every(isPermission))) {
+    const advice = listAdvice(may, isPermission);
+    throw new InvalidOptionError('access.may', `be 'read', 'act' or an array of ${permissions.join(', ')}`, may, {
+      advice,
+    });
   }
 }
 
 function checkScopes(scopes: unknown): void {
   if (scopes !== 'all' && !(Array.isArray(scopes) && scopes.every(scope => typeof scope === 'string'))) {
-    throw new InvalidOptionError('access.scopes', `be 'all' or an array of scopes`, scopes);
+    const advice = listAdvice(scopes, scope => typeof scope === 'string');
+    throw new InvalidOptionError('access.scopes', `be 'all' or an array of scopes`, scopes, { advice });
   }
 }
 

@@ -1,4 +1,4 @@
-import { limitRules, parseConcurrency, parseRate } from '../../core/input/parse-limit.ts';
+import { limitRules, parseConcurrency, parseRate, periodAdvice } from '../../core/input/parse-limit.ts';
 import type { LimitControl } from '../../index.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
@@ -77,7 +77,8 @@ function limitIn<T>(form: URLSearchParams, name: keyof typeof limitRules, parse:
   const text = form.get(name)?.trim() ?? '';
   const value = parse(text);
   if (value === null && text !== '') {
-    const fix = `Use ${limitRules[name]}, or leave it empty for the definition’s limit. To run no jobs, pause the key.`;
+    const advice = periodAdvice(text) ?? 'To run no jobs, pause the key.';
+    const fix = `Use ${limitRules[name]}, or leave it empty for the definition’s limit. ${advice}`;
     throw invalidValue(`${name} limit`, text, fix);
   }
 

@@ -38,10 +38,16 @@ export const signal: Action = {
     }
 
     const typed = form.get('value') ?? '';
-    const reject = (error: string) => rejectedSignalView(context, { job, all, step }, { value: typed, error });
-    const value = parseSignalValue(typed);
-    if (value === undefined) {
+    const reject = (error: string, loss?: string) => {
+      return rejectedSignalView(context, { job, all, step }, { value: typed, error, loss });
+    };
+    const parsed = parseSignalValue(typed);
+    if (!('value' in parsed)) {
       return reject('The value is not JSON. Keys and strings need straight double quotes.');
+    }
+    const { value, loss } = parsed;
+    if (loss !== null && form.get('accepted') !== loss) {
+      return reject(`${loss} To send the value anyway, submit it again.`, loss);
     }
 
     const definition = definitionOf(context.options, job);
@@ -59,7 +65,7 @@ export const signal: Action = {
 function rejectedSignalView(
   { access, options: { redact } }: Context,
   { job, all, step }: { job: JobDetails; all: readonly TimelineEntry[]; step: TimelineEntry },
-  rejected: { value: string; error: string },
+  rejected: { value: string; error: string; loss?: string },
 ): View {
   const redactor = new StepRedactor(job, redacted(job.repairedPayload ?? job.payload, redact, job), redact);
 

@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { execFileSync } from 'node:child_process';
+import fs from 'node:fs';
 import path from 'node:path';
 import { jobEntities, Jobs } from '../../../src/index.ts';
 import { aSubmission, buildReport, someSubmissions } from '../../support/builders.ts';
@@ -12,7 +14,7 @@ import {
   openOrm,
   postgresUrl,
 } from '../../support/orm.ts';
-import { buildPackage, Host, removePackage } from './support/host.ts';
+import { buildPackage, builtPackage, Host, removePackage } from './support/host.ts';
 
 /** A configuration with an enum and console output, as TypeScript and other packages produce. */
 const configuration = (body: string) => `
@@ -165,3 +167,50 @@ if (drivers.includes('postgresql')) {
     await dropOrm(orm);
   });
 }
+
+test('signal warns of a pipe without reading it or waiting for its end', async () => {
+  // The shell holds the pipe open for writing too, so it never ends.
+  const open = await host.shell('mkfifo pipe; { echo next >&0; jobs signal nix go; read line; echo $line; } <>pipe');
+  expect(open).toMatchObject({ out: expect.stringMatching(/\nnext\n$/), err: expect.stringContaining('Piped input') });
+
+  expect((await host.shell('jobs signal nix go < package.json')).err).toContain('Piped input');
+  expect((await host.types('signal', 'nix', 'go')).err).not.toContain('Piped input');
+  expect((await host.shell('echo "{" | jobs signal nix go -')).err).toContain('Invalid JSON in standard input');
+});
+
+test.each([
+  ['package.json', '{"type":"module",}', ['cli'], /Failed to read .*package\.json: .*position 17/],
+  ['mikro-orm.config.js', 'export default {,};', ['cli'], /config\.js: Unexpected token.*\n.*syntax error.*\n$/],
+  ['mikro-orm.config.js', '', ['cli'], /config\.js: the file is empty/],
+  ['mikro-orm.config.js', 'export const a = {};', [], /config\.js: .*default export/s],
+  ['mikro-orm.config.js', Buffer.from('\ufeffexport default {};', 'utf16le'), [], /config\.js: the file isn't UTF-8/],
+])('an error names the broken %s (%#)', async (file, content, packages, message) => {
+  const broken = new Host({ 'package.json': `\ufeff${manifest('module')}`, [file]: content }, ['core', ...packages]);
+  const ended = await broken.types('list');
+  broken.remove();
+
+  expect(ended).toMatchObject({ code: 3, err: expect.stringMatching(message) });
+});
+
+test("the built package's errors keep their names in a minified bundle, and a subclass keeps its own", () => {
+  const [program, bundle] = [path.join(builtPackage, 'names.mjs'), path.join(builtPackage, 'minified')];
+  fs.writeFileSync(
+    program,
+    `import * as main from './dist/index.mjs';
+    import { DrainLimitError } from './dist/testing.mjs';
+    import { MissingPackageError } from './dist/nats.mjs';
+    const errors = Object.entries({ ...main, DrainLimitError, MissingPackageError }).filter(([, type]) => type.prototype instanceof Error);
+    const own = { Declined: class extends main.PermanentError {} };
+    console.log(JSON.stringify({
+      isMinified: main.Jobs.name !== 'Jobs',
+      renamed: errors.filter(([name, type]) => type.name !== name).map(([name]) => name),
+      names: [new main.PermanentError('no').name, new own.Declined('no').name],
+    }));`,
+  );
+  const options = ['--dir', bundle, '--minify', '--platform=node', '--external=@mikro-orm/core'];
+  execFileSync(process.execPath, ['node_modules/rolldown/bin/cli.mjs', program, ...options], { stdio: 'pipe' });
+
+  const output = execFileSync(process.execPath, [path.join(bundle, 'names.js')], { encoding: 'utf8' });
+
+  expect(JSON.parse(output)).toEqual({ isMinified: true, renamed: [], names: ['PermanentError', 'Declined'] });
+});

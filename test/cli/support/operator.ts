@@ -1,4 +1,5 @@
 import type { MikroORM } from '@mikro-orm/core';
+import { Readable } from 'node:stream';
 import type { Database } from '../../../src/cli/orm/database.ts';
 import { run } from '../../../src/cli/run.ts';
 import type { TestJobs } from '../../support/builders.ts';
@@ -11,6 +12,8 @@ export interface Said {
 }
 
 interface Place {
+  /** The chunks that are piped into the command. */
+  readonly piped?: Iterable<Uint8Array>;
   /** The answers to prompts; if absent, the command is non-interactive. */
   readonly answers?: readonly string[];
   /** The terminal's width; if absent, the output goes to a pipe. */
@@ -41,6 +44,7 @@ export class Operator {
 
   async types(...args: readonly string[]): Promise<Said> {
     const {
+      piped,
       answers,
       columns = null,
       hasColors = false,
@@ -66,6 +70,7 @@ export class Operator {
     const code = await run(
       args,
       {
+        input: piped === undefined ? null : () => Readable.from(piped),
         out: output('out'),
         err: output('err'),
         ask:

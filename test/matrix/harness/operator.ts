@@ -50,6 +50,7 @@ export class Operator {
   #status(): Promise<number> {
     const output = { write: () => {}, columns: null, hasColors: false, isClosed: () => false };
     const terminal = {
+      input: null,
       out: output,
       err: output,
       ask: null,

@@ -116,7 +116,7 @@ export function signalForm(
   access: Access,
   step: TimelineEntry,
   { all, redactor }: Omit<StepList, 'shown'>,
-  rejected?: { readonly value: string; readonly error: string },
+  rejected?: { readonly value: string; readonly error: string; readonly loss?: string },
 ): Html {
   const invalid = rejected && html`aria-invalid="true" autofocus`;
   const input = html`<textarea name="value" rows="3" spellcheck="false" ${invalid}>${rejected?.value}</textarea>`;
@@ -126,7 +126,11 @@ export function signalForm(
     access,
     action: 'signal',
     className: 'stack',
-    fields: { step: all.indexOf(step) + 1, since: step.createdAt.getTime() },
+    fields: {
+      step: all.indexOf(step) + 1,
+      since: step.createdAt.getTime(),
+      ...(rejected?.loss && { accepted: rejected.loss }),
+    },
     content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
       ${field({ label: 'Value', hint: 'JSON, such as {"isApproved": true}. Leave it empty for null', error, input })}
       <button class="button primary">Send signal</button>`,

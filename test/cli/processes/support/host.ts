@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 
 const root = path.resolve(import.meta.dirname, '../../../..');
-const builtPackage = path.join(root, 'node_modules/.cache/mikro-orm-jobs-built');
+export const builtPackage = path.join(root, 'node_modules/.cache/mikro-orm-jobs-built');
 
 /** Builds the package that the commands of this file run from. */
 export function buildPackage(): void {
@@ -37,7 +37,10 @@ export interface Running {
 export class Host {
   readonly folder = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-host-')));
 
-  constructor(files: Readonly<Record<string, string>>, packages: readonly string[] = ['core', 'sqlite', 'cli']) {
+  constructor(
+    files: Readonly<Record<string, string | Buffer>>,
+    packages: readonly string[] = ['core', 'sqlite', 'cli'],
+  ) {
     fs.mkdirSync(path.join(this.folder, 'node_modules/@mikro-orm'), { recursive: true });
     for (const name of packages) {
       const place = `node_modules/@mikro-orm/${name}`;
