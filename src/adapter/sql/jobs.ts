@@ -89,13 +89,13 @@ export function readJob(t: Tables, scopeHash: string, id: string): Statement {
 
 export type WantedJobs =
   | { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> }
-  | { readonly holdersOf: readonly NewJobRow[] };
+  | { readonly holdersOf: readonly NewJobRow[]; readonly extraColumn?: Statement | undefined };
 
 /** Reads jobs by primary key, or those that hold the unique keys of new jobs. `lock` is a `Run.currentRead`. */
 export type ReadStored = (t: Tables, wanted: WantedJobs, lock?: Raw) => Statement;
 
 export const readStored: ReadStored = (t, wanted) =>
-  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.holdersOf);
+  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.holdersOf, wanted.extraColumn);
 
 /** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
 function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
@@ -119,10 +119,10 @@ export function readResults(t: Tables, scopeHash: string, ids: readonly string[]
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */
-function readByUniqueHash(t: Tables, rows: readonly NewJobRow[]): Statement {
+function readByUniqueHash(t: Tables, rows: readonly NewJobRow[], extraColumn?: Statement): Statement {
   return sql`
     with wanted(unique_hash) as (${t.syntax.rows(rows.map(row => [row.unique_hash]))})
-    select j.unique_hash, ${snapshotColumns('j')}
+    select j.unique_hash, ${snapshotColumns('j')}${extraColumn ? sql`, ${extraColumn}` : sql``}
     from wanted join ${t.job} j on j.unique_hash = wanted.unique_hash
   `;
 }

@@ -123,7 +123,10 @@ async function insert({ dialect, run, tables, inTurn }: Target, items: readonly 
   const rows = items.map(item => item.row);
   const send = () => dialect.insertJobs(run, tables, rows, items.some(mayExist));
   const hashes = inTurn === undefined ? [] : rows.flatMap(row => row.unique_hash ?? []);
-  const inserted = await (hashes.length === 0 ? send() : inTurn!(hashes, send));
+  markCreated(items, await (hashes.length === 0 ? send() : inTurn!(hashes, send)));
+}
+
+function markCreated(items: readonly Item[], inserted: readonly JobKeyRow[]): void {
   const keys = inserted.length === items.length ? null : new Set(inserted.map(rowKey));
 
   for (const item of keys === null ? items : items.filter(({ row }) => keys.has(rowKey(row)))) {
@@ -338,7 +341,26 @@ async function findDuplicates(from: Source, items: readonly Item[]): Promise<voi
   const { currentRead } = from.run;
 
   matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
-  matchUniqueKeys(items, await read(from, holdersOf(items.filter(isPending)), currentRead));
+
+  const wanted = { ...holdersOf(items.filter(isPending)), extraColumn: from.dialect.oldSnapshots?.column };
+  const holders = await read(from, wanted, currentRead);
+  const [outdated, current] = [holders.filter(job => job.may_be_outdated), holders.filter(job => !job.may_be_outdated)];
+  matchUniqueKeys(items, current);
+  await insertIfReleased(from, items, outdated);
+  matchUniqueKeys(items, outdated);
+}
+
+/** Inserts the items whose unique keys these jobs hold only in the snapshot, because they have finished since. */
+async function insertIfReleased(to: Source, items: readonly Item[], holders: readonly Row[]): Promise<void> {
+  const hashes = new Set(holders.map(job => job.unique_hash));
+  const held = items.filter(item => isPending(item) && hashes.has(item.row.unique_hash));
+  if (held.length === 0) {
+    return;
+  }
+
+  const rows = held.map(({ row }) => row);
+  await to.run(to.dialect.oldSnapshots!.insertIfReleased(to.tables, rows));
+  markCreated(held, await read(to, keysOf(rows)));
 }
 
 /** Finds repeated submissions before the insert, which on InnoDB would lock the stored job until the commit. */

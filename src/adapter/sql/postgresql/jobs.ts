@@ -1,6 +1,6 @@
 import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
 import { isParent } from '../dependencies.ts';
-import type { JobKeyRow, JobsRead, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
+import type { JobKeyRow, JobsRead, Prunable, RecurringAdvance, SqlDialect, WrittenRow } from '../dialect.ts';
 import { deleteAttempts, upsertAttempts, type PatchBatch } from '../job-patch.ts';
 import { insertedColumns, insertedDefinitions, insertedNames, rowKey, type NewJobRow } from '../job-row.ts';
 import { lastFired, recurringColumns } from '../recurring.ts';
@@ -37,6 +37,45 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
     returning scope_hash, id
   `);
 }
+
+/**
+ * Above READ COMMITTED, only the unique index shows whether a job has released its key since the snapshot. If a newer
+ * row holds the key, `on conflict` raises a serialization failure, which must not abort the application's transaction.
+ * A PL/pgSQL block catches it. A savepoint would also roll back statements that the application sends in parallel.
+ */
+export const oldSnapshots: NonNullable<SqlDialect['oldSnapshots']> = {
+  // `xmax` is set once a row version has been updated, deleted or locked.
+  column: sql`
+    j.xmax <> '0' and current_setting('transaction_isolation') in ('repeatable read', 'serializable')
+      and exists (select 1 from pg_language where lanname = 'plpgsql' and has_language_privilege(oid, 'usage'))
+      as may_be_outdated
+  `,
+
+  insertIfReleased(t, rows) {
+    // A block takes no parameters. In Base64, no payload can end the literal.
+    const encoded = new Raw(`'${Buffer.from(JSON.stringify(rows)).toString('base64')}'`);
+    // Only a conflict between SERIALIZABLE transactions has a detail. The application must retry that one.
+    const block = sql`
+      declare
+        new_job json;
+        failure_detail text;
+      begin
+        for new_job in select json_array_elements(convert_from(decode(${encoded}, 'base64'), 'UTF8')::json) loop
+          begin
+            insert into ${t.job} (${insertedColumns})
+            select ${insertedColumns} from json_to_record(new_job) as x(${insertedDefinitions})
+            on conflict do nothing;
+          exception when serialization_failure then
+            get stacked diagnostics failure_detail = pg_exception_detail;
+            if failure_detail <> '' then raise; end if;
+          end;
+        end loop;
+      end
+    `;
+
+    return sql`do ${block.sql}`;
+  },
+};
 
 /** The ASCII unit separator. It can't occur in JSON, which escapes control characters, or in an id. */
 const separator = '\x1f';
