@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
-import type { Consumed, Jobs, Message, OutgoingMessage, Unit } from '../../src/index.ts';
+import { Jobs, type Consumed, type Message, type OutgoingMessage, type Unit } from '../../src/index.ts';
 import { ConsumeMessage, JobsHealth } from '../../src/nestjs/index.ts';
 import { openShop, decorate, Payment } from './shop.ts';
 
@@ -58,4 +58,19 @@ test('messages are handled once and sent, from the start of the application to i
   expect(broker.sent).toEqual(['m-1:booked']);
   expect(broker.log).toEqual(['consuming billing', 'sent', 'stopped']);
   expect(await shop.orm.em.fork().find(Payment, {})).toEqual([{ id: 'm-1 true' }]);
+});
+
+test("a shutdown awaits the application's own consume() calls before it destroys providers, even without an executor", async () => {
+  let handled = 0;
+  let handledAtDestroy = 0;
+  const provider = { provide: 'Mailer', useValue: { onModuleDestroy: () => void (handledAtDestroy = handled) } };
+  const app = await shop.start([provider], { executor: false });
+  for (const id of ['a', 'b', 'c']) {
+    const message = { id, name: 'order.paid', version: '1', content: '{}' };
+    void app.get(Jobs).unitOfWork.consume(message, 'own', async () => void handled++);
+  }
+
+  await app.close();
+
+  expect(handledAtDestroy).toBe(3);
 });

@@ -12,6 +12,7 @@ export const database: Database = {
   name: 'sqlite',
   hasSingleWriter: true,
   exemptions: {
+    "the application's burst fills the pool": 'SQLite has no pool; its connection serves all callers in order',
     'statement_timeout below one batch': 'SQLite has no statement timeout',
     'database silent for less than a lease': noServer,
     'database silent for many leases': noServer,

@@ -73,6 +73,8 @@ async function obey(command: Command): Promise<void> {
     case 'set clock':
       time.offset = command.offset;
       return;
+    case 'burst':
+      return burst(command.seconds);
     case 'block':
       return block();
     case 'block after write':
@@ -95,6 +97,12 @@ async function advance(to: number, quiet: Quiet): Promise<void> {
     peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()),
   };
   report({ type: 'advanced', isIdle, now: time.now, waiting: sockets.waiting, traffic: sockets.traffic, ...usage });
+}
+
+/** Queues transactions of 5 s that keep the pool's ten connections busy. */
+async function burst(seconds: number): Promise<void> {
+  const hold = () => orm.em.fork().transactional(() => new Promise(resolve => setTimeout(resolve, 5000)));
+  await Promise.all(Array.from({ length: 2 * seconds }, hold));
 }
 
 function checkpoint(): void {

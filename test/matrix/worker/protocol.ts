@@ -20,6 +20,7 @@ export interface WorkerSetup {
 /** Lines on the worker's stdin. */
 export type Command =
   | ({ readonly type: 'advance'; readonly to: number } & Quiet)
+  | { readonly type: 'burst'; readonly seconds: number }
   | { readonly type: 'set clock'; readonly offset: number }
   | { readonly type: 'start' | 'stop' | 'health' | 'block' | 'block after write' | 'end hangs' };
 

@@ -1,0 +1,24 @@
+import type { Fault } from '../contracts.ts';
+import { lease } from '../harness/cell.ts';
+import { check } from '../harness/invariants.ts';
+
+const leaseEvents = ['lease_lost', 'attempt_lost', 'message_not_handled', 'relay_lease_expired'];
+
+export const faults: Fault[] = [
+  {
+    name: "the application's burst fills the pool",
+    run: async cell => {
+      await cell.addBacklog();
+      const worker = await cell.spawnUntilWrite();
+      worker.send({ type: 'burst', seconds: 3 * lease });
+      worker.resume(cell.now);
+
+      await cell.pass(4 * lease);
+      const lost = cell.log.filter(({ event }) => leaseEvents.includes(event));
+      check(
+        'Progress',
+        lost.map(({ text }) => text),
+      );
+    },
+  },
+];
