@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 export const idempotencyStates = ['in_progress', 'completed'] as const;
 export type IdempotencyState = (typeof idempotencyStates)[number];
@@ -34,8 +34,7 @@ class DurableIdempotencyClaim {
 export { DurableIdempotencyClaim as IdempotencyClaim };
 
 export const idempotencyClaimSchema: EntitySchema<DurableIdempotencyClaim> = defineEntity<DurableIdempotencyClaim>({
-  class: DurableIdempotencyClaim,
-  name: 'DurableIdempotencyClaim',
+  ...namedClass(DurableIdempotencyClaim, 'DurableIdempotencyClaim'),
   tableName: 'durable_idempotency_claim',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

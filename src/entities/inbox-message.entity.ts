@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { check, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 export const inboxStates = ['processing', 'processed', 'failed', 'dead_lettered'] as const;
 export type InboxState = (typeof inboxStates)[number];
@@ -54,8 +54,7 @@ class DurableInboxMessage {
 export { DurableInboxMessage as InboxMessage };
 
 export const inboxMessageSchema: EntitySchema<DurableInboxMessage> = defineEntity<DurableInboxMessage>({
-  class: DurableInboxMessage,
-  name: 'DurableInboxMessage',
+  ...namedClass(DurableInboxMessage, 'DurableInboxMessage'),
   tableName: 'durable_inbox_message',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { attemptStates, type AttemptState } from '../core/job/states.ts';
 import { check, checksOnSqlite, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /** One attempt of a job. Read-only. Timestamps are microseconds since the Unix epoch, and absent values are null. */
 class DurableJobAttempt {
@@ -46,8 +46,7 @@ export { DurableJobAttempt as JobAttempt };
 
 /** Attempts are found by primary key, and the token is only compared. */
 export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<DurableJobAttempt>({
-  class: DurableJobAttempt,
-  name: 'DurableJobAttempt',
+  ...namedClass(DurableJobAttempt, 'DurableJobAttempt'),
   tableName: 'durable_job_attempt',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { CheckedStringType, column } from './column-types.ts';
 import { createIndex } from './constraints.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * An audit log entry for an operator action. Read-only. Timestamps are microseconds since the Unix epoch, and absent
@@ -36,8 +36,7 @@ class DurableJobAudit {
 export { DurableJobAudit as JobAudit };
 
 export const jobAuditSchema: EntitySchema<DurableJobAudit> = defineEntity<DurableJobAudit>({
-  class: DurableJobAudit,
-  name: 'DurableJobAudit',
+  ...namedClass(DurableJobAudit, 'DurableJobAudit'),
   tableName: 'durable_job_audit',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

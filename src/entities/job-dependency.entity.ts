@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { CheckedStringType, column } from './column-types.ts';
 import { createIndex } from './constraints.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /** A job's dependency on a parent: another job of the same scope that must succeed first. Read-only. */
 class DurableJobDependency {
@@ -22,8 +22,7 @@ export { DurableJobDependency as JobDependency };
  * constraints: every column is in the key.
  */
 export const jobDependencySchema: EntitySchema<DurableJobDependency> = defineEntity<DurableJobDependency>({
-  class: DurableJobDependency,
-  name: 'DurableJobDependency',
+  ...namedClass(DurableJobDependency, 'DurableJobDependency'),
   tableName: 'durable_job_dependency',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * `active`: may claim jobs. `lapsed`: its lease expired, and another executor declared it dead. `stopped`: shut down.
@@ -31,8 +31,7 @@ export { DurableExecutor as JobExecutor };
 
 /** No secondary index: the table is small, and an index on the lease would prevent HOT updates on renewal. */
 export const jobExecutorSchema: EntitySchema<DurableExecutor> = defineEntity<DurableExecutor>({
-  class: DurableExecutor,
-  name: 'DurableExecutor',
+  ...namedClass(DurableExecutor, 'DurableExecutor'),
   tableName: 'durable_executor',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { check, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * An operator's settings for a limit key. A key without a row isn't paused and has the limits of its definition.
@@ -30,8 +30,7 @@ export { DurableJobLimitKey as JobLimitKey };
 
 /** To enforce a key's limits, an executor locks its row while it counts and starts jobs. */
 export const jobLimitKeySchema: EntitySchema<DurableJobLimitKey> = defineEntity<DurableJobLimitKey>({
-  class: DurableJobLimitKey,
-  name: 'DurableJobLimitKey',
+  ...namedClass(DurableJobLimitKey, 'DurableJobLimitKey'),
   tableName: 'durable_job_key',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

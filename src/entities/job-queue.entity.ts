@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { check } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * The settings of a queue. A queue without a row isn't paused and has no concurrency limit. Read-only. Timestamps are
@@ -27,8 +27,7 @@ export { DurableJobQueue as JobQueue };
  * starts jobs.
  */
 export const jobQueueSchema: EntitySchema<DurableJobQueue> = defineEntity<DurableJobQueue>({
-  class: DurableJobQueue,
-  name: 'DurableJobQueue',
+  ...namedClass(DurableJobQueue, 'DurableJobQueue'),
   tableName: 'durable_job_queue',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -1,6 +1,6 @@
 import { defineEntity, type EntitySchema } from '@mikro-orm/core';
 import { column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /** The statistics of the attempts that one executor (worker) ran in a five-minute period. Read-only. */
 class DurableJobStatistics {
@@ -15,8 +15,7 @@ class DurableJobStatistics {
 export { DurableJobStatistics as JobStatistics };
 
 export const jobStatisticsSchema: EntitySchema<DurableJobStatistics> = defineEntity<DurableJobStatistics>({
-  class: DurableJobStatistics,
-  name: 'DurableJobStatistics',
+  ...namedClass(DurableJobStatistics, 'DurableJobStatistics'),
   tableName: 'durable_job_statistics',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

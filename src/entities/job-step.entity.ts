@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import type { StepKind, StepState } from '../core/job/steps.ts';
 import { CheckedStringType, column } from './column-types.ts';
 import { createIndex } from './constraints.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * A step, iteration, sleep, signal or batch of a job. Read-only. Timestamps are microseconds since the Unix epoch, and
@@ -41,8 +41,7 @@ export { DurableJobStep as JobStep };
 
 /** Rows are deleted with their job. No CHECK constraints: PostgreSQL would parse them for every checkpoint. */
 export const jobStepSchema: EntitySchema<DurableJobStep> = defineEntity<DurableJobStep>({
-  class: DurableJobStep,
-  name: 'DurableJobStep',
+  ...namedClass(DurableJobStep, 'DurableJobStep'),
   tableName: 'durable_job_step',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

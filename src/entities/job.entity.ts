@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-
 import { finishedStates, jobStates, type JobState } from '../core/job/states.ts';
 import { check, checksOnSqlite, createIndex, createUniqueIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * A job as it is stored. Read-only: `em.find(Job, …)` works, but a flush ignores changes.
@@ -140,8 +140,7 @@ class DurableJob {
 export { DurableJob as Job };
 
 export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
-  class: DurableJob,
-  name: 'DurableJob',
+  ...namedClass(DurableJob, 'DurableJob'),
   tableName: 'durable_job',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

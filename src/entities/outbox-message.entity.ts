@@ -2,7 +2,7 @@ import { defineEntity, p, type EntitySchema } from '@mikro-orm/core';
 import { outboxStates, type OutboxState } from '../core/messages/message.ts';
 import { check, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * A message in the transactional outbox. Read-only. Timestamps are microseconds since the Unix epoch, and absent values
@@ -66,8 +66,7 @@ class DurableOutboxMessage {
 export { DurableOutboxMessage as OutboxMessage };
 
 export const outboxMessageSchema: EntitySchema<DurableOutboxMessage> = defineEntity<DurableOutboxMessage>({
-  class: DurableOutboxMessage,
-  name: 'DurableOutboxMessage',
+  ...namedClass(DurableOutboxMessage, 'DurableOutboxMessage'),
   tableName: 'durable_outbox_message',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },

@@ -22,6 +22,14 @@ export function throwOnRemoval({ meta }: { readonly meta: { readonly className: 
   throw new ReadOnlyEntityError(meta.className);
 }
 
+/**
+ * An entity's `class` and `name` options. MikroORM names an entity after its class, which a minifier renames differently
+ * in each bundle. With a fixed name, one bundled copy of the library finds the entities that another has registered.
+ */
+export function namedClass<Class extends object>(entity: Class, name: string): { class: Class; name: string } {
+  return { class: Object.defineProperty(entity, 'name', { value: name }), name };
+}
+
 /** The first metadata id: higher than any application's entity count. */
 const first = 1_000_000_000;
 

@@ -1,7 +1,7 @@
 import { defineEntity, p, type EntitySchema, type PrimaryKeyProp } from '@mikro-orm/core';
 import { check, createIndex } from './constraints.ts';
 import { CheckedStringType, column } from './column-types.ts';
-import { throwOnRemoval } from './read-only-entity.ts';
+import { namedClass, throwOnRemoval } from './read-only-entity.ts';
 
 /**
  * Policies for cron occurrences that weren't fired on time: one job for all of them, no job, or one job each up to a
@@ -85,8 +85,7 @@ class DurableRecurringJob {
 export { DurableRecurringJob as RecurringJob };
 
 export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntity<DurableRecurringJob>({
-  class: DurableRecurringJob,
-  name: 'DurableRecurringJob',
+  ...namedClass(DurableRecurringJob, 'DurableRecurringJob'),
   tableName: 'durable_recurring_job',
   readonly: true,
   hooks: { beforeDelete: [throwOnRemoval] },
