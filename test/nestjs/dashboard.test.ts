@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Controller, ForbiddenException, Get, Scope, type INestApplication, type Type } from '@nestjs/common';
+import { Reflector } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { Jobs } from '../../src/index.ts';
 import { HandleJob, handlersOf } from '../../src/nestjs/index.ts';
@@ -56,6 +57,12 @@ async function serve(page: Type): Promise<[INestApplication, Ask]> {
 }
 
 type Ask = (path: string, form?: Array<[string, string]>, user?: string) => Promise<Response>;
+
+test('the dashboard has the metadata that excludes an endpoint from Swagger', () => {
+  expect(new Reflector().get('swagger/apiExcludeEndpoint', Reflect.get(JobsPage.prototype, 'showJobs'))).toEqual({
+    disable: true,
+  });
+});
 
 test('the dashboard shows and changes jobs, and leaves the rest of the application alone', async () => {
   const [app, ask] = await serve(JobsPage);

@@ -1,4 +1,4 @@
-import { All, Inject, Req, Res, type OnModuleInit } from '@nestjs/common';
+import { All, Inject, Req, Res, SetMetadata, type OnModuleInit } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { createDashboard, type Dashboard, type DashboardAccess, type DashboardOptions } from '../../dashboard/index.ts';
 import type { NodeRequest, NodeResponse } from '../../dashboard/http/node-adapter.ts';
@@ -57,7 +57,10 @@ export abstract class JobsDashboard implements OnModuleInit {
 }
 
 const { prototype } = JobsDashboard;
+const showJobs = Object.getOwnPropertyDescriptor(prototype, 'showJobs')!;
 Inject(ModuleRef)(prototype, 'jobsModules');
-All()(prototype, 'showJobs', Object.getOwnPropertyDescriptor(prototype, 'showJobs')!);
+All()(prototype, 'showJobs', showJobs);
+// This is what `@ApiExcludeEndpoint()` stores. It can't be imported, because `@nestjs/swagger` may not be installed.
+SetMetadata('swagger/apiExcludeEndpoint', { disable: true })(prototype, 'showJobs', showJobs);
 Req()(prototype, 'showJobs', 0);
 Res()(prototype, 'showJobs', 1);
