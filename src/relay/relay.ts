@@ -4,7 +4,7 @@ import { CloseWatch } from '../core/loops/close-watch.ts';
 import { runDetached } from '../core/loops/async-context.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
-import { stopOnSignals } from '../core/loops/stop-on-signals.ts';
+import { stopOnSignals, type StopOnSignalsOptions } from '../core/loops/stop-on-signals.ts';
 import { detachedBy } from '../core/telemetry/telemetry.ts';
 import { RelayLoop } from './relay-loop.ts';
 import { resolveRelayOptions, type RelayHost, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';
@@ -94,10 +94,13 @@ export class Relay {
    * `Executor.stopOnSignals()`.
    *
    * @returns a function that removes the listeners
-   * @throws InvalidOptionError for a signal that is unknown or can't be handled
+   * @throws InvalidOptionError for an invalid option, or a signal that is unknown or can't be handled
    */
-  stopOnSignals(signals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']): () => void {
-    return stopOnSignals(this, signals);
+  stopOnSignals(
+    signals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'],
+    options: StopOnSignalsOptions = {},
+  ): () => void {
+    return stopOnSignals(this, signals, options);
   }
 
   async #start(stopped: Promise<void>): Promise<StartedRelay> {
