@@ -1,5 +1,8 @@
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import { longestTimerMs } from '../core/basics/duration.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import type { Attempt } from '../core/contracts/attempt.ts';
+import { eventAttempt } from '../core/events/events.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { RunningAttempt, RunningAttempts } from './attempts/running-attempt.ts';
@@ -121,4 +124,19 @@ function giveUpRunning<Em>({ running, interrupted }: ShutdownParts<Em>): void {
     interrupted.set(run.token, run);
     running.remove(run);
   }
+}
+
+/** Reports the attempts that a process leaves running in the database, because it exits before its shutdown has ended. */
+export function warnOfExit(logger: Logger, executorId: string, attempts: ReadonlySet<Attempt>): void {
+  if (attempts.size === 0) {
+    return;
+  }
+
+  const jobs = [...attempts].slice(0, 100).map(eventAttempt);
+  logger.warn(
+    { event: 'exit_before_stop', executorId, running: attempts.size, jobs },
+    'the process is exiting while jobs are running, so they will be recovered as after a crash. Await ' +
+      '`executor.stop()` before the exit. If a framework such as Next.js exits on a signal, pass ' +
+      '`{ deferListeners: true }` as the second argument of `stopOnSignals()`',
+  );
 }

@@ -198,7 +198,7 @@ export const layers: readonly Layer[] = [
   // The CLI: a separate program, which nothing imports.
   folder(
     'cli',
-    ['index.ts', 'core/input', 'dashboard', 'entities', 'adapter/patches'],
+    ['index.ts', 'core/input', 'core/monitoring', 'dashboard', 'entities', 'adapter/patches'],
     [
       '@mikro-orm/core',
       'node:fs',

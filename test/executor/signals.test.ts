@@ -1,5 +1,7 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
+import { stopOnSignals } from '../../src/core/loops/stop-on-signals.ts';
+import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
 import { World } from './support/world.ts';
@@ -26,6 +28,7 @@ forEachDriver(driver => {
     expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
     expect(said(child, 'executor_stopped')).toBe(2);
     expect(said(child, 'aborted')).toBe(0);
+    expect(child.stdout()).not.toContain('exit_before_stop');
   });
 
   test('a handler that ignores its signal delays the exit only until the deadline, and its job is recovered', async () => {
@@ -36,6 +39,7 @@ forEachDriver(driver => {
     expect(await child.exited).toEqual({ code: 130, signal: null });
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'shutdown' });
     expect(said(child, 'aborted')).toBe(1);
+    expect(child.stdout()).not.toContain('exit_before_stop');
   });
 
   test('a repeated SIGTERM does not shorten the drain', async () => {
@@ -60,6 +64,7 @@ forEachDriver(driver => {
 
     expect(await child.exited.finally(() => clearInterval(pressing))).toEqual({ code: 130, signal: null });
     expect(await world.job('a')).toMatchObject({ state: 'running' });
+    expect(child.stdout()).toContain('exit_before_stop');
     await world.executor([world.jobs.handler(work, () => {})]).start();
     expect(await world.job('a')).toMatchObject({ state: 'interrupted', failureReason: 'instance_restart' });
   });
@@ -98,6 +103,36 @@ forEachDriver(driver => {
       expect(await child.exited).toEqual({ code: null, signal: 'SIGTERM' });
       expect(said(child, 'exit by SIGTERM')).toBe(2);
       expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
+    });
+
+    test('a framework that exits on the signal causes a warning that names the running job', async () => {
+      const child = await program('framework');
+
+      expect(await child.kill('SIGTERM')).toEqual({ code: 7, signal: null });
+      expect(JSON.parse(child.stdout().trim().split('\n').at(-1)!)).toMatchObject({
+        event: 'exit_before_stop',
+        running: 1,
+        jobs: [{ id: 'a', name: 'work', attempt: 1 }],
+      });
+    });
+
+    test('with `deferListeners`, that framework exits after the job has finished', async () => {
+      const child = await program('deferred framework');
+
+      child.process.kill('SIGTERM');
+      await child.line('stopping');
+      child.process.stdin!.write('finish\n');
+
+      expect(await child.exited).toEqual({ code: 7, signal: null });
+      expect(await world.job('a')).toMatchObject({ state: 'succeeded' });
+    });
+
+    test('a later Ctrl-C reaches the deferred listeners without waiting', async () => {
+      const child = await program('deferred framework');
+      const pressing = setInterval(() => child.process.kill('SIGINT'), 100);
+
+      expect(await child.exited.finally(() => clearInterval(pressing))).toEqual({ code: 7, signal: null });
+      expect(await world.job('a')).toMatchObject({ state: 'running' });
     });
 
     test('a signal has its previous behaviour after the listener is removed', async () => {
@@ -144,6 +179,76 @@ describe('stopOnSignals', () => {
     expect(() => executorOf(world).stopOnSignals(signals as never)).toThrow(
       expect.objectContaining({ code: 'INVALID_OPTION', option: 'signals' }),
     );
+    await world.close();
+  });
+});
+
+describe('deferListeners', () => {
+  const signal = 'SIGUSR2';
+  const defer = (stopped: Promise<void>) => stopOnSignals({ stop: () => stopped }, [signal], { deferListeners: true });
+  const host = jest.fn();
+
+  beforeEach(() => void process.on(signal, host.mockClear()));
+  afterEach(() => void process.off(signal, host));
+
+  test('the listeners return when the last registration that defers them is undone', () => {
+    const [one, two] = [defer(Promise.resolve()), defer(Promise.resolve())];
+
+    one();
+    expect(process.listeners(signal)).not.toContain(host);
+    two();
+    expect(process.listeners(signal)).toContain(host);
+  });
+
+  test('a repeated signal reaches each listener once, even if the registration is undone meanwhile', async () => {
+    const before = process.listeners(signal);
+    const once = jest.fn();
+    process.once(signal, once);
+    let finish!: () => void;
+    const undo = defer(new Promise(resolve => (finish = resolve)));
+
+    process.emit(signal, signal);
+    undo();
+    expect(process.emit(signal, signal)).toBe(true);
+    await nextTurn();
+    expect(host).not.toHaveBeenCalled();
+    finish();
+    await nextTurn();
+
+    expect([...host.mock.calls, ...once.mock.calls].map(([name]) => name)).toEqual([signal, signal]);
+    expect(process.listeners(signal)).toEqual(before);
+  });
+
+  test('the listeners also wait for work that another copy of the library begins during the shutdown', async () => {
+    const path = '../../src/core/loops/stop-on-signals.ts';
+    const copy = (await import(`${path}?copy`)) as typeof import('../../src/core/loops/stop-on-signals.ts');
+    expect(copy.stopOnSignals).not.toBe(stopOnSignals);
+    const undo = defer(Promise.resolve());
+    let finish!: () => void;
+
+    process.emit(signal, signal);
+    const forget = copy.awaitOnSignals(() => new Promise(resolve => (finish = resolve)));
+    await nextTurn();
+    expect(host).not.toHaveBeenCalled();
+    finish();
+    await nextTurn();
+
+    expect(host).toHaveBeenCalledTimes(1);
+    [undo, forget].forEach(call => call());
+  });
+
+  test('executors and relays reject invalid options before they listen', async () => {
+    const world = await World.open('sqlite');
+    const before = listeners();
+
+    for (const each of [executorOf(world), world.jobs.relay({ transport: { publish: async () => [] } })]) {
+      for (const options of [null, true, { deferListener: true }, { deferListeners: 'false' }]) {
+        expect(() => each.stopOnSignals(undefined, options as never)).toThrow(
+          expect.objectContaining({ code: 'INVALID_OPTION' }),
+        );
+      }
+    }
+    expect(listeners()).toEqual(before);
     await world.close();
   });
 });

@@ -131,6 +131,7 @@ forEachDriver(driver => {
       definitions: [{ name: 'held', version: '1' }],
       queues: ['mail'],
       concurrency: 3,
+      retentionMs: expect.objectContaining({ succeeded: 30 * 86_400_000, failed: null }),
     });
     expect(world.log.of('executor_started')).toMatchObject([
       { name: 'mailer', connections: driver === 'sqlite' ? null : 5, recovered: 0 },

@@ -209,6 +209,7 @@ function toExecutorSnapshot(row: Row): ExecutorSnapshot {
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     ...(said.queueConcurrency && { queueConcurrency: said.queueConcurrency }),
+    ...(said.retentionMs && { retentionMs: said.retentionMs }),
     running: Number(row.running),
     ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),

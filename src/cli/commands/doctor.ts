@@ -1,7 +1,7 @@
 import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
-import { expiredLeases, staleReceipts, unhandledJobs } from '../doctor/workers.ts';
+import { expiredLeases, retentions, staleReceipts, unhandledJobs } from '../doctor/workers.ts';
 import { duplicatePackages, ormPatches } from '../doctor/installation.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
 import { clock, connections, deadRows, pooler, settings, standby, vacuum } from '../doctor/postgresql.ts';
@@ -16,7 +16,7 @@ import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 const checks: readonly Check[] = [
   duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,
   standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
-  staleReceipts, journal, integrity, ormPatches,
+  retentions, staleReceipts, journal, integrity, ormPatches,
 ]; // prettier-ignore
 
 export const doctor: Command = {

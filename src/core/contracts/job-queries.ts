@@ -1,6 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
-import type { FailureReason, JobState } from '../job/states.ts';
+import type { FailureReason, FinishedState, JobState } from '../job/states.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../job/snapshot.ts';
 import type { AuditQueries } from './audit-queries.ts';
 import type { StatisticsQueries } from './statistics-queries.ts';
@@ -101,6 +101,8 @@ export interface ExecutorSnapshot {
   readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** The ids of the recurring jobs that its `@HandleJob` decorators declare. Absent if there are none. */
   readonly schedules?: readonly string[];
+  /** Its `retention` in milliseconds; null means forever. Absent for an executor of a version before 1.2. */
+  readonly retentionMs?: Readonly<Record<FinishedState | 'audit', number | null>>;
   /** How many jobs it is running. */
   readonly running: number;
   /** Absent if it reports none. An executor that is no longer active keeps the last ones that it reported. */

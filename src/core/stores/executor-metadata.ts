@@ -1,4 +1,4 @@
-import type { ExecutorProblem } from '../contracts/job-queries.ts';
+import type { ExecutorProblem, ExecutorSnapshot } from '../contracts/job-queries.ts';
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
 import {
   checkedKeep,
@@ -26,6 +26,8 @@ export type ExecutorMetadata = {
   readonly concurrency: number;
   /** The concurrency of each queue, whose sum is `concurrency`. */
   readonly queueConcurrency?: Readonly<Record<string, number>>;
+  /** Stored even if it is the default, because its absence means a release that didn't store it. */
+  readonly retentionMs?: ExecutorSnapshot['retentionMs'];
   /** Each failure job is listed once, however many definitions share it. */
   readonly failureJobs?: readonly StoredFailureJob[];
   /** `of` is the position in `definitions` of the one with this `limit`. */

@@ -76,6 +76,11 @@ export class Settler {
     return this.#entries.size;
   }
 
+  /** The attempts whose outcomes aren't stored yet. */
+  get attempts(): Attempt[] {
+    return [...this.#entries.values()].map(({ attempt }) => attempt);
+  }
+
   has(token: string): boolean {
     return this.#entries.has(token);
   }

@@ -36,7 +36,10 @@ executor.stop = () => {
   console.log('stopping');
   return stop();
 };
-const takeBack = [executor.stopOnSignals(), second.stopOnSignals(['SIGTERM'])];
+process.on('exit', () => world.log.of('exit_before_stop').forEach(entry => writeSync(1, `${JSON.stringify(entry)}\n`)));
+if (mode.endsWith('framework')) ['SIGTERM', 'SIGINT'].forEach(signal => process.on(signal, () => process.exit(7)));
+const deferListeners = mode.startsWith('deferred');
+const takeBack = [executor.stopOnSignals(undefined, { deferListeners }), second.stopOnSignals(['SIGTERM'])];
 if (mode === 'taken back') takeBack.forEach(call => call());
 if (mode === 'host') {
   process.once('SIGTERM', () => {
