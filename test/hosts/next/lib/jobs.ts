@@ -1,5 +1,21 @@
-import { MikroORM } from '@mikro-orm/postgresql';
-import { jobEntities, Jobs } from 'mikro-orm-jobs';
+import { Jobs } from 'mikro-orm-jobs';
+import { orm } from './orm';
+import { handleReceipt, sendReceipt } from './receipts';
 
-export const orm = await MikroORM.init({ clientUrl: process.env.DATABASE_URL, entities: [...jobEntities] });
 export const jobs = new Jobs({ orm });
+
+const shared = globalThis as { stopExecutor?: () => Promise<void> };
+
+export async function startExecutor() {
+  const executor = jobs.executor({ handlers: [jobs.handler(sendReceipt, handleReceipt)], drainTimeout: '20s' });
+  const removeListeners = executor.stopOnSignals(['SIGTERM', 'SIGINT'], { deferListeners: true });
+
+  void shared.stopExecutor?.(); // after a hot reload, the previous executor finishes its running jobs
+  shared.stopExecutor = () => executor.stop().then(removeListeners);
+  await executor.start();
+}
+
+// `next dev` evaluates this module again after an edit, but doesn't call `register()` again.
+if (process.env.NODE_ENV === 'development' && shared.stopExecutor) {
+  await startExecutor();
+}

@@ -1,20 +1,17 @@
 // The dashboard in a production build of Next.js, mounted as docs/dashboard.md says.
 import { defineJob } from 'mikro-orm-jobs';
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, request as httpRequest } from 'node:http';
-import { jobs, orm } from './lib/jobs.ts';
+import { jobs, orm, startNext } from './support.js';
 
 const sendMail = defineJob()({ name: 'mail.send' });
 const asAnn = { cookie: 'user=ann' };
 
-await orm.schema.create();
-const start = ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1', '--port', '0'];
-const next = spawn(process.execPath, start, { stdio: ['ignore', 'pipe', 'inherit'] });
+const next = await startNext('start');
 
 try {
-  const port = await portOf(next);
+  const { port } = next;
   const proxy = await proxyTo(port);
 
   // On plain http a browser names the origin; on https it also says that it is the same.
@@ -22,20 +19,8 @@ try {
   await check(`http://127.0.0.1:${proxy.address().port}/shop/admin/jobs`, { 'sec-fetch-site': 'same-origin' });
   proxy.close();
 } finally {
-  next.kill();
+  await next.stop();
   await orm.close();
-}
-
-function portOf(child) {
-  return new Promise((resolve, reject) => {
-    let printed = '';
-    child.stdout.on('data', text => {
-      printed += text;
-      const [, port] = /127\.0\.0\.1:(\d+)\D.*Ready/s.exec(printed) ?? [];
-      if (port) resolve(port);
-    });
-    child.once('exit', code => reject(new Error(`Next.js ended with ${code}: ${printed}`)));
-  });
 }
 
 /** Strips a prefix, and changes the host. */
