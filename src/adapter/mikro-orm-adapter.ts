@@ -36,6 +36,7 @@ import {
   transactionParts,
   type CallerDeps,
 } from './staging/stage.ts';
+import { stageAndFlush, type StageIn } from './staging/stage-and-flush.ts';
 import { Continuations } from './store/continuations.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/job-store.ts';
@@ -193,6 +194,11 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */
   async stage(em: EntityManager, submissions: readonly Submission[]): Promise<StageResult[]> {
     return this.#warnOfSharedKeys(submissions, await stage(this.#callers, em, submissions));
+  }
+
+  /** `jobs.stageAndFlush()`: flushes `em`, and calls the prepared function in the transaction of that flush. */
+  stageAndFlush<T>(em: EntityManager, prepare: () => StageIn<T>): Promise<T> {
+    return stageAndFlush(this.#callers, em, prepare);
   }
 
   listByKeyIn(em: EntityManager, key: DedupeKey): Promise<readonly JobSnapshot[]> {

@@ -1,4 +1,11 @@
-import { acceptedBy, oneOrSeveral, Tracing, type Submission, type TraceHook } from '../core/job/submission.ts';
+import {
+  acceptedBy,
+  deferredSubmissions,
+  oneOrSeveral,
+  Tracing,
+  type Submission,
+  type TraceHook,
+} from '../core/job/submission.ts';
 import { adminOf, type Admin } from '../control/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../control/control.ts';
@@ -169,6 +176,22 @@ export class MemoryJobs extends WithoutScope {
   stage(em: unknown, submissions: readonly Submission[]): Promise<StageResult[]>;
   stage(_em: unknown, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return this.submit(...(given as [Submission]));
+  }
+
+  /**
+   * Awaits `em.flush()`, if `em` has that method, and then enqueues the job. A failed flush enqueues nothing, but a
+   * failed enqueue doesn't undo the flush.
+   */
+  stageAndFlush(em: unknown, submission: Submission | (() => Submission)): Promise<StageResult>;
+  stageAndFlush(
+    em: unknown,
+    submissions: readonly Submission[] | (() => readonly Submission[]),
+  ): Promise<StageResult[]>;
+  async stageAndFlush(em: unknown, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
+    const submissions = deferredSubmissions(given);
+    await (em as { flush?(): unknown } | null | undefined)?.flush?.();
+
+    return this.stage(em, submissions() as Submission);
   }
 
   /** Reads and controls the jobs of one scope. Submissions without a scope are in the scope `''`. */

@@ -14,6 +14,7 @@ import {
   type DriverTransaction,
 } from '../transactions/open-transaction.ts';
 import { assertNoSavepointConflict, pendingCalls, throwUnhandled } from '../transactions/pending-calls.ts';
+import { runningSeriesOf } from './flush-series.ts';
 
 /**
  * Does the post-commit work: notifies executors of due jobs and resolves job dependencies. Receives the tables that the
@@ -24,38 +25,41 @@ type OnCommit = (staged: PostCommitWork, tables: Tables) => Promise<void>;
 /** Lets the notification of these lanes share the round trip of the transaction's commit. Must not reject. */
 type BeforeCommit = (transaction: DriverTransaction, lanes: readonly NotifiedLane[]) => Promise<void> | undefined;
 
+/** The post-commit work of each outermost transaction, by `Jobs` instance and by the tables that it wrote to. */
+const workOf = new WeakMap<DriverTransaction, Map<CommitWatch, Map<Tables, PostCommitWork>>>();
+/** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
+const callbacksOf = new WeakMap<DriverTransaction, CommitCallback[]>();
+/** The transaction in which an EntityManager is opening a savepoint. */
+const parents = new WeakMap<EntityManager, DriverTransaction>();
+const watched = new WeakSet<object>();
+
 /**
  * Runs callbacks after the outermost commit of a transaction, and not after a flush, a savepoint release or a rollback.
  *
  * It must see each savepoint begin, to record its parent. So it subscribes to the ORM's event manager, which forks
- * share and transactions copy, and adds itself to the ORM's `subscribers` option for forks that get a fresh event
- * manager.
+ * share and transactions copy, and extends the ORM's `subscribers` option for forks that get a fresh event manager.
  */
-export class CommitWatch implements EventSubscriber {
-  readonly #onCommit: OnCommit;
-  readonly #beforeCommit: BeforeCommit;
-  /** What `onCommit` will receive for each outermost transaction, by the tables that it wrote to. */
-  readonly #work = new WeakMap<DriverTransaction, Map<Tables, PostCommitWork>>();
-  /** The post-commit callbacks of each root transaction, each with the transaction or savepoint that added it. */
-  readonly #callbacks = new WeakMap<DriverTransaction, CommitCallback[]>();
-  /** The transaction in which an EntityManager is opening a savepoint. */
-  readonly #parents = new WeakMap<EntityManager, DriverTransaction>();
-  readonly #watched = new WeakSet<object>();
+export class CommitWatch {
+  readonly onCommit: OnCommit;
+  readonly beforeCommit: BeforeCommit;
 
   constructor(em: EntityManager, onCommit: OnCommit, beforeCommit: BeforeCommit) {
-    this.#beforeCommit = beforeCommit;
-    this.#onCommit = onCommit;
+    this.beforeCommit = beforeCommit;
+    this.onCommit = onCommit;
     this.watch(em);
-    em.config.set('subscribers', [...em.config.get('subscribers'), this]);
+    const configured = [...em.config.get('subscribers')];
+    if (!configured.includes(subscriber)) {
+      em.config.set('subscribers', [...configured, subscriber]);
+    }
   }
 
-  /** Subscribes to this EntityManager's event manager, which may have been created before this subscriber. */
+  /** Subscribes to this EntityManager's event manager, which may have been created before the first `Jobs`. */
   watch(em: EntityManager): void {
     // MikroORM 6.6.0 adds a subscriber again for each call.
     const events = em.getEventManager();
-    if (!this.#watched.has(events)) {
-      this.#watched.add(events);
-      events.registerSubscriber(this);
+    if (!watched.has(events)) {
+      watched.add(events);
+      events.registerSubscriber(subscriber);
     }
   }
 
@@ -64,8 +68,10 @@ export class CommitWatch implements EventSubscriber {
     const staged = { awaiting: [], ended: [], unmerged: [], released: [], lanes: [], ...work };
     this.watch(em);
     const root = rootOf(em.getTransactionContext() as DriverTransaction);
-    const byTables = this.#work.get(root) ?? new Map<Tables, PostCommitWork>();
-    this.#work.set(root, byTables.set(tables, merge(byTables.get(tables), staged)));
+    const byWatch = workOf.get(root) ?? new Map<CommitWatch, Map<Tables, PostCommitWork>>();
+    const byTables = byWatch.get(this) ?? new Map<Tables, PostCommitWork>();
+    byTables.set(tables, merge(byTables.get(tables), staged));
+    workOf.set(root, byWatch.set(this, byTables));
   }
 
   /**
@@ -77,20 +83,23 @@ export class CommitWatch implements EventSubscriber {
     const transaction = em.getTransactionContext() as DriverTransaction;
     if (transaction.parentTransaction !== undefined) watchSavepoint(transaction);
     const root = rootOf(transaction);
-    const all = this.#callbacks.get(root) ?? [];
+    const all = callbacksOf.get(root) ?? [];
     all.push({ transaction, callback });
-    this.#callbacks.set(root, all);
+    callbacksOf.set(root, all);
   }
+}
 
+/** MikroORM can't remove a subscriber, so all `Jobs` instances share one, which refers to none of them. */
+class TransactionSubscriber implements EventSubscriber {
   beforeTransactionStart({ em, transaction }: TransactionEventArgs): void {
     if (transaction) {
-      this.#parents.set(em, transaction as DriverTransaction);
+      parents.set(em, transaction as DriverTransaction);
       logSavepoints(transaction as DriverTransaction);
     }
   }
 
   async afterTransactionStart({ em, transaction }: TransactionEventArgs): Promise<void> {
-    const parent = this.#parents.get(em);
+    const parent = parents.get(em);
     if (parent !== undefined && isSavepoint(transaction)) {
       recordSavepoint(transaction, parent);
     }
@@ -106,13 +115,15 @@ export class CommitWatch implements EventSubscriber {
       return markEnded(transaction);
     }
 
-    for (const { transaction: addedIn, callback } of take(this.#callbacks, transaction) ?? []) {
+    for (const { transaction: addedIn, callback } of take(callbacksOf, transaction) ?? []) {
       if (!isRolledBack(addedIn)) {
         callback();
       }
     }
-    for (const [tables, staged] of take(this.#work, transaction) ?? []) {
-      await this.#onCommit(staged, tables);
+    for (const [watch, byTables] of take(workOf, transaction) ?? []) {
+      for (const [tables, staged] of byTables) {
+        await watch.onCommit(staged, tables);
+      }
     }
   }
 
@@ -120,11 +131,16 @@ export class CommitWatch implements EventSubscriber {
    * Waits for the library's unfinished calls in this transaction. Otherwise a `jobs.stage()` that wasn't awaited could
    * be half committed.
    */
-  async beforeTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
+  async beforeTransactionCommit({ em, transaction }: TransactionEventArgs): Promise<void> {
+    const series = runningSeriesOf(em);
+    if (series !== undefined) await series.committing();
+
     // Prepare the notification before `pendingCalls`, so that a call that begins meanwhile is waited for, too.
-    const [work] = this.#work.get(transaction as DriverTransaction)?.values() ?? [];
-    if (work !== undefined && work.lanes !== 'anywhere' && work.lanes.length > 0) {
-      await this.#beforeCommit(transaction as DriverTransaction, work.lanes);
+    for (const [watch, byTables] of workOf.get(transaction as DriverTransaction) ?? []) {
+      const [work] = byTables.values();
+      if (work !== undefined && work.lanes !== 'anywhere' && work.lanes.length > 0) {
+        await watch.beforeCommit(transaction as DriverTransaction, work.lanes);
+      }
     }
 
     await pendingCalls(transaction as DriverTransaction);
@@ -138,7 +154,8 @@ export class CommitWatch implements EventSubscriber {
    * Rejects the library's further statements in this transaction and waits for pending ones. A statement sent after the
    * rollback would autocommit or run in an unrelated transaction.
    */
-  async beforeTransactionRollback({ transaction }: TransactionEventArgs): Promise<void> {
+  async beforeTransactionRollback({ em, transaction }: TransactionEventArgs): Promise<void> {
+    runningSeriesOf(em)?.rollingBack();
     markEnded(transaction as DriverTransaction);
     await pendingCalls(transaction as DriverTransaction);
   }
@@ -149,6 +166,8 @@ export class CommitWatch implements EventSubscriber {
     }
   }
 }
+
+const subscriber = new TransactionSubscriber();
 
 interface CommitCallback {
   readonly transaction: DriverTransaction;

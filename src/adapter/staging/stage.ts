@@ -171,21 +171,26 @@ function effectsOf(operation: string, answer: unknown): Effect[] {
  * Runs a call such as `jobs.stage()` so that, if it rejects and nobody handles that (a forgotten `await`), the
  * enclosing transaction can't commit. This holds even if the call fails before any SQL.
  */
-export function callInTransaction<T>(
+export function callInTransaction<T>(callers: CallerDeps, given: EntityManager, call: () => Promise<T>): Promise<T> {
+  const transaction = watchedTransaction(callers, given);
+  return transaction === undefined ? call() : trackCall(transaction, call());
+}
+
+/** Returns the transaction that encloses a call, if any, and makes sure that the library sees its end. */
+export function watchedTransaction(
   { em: own, commits }: CallerDeps,
   given: EntityManager,
-  call: () => Promise<T>,
-): Promise<T> {
+): DriverTransaction | undefined {
   const em = enclosingTransaction(given, own);
   if (em === undefined) {
-    return call();
+    return undefined;
   }
 
   commits.watch(em);
   const transaction = em.getTransactionContext<DriverTransaction>()!;
   if (transaction.parentTransaction !== undefined) watchSavepoint(transaction);
 
-  return trackCall(transaction, call());
+  return transaction;
 }
 
 /**

@@ -96,7 +96,9 @@ interface TransactionUse {
 const staging: TransactionUse = {
   operation: 'stage()',
   call: 'jobs.stage(em, …)',
-  otherwise: 'To enqueue a job without a transaction, use `submit()`.',
+  otherwise:
+    'If your code only flushes, replace `em.flush()` with `jobs.stageAndFlush(em, …)`. ' +
+    'To enqueue a job without a transaction, use `submit()`.',
 };
 
 /**
@@ -109,7 +111,38 @@ const staging: TransactionUse = {
 export function stagingTransaction(
   given: EntityManager,
   own: EntityManager,
-  { operation, call, otherwise }: TransactionUse = staging,
+  use: TransactionUse = staging,
+): EntityManager {
+  const { operation, otherwise } = use;
+  const em = callersEntityManager(given, own, use);
+  if (!hasOpenTransaction(em)) {
+    assertNotAbortedInKysely(em.getTransactionContext());
+    throw new TransactionRequiredError(
+      operation,
+      em.config.get('disableTransactions')
+        ? 'transactions are disabled in this ORM.'
+        : `call it inside \`em.transactional(em => …)\`, after \`begin()\` on a fork, or in a lifecycle hook such as \`afterCreate\`. ${otherwise}`,
+    );
+  }
+  if (em.global) {
+    throw new TransactionRequiredError(
+      operation,
+      'a transaction on the global EntityManager is shared by the whole process; call `begin()` on `em.fork()`.',
+    );
+  }
+
+  return em;
+}
+
+/**
+ * The EntityManager that `given` resolves to, with or without a transaction.
+ *
+ * @throws EntityManagerMismatchError when it belongs to another ORM, or another transaction is open around the call
+ */
+export function callersEntityManager(
+  given: EntityManager,
+  own: EntityManager,
+  { operation, call }: TransactionUse,
 ): EntityManager {
   if (typeof given?.getContext !== 'function') {
     throw new InvalidOptionError('em', 'be an EntityManager', given);
@@ -128,21 +161,6 @@ export function stagingTransaction(
     throw new EntityManagerMismatchError(
       `${operation} was given an EntityManager from outside the open transaction. Pass the one that ` +
         `\`transactional()\` passes to its callback: \`${call}\`.`,
-    );
-  }
-  if (!hasOpenTransaction(em)) {
-    assertNotAbortedInKysely(em.getTransactionContext());
-    throw new TransactionRequiredError(
-      operation,
-      em.config.get('disableTransactions')
-        ? 'transactions are disabled in this ORM.'
-        : `call it inside \`em.transactional(em => …)\`, after \`begin()\` on a fork, or in a lifecycle hook such as \`afterCreate\`. ${otherwise}`,
-    );
-  }
-  if (em.global) {
-    throw new TransactionRequiredError(
-      operation,
-      'a transaction on the global EntityManager is shared by the whole process; call `begin()` on `em.fork()`.',
     );
   }
 

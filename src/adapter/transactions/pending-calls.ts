@@ -47,13 +47,23 @@ const callsOf = new WeakMap<DriverTransaction, Calls>();
  * rest of the transaction commits, so `throwUnhandled` throws it before the commit instead.
  */
 export function trackCall<T>(transaction: DriverTransaction, call: Promise<T>): Promise<T> {
+  const { promise, holdCommit } = trackRejection(transaction, call);
+  holdCommit();
+
+  return promise;
+}
+
+/** Like `trackCall`, but the commit waits for the call only after `holdCommit()`. */
+export function trackRejection<T>(
+  transaction: DriverTransaction,
+  call: Promise<T>,
+): { readonly promise: Promise<T>; readonly holdCommit: () => void } {
   const promise = new TrackedPromise<T>(resolve => resolve(call));
   const calls = callsOf.get(rootOf(transaction)) ?? { settled: Promise.resolve(), rejections: [], isCommitting: false };
   const settled = promise.recordRejection(transaction, calls);
-  calls.settled = calls.settled.then(() => settled);
   callsOf.set(rootOf(transaction), calls);
 
-  return promise;
+  return { promise, holdCommit: () => void (calls.settled = calls.settled.then(() => settled)) };
 }
 
 /** Resolves when the calls that `trackCall` has tied to the transaction so far have settled. */

@@ -437,6 +437,43 @@ export async function oneOrSeveral(
   return isList ? results : results[0]!;
 }
 
+/**
+ * Validates the arguments of `stageAndFlush()` as far as is possible before the flush.
+ *
+ * @returns a function that gives the argument for `stage()`
+ * @throws InvalidSubmissionError
+ */
+export function deferredSubmissions([given, ...others]: readonly unknown[]): () => unknown {
+  refuseOthers(others);
+  if (typeof given !== 'function') {
+    const checked = Array.isArray(given)
+      ? Array.from(given, each => checkedSubmission(each))
+      : checkedSubmission(given);
+    return () => checked;
+  }
+  if (given.constructor.name === 'AsyncFunction') {
+    throw asynchronousError();
+  }
+
+  return () => {
+    const value = (given as () => unknown)();
+    if (typeof (value as Partial<PromiseLike<unknown>> | null)?.then === 'function') {
+      // Its rejection would otherwise end the process.
+      void Promise.allSettled([value]);
+      throw asynchronousError();
+    }
+
+    return value;
+  };
+}
+
+function asynchronousError(): InvalidSubmissionError {
+  return new InvalidSubmissionError('submissions', 'be returned synchronously', {
+    message:
+      'Invalid submission: the function passed to `stageAndFlush()` must be synchronous. Await what it needs before the call.',
+  });
+}
+
 /** @throws InvalidSubmissionError */
 function refuseOthers(others: readonly unknown[]): void {
   if (others.length > 0) {

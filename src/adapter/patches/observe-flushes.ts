@@ -1,0 +1,55 @@
+import type { EntityManager } from '@mikro-orm/core';
+
+export interface FlushObserver {
+  /** Runs one flush. It is called synchronously by `em.flush()`, unless another flush is running. */
+  around(flush: () => Promise<void>): Promise<void>;
+  /** The running flush has determined what it writes. */
+  computed(): void;
+  /** No flush is running any more, and MikroORM starts none of those that are still queued. */
+  idle(): void;
+  /** `em.clear()` has dropped the pending changes. */
+  cleared(): void;
+}
+
+interface FlushMethods {
+  doCommit: () => Promise<void>;
+  computeChangeSets: () => void;
+  postCommitCleanup: () => void;
+  clear: () => void;
+}
+
+/**
+ * Reports the flushes of one EntityManager, from its first `stageAndFlush()` on.
+ *
+ * Upstream: MikroORM 6.6 to 7.2 never settle a flush that is queued behind a failing one, and emit no event for a flush
+ * that fails outside a transaction of its own. Their events also don't tell which flush writes a change, because other
+ * code can run between an event and the computation of the change sets.
+ *
+ * @returns false if this version of MikroORM lacks one of the methods
+ */
+export function observeFlushes(em: EntityManager, observer: FlushObserver): boolean {
+  const unitOfWork = em.getUnitOfWork(false) as unknown as FlushMethods;
+  const { doCommit, computeChangeSets, postCommitCleanup, clear } = unitOfWork;
+  if ([doCommit, computeChangeSets, postCommitCleanup, clear].some(method => typeof method !== 'function')) {
+    return false;
+  }
+
+  let isClearing = false;
+  unitOfWork.doCommit = (...args) => observer.around(() => doCommit.apply(unitOfWork, args));
+  unitOfWork.computeChangeSets = (...args) => {
+    computeChangeSets.apply(unitOfWork, args);
+    observer.computed();
+  };
+  unitOfWork.postCommitCleanup = (...args) => {
+    postCommitCleanup.apply(unitOfWork, args);
+    if (!isClearing) observer.idle();
+  };
+  unitOfWork.clear = (...args) => {
+    isClearing = true;
+    clear.apply(unitOfWork, args);
+    isClearing = false;
+    observer.cleared();
+  };
+
+  return true;
+}

@@ -1,0 +1,85 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { AsyncResource } from 'node:async_hooks';
+import { TransactionRequiredError } from '../../core/basics/errors.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { callersEntityManager, stagingTransaction } from '../transactions/open-transaction.ts';
+import { trackRejection } from '../transactions/pending-calls.ts';
+import { seriesFor, type FlushSeries } from './flush-series.ts';
+import { callInTransaction, watchedTransaction, type CallerDeps } from './stage.ts';
+
+export type StageIn<T> = (transaction: EntityManager) => Promise<T>;
+
+const use = {
+  operation: 'stageAndFlush()',
+  call: 'jobs.stageAndFlush(em, …)',
+  otherwise:
+    "It can't flush in `beforeFlush`, `onFlush` or `afterFlush`, or with the EntityManager of a transaction that has ended.",
+};
+
+/**
+ * Implements `jobs.stageAndFlush()`: flushes, and stages jobs in the transaction that writes the flush's rows.
+ *
+ * @param prepare validates the submissions, and returns the function that stages them
+ */
+export function stageAndFlush<T>(callers: CallerDeps, given: EntityManager, prepare: () => StageIn<T>): Promise<T> {
+  try {
+    const em = callersEntityManager(given, callers.em, use);
+    // The flush may run in another caller's async context, whose trace the jobs must not get.
+    const stageIn = AsyncResource.bind(prepare());
+    assertFlushIsAtomic(em);
+    callers.commits.watch(em);
+
+    return join(callers, em, seriesFor(em), stageIn);
+  } catch (error) {
+    return callInTransaction(callers, given, () => Promise.reject(error as Error));
+  }
+}
+
+/** A fork's `disableTransactions`, as MikroORM 7.2 and 6 expose it. In 7.0, the option doesn't affect a flush. */
+interface TransactionSwitch {
+  isTransactionDisabled?(): boolean;
+  readonly disableTransactions?: boolean;
+}
+
+function assertFlushIsAtomic(em: EntityManager): void {
+  const fork = em as unknown as TransactionSwitch;
+  const isDisabled = fork.isTransactionDisabled?.() ?? fork.disableTransactions ?? em.config.get('disableTransactions');
+  if (!em.isInTransaction() && (isDisabled || !em.config.get('implicitTransactions'))) {
+    const option = isDisabled ? 'disableTransactions: true' : 'implicitTransactions: false';
+    throw new TransactionRequiredError(
+      use.operation,
+      `with \`${option}\`, a flush can't commit rows and jobs together.`,
+    );
+  }
+}
+
+function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, stageIn: StageIn<T>): Promise<T> {
+  let result: T;
+  let settle!: (outcome: Promise<T>) => void;
+  const outcome = new Promise<T>(resolve => (settle = resolve));
+  // The transaction may be that of a flush which this call waits for, so its commit can't wait for the whole call.
+  // An explicit transaction flushes before it commits, and that flush is queued behind the call's inserts.
+  const transaction = watchedTransaction(callers, em);
+  const tracked = transaction && trackRejection(transaction, outcome);
+  const settleBeforeCommit = (work: () => Promise<T>) => {
+    tracked?.holdCommit();
+    settle(work());
+  };
+
+  series.add({
+    stage: async target => void (result = await stageIn(target)),
+    stageInHook: () => settleBeforeCommit(async () => stageIn(stagingTransaction(em, callers.em, use))),
+    checkTransaction: () => void (em.isInTransaction() && stagingTransaction(em, callers.em, use)),
+    // MikroORM would forget an entity that the caller persists before the series has ended.
+    resolve: () => settle(series.ended.then(() => result)),
+    reject: error => {
+      settleBeforeCommit(async () => {
+        // A later flush of the series may be waiting for this rejection.
+        await Promise.race([series.ended, nextTurn()]);
+        throw error;
+      });
+    },
+  });
+
+  return tracked?.promise ?? outcome;
+}
