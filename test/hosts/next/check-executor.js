@@ -41,7 +41,7 @@ async function checkShutdown() {
   assert.equal(await exited, 143);
   assert.equal((await jobs.get('running')).state, 'succeeded');
   assert.equal((await jobs.get('open')).state, 'queued');
-  await jobs.scope('').cancelAll({});
+  await jobs.scope('').cancelAll({}, { limit: 'all' });
   console.log('ok: SIGTERM lets a running job and an open request finish');
 }
 
