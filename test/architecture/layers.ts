@@ -29,7 +29,7 @@ export const layers: readonly Layer[] = [
   // Parsers for what people type, which the CLI and the dashboard share with the options.
   folder('core/input', [], []),
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
-  folder('core/loops', ['core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
+  folder('core/loops', ['core/input', 'core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   folder('core/messages', ['core/basics'], []),
   folder('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   folder('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
@@ -38,7 +38,7 @@ export const layers: readonly Layer[] = [
   folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // The state machine: pure functions whose patches the stores apply.
   folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/stores', 'core/attempts'], []),
-  folder('core/recurring', ['core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
+  folder('core/recurring', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
   folder('core/monitoring', ['core/contracts'], []),
   folder('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
   // Instrumentation hooks for spans and metrics, and their no-op defaults.
@@ -207,6 +207,7 @@ export const layers: readonly Layer[] = [
       'node:path',
       'node:crypto',
       'node:http',
+      'node:net',
       'node:readline/promises',
       'node:timers/promises',
       'node:url',

@@ -228,7 +228,7 @@ export class Completion<Em> {
         await this.#settle(store, value, transactionAbort);
       };
       const ownWork = (transaction: Em) => completingJob.run(this.#run.attempt, () => work(transaction));
-      const result = await this.#environment.transactional(em, ownWork, settle, transactionAbort);
+      const result = await this.#environment.transactional(em, ownWork, settle, transactionAbort, this.#run.attempt);
       this.#isCommitted = true;
       this.#run.complete();
       this.#emitSettled();

@@ -1,6 +1,7 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { JobQueries } from '../../core/contracts/job-queries.ts';
+import { escapeInvisible } from '../../core/input/invisible-characters.ts';
 import { unservedJobs, type UnknownJobs } from '../../core/monitoring/unserved-jobs.ts';
 
 interface Parts {
@@ -67,7 +68,7 @@ export class UnservedWarning {
 
   #warn(jobs: readonly UnknownJobs[]): void {
     const named = jobs.slice(0, maxNamed).map(({ name, version, queue }) => {
-      return `"${name}" (version ${version}) in queue "${queue}"`;
+      return escapeInvisible(`"${name}" (version ${version}) in queue "${queue}"`);
     });
     this.#parts.logger.warn(
       { event: 'jobs_unserved', jobs: jobs.slice(0, 100) },
