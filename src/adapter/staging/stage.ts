@@ -109,7 +109,7 @@ export async function addMessage(
   await queueCall(callers, em, insert, isWritten => [{ subject, key: subject, isWritten }]);
 }
 
-type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events'>>;
+type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>>;
 
 /** The answers with which each operation reports a write. */
 const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
@@ -147,7 +147,7 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
     return queueCall(
       callers,
       em,
-      () => work({ jobs, recurring, events: eventsAfterCommit }),
+      () => work({ jobs, recurring, events: eventsAfterCommit, logger: parts.logger }),
       answer => effectsOf(operation, answer),
     );
   };

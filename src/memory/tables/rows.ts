@@ -180,6 +180,7 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
     queues: said.queues ?? null,
     concurrency: said.concurrency ?? null,
     ...(said.queueConcurrency && { queueConcurrency: said.queueConcurrency }),
+    ...(said.retentionMs && { retentionMs: said.retentionMs }),
     running,
     ...(Array.isArray(said.schedules) && { schedules: said.schedules }),
     ...problemsField(said.problems),
