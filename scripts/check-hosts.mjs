@@ -1,6 +1,7 @@
 // Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
 //   npm run check -- hosts [<part of a scenario's name>…]
 // The whole check leaves out the scenarios with `isVariant`, whose subject another one covers too.
+// A scenario with `isOnRequest` runs only if it is named.
 import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -8,7 +9,11 @@ import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import { NatsServer } from '../test/brokers/support/nats-server.ts';
+import { RabbitmqServer } from '../test/brokers/support/rabbitmq-server.ts';
+import { recipePages } from '../test/docs/support/pages.ts';
 import { releases } from '../test/released/releases.ts';
+import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
@@ -24,8 +29,31 @@ const pnpm = 'npx --yes pnpm@12.30.1';
 const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ../mikro-orm-jobs.tgz`;
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
 
-/** Each scenario's commands run in its application's folder. The slowest scenarios come first. */
+const recipes = {
+  application: 'recipes',
+  install: `${addTarballStrictly} && node copy-samples.js ${recipePages.join(' ')}`,
+  types: ['tsconfig.json'],
+};
+
+/**
+ * Each scenario's commands run in its application's folder. `servers` maps an environment variable to the function that starts the
+ * server whose URL it gets. The slowest scenarios come first.
+ */
 const scenarios = [
+  {
+    ...recipes,
+    name: 'recipes for Nest microservices',
+    servers: { AMQP_URL: () => startBroker(RabbitmqServer), NATS_URL: () => startBroker(NatsServer) },
+    runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
+  },
+  {
+    ...recipes,
+    name: 'recipe for SQS',
+    isOnRequest: true, // the `servers` suite runs it
+    servers: { SQS_URL: startMoto },
+    runs: ['node --test --test-reporter=spec compiled/sqs.test.js'],
+    env: withoutAws,
+  },
   {
     name: 'git URL with pnpm',
     application: 'mikro7',
@@ -125,7 +153,7 @@ const parts = process.argv.slice(2);
 const isInWholeCheck = Boolean(process.env.TEST_IN_BACKGROUND);
 const chosen = scenarios
   .filter(({ isVariant }) => !(isVariant && isInWholeCheck))
-  .filter(({ name }) => parts.length === 0 || parts.some(part => name.includes(part)));
+  .filter(({ name, isOnRequest }) => (parts.length === 0 ? !isOnRequest : parts.some(part => name.includes(part))));
 if (chosen.length === 0) {
   throw new Error(`No scenario matches. Choose from: ${scenarios.map(({ name }) => name).join(', ')}`);
 }
@@ -179,16 +207,24 @@ await inTemporaryFolder(async folder => {
     const database = `host_${randomUUID().replaceAll('-', '')}`;
     const DATABASE_URL = Object.assign(new URL(postgres.url), { pathname: database }).href;
     await query(postgres.url, `create database ${database}`);
+    const urls = { DATABASE_URL };
+    const servers = [];
     try {
-      for (const command of scenario.runs) await shell(scenario, command, { DATABASE_URL });
+      for (const [variable, start] of Object.entries(scenario.servers ?? {})) {
+        const server = await start();
+        servers.push(server);
+        urls[variable] = server.url;
+      }
+      for (const command of scenario.runs) await shell(scenario, command, { urls });
     } finally {
+      await Promise.all(servers.map(server => server.stop()));
       await query(postgres.url, `drop database ${database} with (force)`);
     }
     await promisify(execFile)('rm', ['-rf', folderOf(scenario)]); // much faster than `fs.rm`
   }
 
-  function shell(scenario, command, { timeout = 600_000, DATABASE_URL }) {
-    const env = { ...environment(), GIT_URL, DATABASE_URL, ...scenario.env };
+  function shell(scenario, command, { timeout = 600_000, urls }) {
+    const env = { ...environment(), GIT_URL, DATABASE_URL: undefined, ...urls, ...scenario.env };
     return promisify(exec)(command, { cwd: folderOf(scenario), env, timeout, maxBuffer: 1 << 28 });
   }
 
@@ -204,6 +240,13 @@ async function forEachScenario(atATime, handle) {
   };
 
   await Promise.all(Array.from({ length: atATime }, work));
+}
+
+function startBroker(Server) {
+  const programs = Server.find();
+  if (programs === null) throw new Error(`${Server.name} found no installed server. See CONTRIBUTING.md.`);
+
+  return Server.start(programs);
 }
 
 /** Commits the working tree to a new bare repository, and returns its git URL. */

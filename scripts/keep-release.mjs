@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import ts from 'typescript';
-import { pages } from '../test/docs/support/pages.ts';
+import { samplePages } from '../test/docs/support/pages.ts';
 import { interfaceNames } from '../test/released/interface-names.ts';
 import { entries } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';
@@ -35,7 +35,7 @@ const names = {
 fs.writeFileSync(path.join(folder, 'names.json'), `${JSON.stringify(names, null, 2)}\n`);
 run('oxfmt', [path.join(folder, 'names.json')]);
 
-keepSamples(version, pages);
+keepSamples(version, samplePages);
 
 await inTemporaryFolder(async temporary => {
   const server = await startPostgres();

@@ -6,6 +6,8 @@ import { debianUnstablePrograms } from './debian-unstable.ts';
 
 interface Run {
   readonly driver: string;
+  /** The npm command that takes `tests` as its arguments. @default ['test'] */
+  readonly command?: readonly string[];
   readonly tests: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Installs the server, and returns the folder with its programs. Without it, the run uses the check's server. */
@@ -37,6 +39,7 @@ const runs: Record<string, Run> = {
   },
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
+  sqs: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'SQS'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
 };
 
@@ -58,7 +61,7 @@ const results = Object.entries(runs)
 console.table(results);
 process.exitCode = results.every(({ passed }) => passed) ? 0 : 1;
 
-function passes({ driver, tests, install, env: own }: Run): boolean {
+function passes({ driver, command = ['test'], tests, install, env: own }: Run): boolean {
   try {
     const env = {
       ...process.env,
@@ -71,7 +74,7 @@ function passes({ driver, tests, install, env: own }: Run): boolean {
       TEST_MYSQL_URL: undefined,
       TEST_MARIADB_URL: undefined,
     };
-    return spawnSync('npm', ['test', '--silent', '--', ...tests], { env, stdio: 'inherit' }).status === 0;
+    return spawnSync('npm', [...command, '--silent', '--', ...tests], { env, stdio: 'inherit' }).status === 0;
   } catch (error) {
     console.error('The server could not be installed.', error);
     return false;

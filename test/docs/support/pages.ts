@@ -13,6 +13,14 @@ export const pages: readonly string[] = [
     .sort(),
 ];
 
+/** The samples of these pages are whole files that need other packages. `test/hosts/recipes` compiles them. */
+export const recipePages: readonly string[] = ['docs/nestjs-microservices.md', 'docs/sqs.md', 'docs/kafka.md'];
+
+/** The pages whose samples compile against `shop.ts` and this repository's packages. */
+export const samplePages: readonly string[] = pages.filter(
+  page => samplesOf(page).length > 0 && !recipePages.includes(page),
+);
+
 /** Maps each public import path to its source file. */
 export const entries: Readonly<Record<string, string>> = Object.fromEntries(
   [
