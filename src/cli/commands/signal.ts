@@ -100,7 +100,7 @@ async function valueOfFile({ terminal }: Invocation, file: string): Promise<unkn
 
   const parsed = parseSignalValue(text);
   if (!('value' in parsed)) {
-    throw usageError(`Invalid JSON in ${source}: ${parsed.message}`);
+    throw usageError(`Invalid JSON in ${source}: ${parsed.message.replace(/[\r\n]+ */g, ' ')}`);
   }
   if (parsed.loss !== null) {
     throw usageError(`The value in ${source} was not sent. ${parsed.loss}`);
