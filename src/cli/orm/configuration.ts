@@ -39,8 +39,7 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
       ? await resolved(await loadConfigurationWithoutCli(selector, folder))
       : await configurationOf(cli, selector, folder);
   } catch (error) {
-    // Throws for a broken package.json, which MikroORM ignores and Node reports as a failure of the configuration.
-    settingsIn(folder);
+    checkManifest(folder, selector);
     if (error instanceof CliError) {
       throw error;
     }
@@ -50,6 +49,14 @@ export async function findConfiguration(selector: OrmSelector, folder: string): 
         ? ((await cli?.CLIHelper.getConfigPaths()) ?? searchPaths(folder))
         : [selector.config];
     throw loadFailure(error, firstExisting(paths, folder), folder);
+  }
+}
+
+/** MikroORM ignores a broken `package.json`, and Node reports it as a failure of the configuration. @throws CliError */
+function checkManifest(folder: string, { config }: OrmSelector): void {
+  const { configPaths = [] } = settingsIn(folder);
+  if (config === undefined && !(Array.isArray(configPaths) && configPaths.every(each => typeof each === 'string'))) {
+    throw noConfiguration('`mikro-orm.configPaths` in package.json must be an array of paths.');
   }
 }
 
@@ -142,9 +149,20 @@ async function configurationOf(
     return await load();
   } catch (error) {
     throw isNotFound(error)
-      ? configurationNotFound(await CLIHelper.getConfigPaths(), canReadTypeScript ? '' : warnings)
+      ? configurationNotFound(
+          await CLIHelper.getConfigPaths(),
+          byteOrderMarkHint(folder) ?? (canReadTypeScript ? '' : warnings),
+        )
       : error;
   }
+}
+
+function byteOrderMarkHint(folder: string): string | null {
+  const hasPaths = settingsIn(folder).configPaths !== undefined;
+
+  return hasPaths && fs.readFileSync(path.join(folder, 'package.json'), 'utf8').startsWith('\ufeff')
+    ? 'package.json begins with a byte order mark, so MikroORM may ignore its `configPaths`. Save it without one.'
+    : null;
 }
 
 const canReadTypeScript = Boolean((process.features as { readonly typescript?: unknown }).typescript);

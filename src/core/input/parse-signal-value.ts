@@ -17,13 +17,15 @@ export function parseSignalValue(text: string): SignalValue | SyntaxError {
   return { value, loss: lossIn(json) };
 }
 
-/** In valid JSON: a string, with its colon if it is a key, a number, or a brace. */
-const token = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|(-?\d[\d.e+-]*)|[{}]/gi;
+/** In valid JSON without escapes: a string, with its colon if it is a key, a number, or a brace. */
+const token = /("[^"]*")(\s*:)?|(-?\d[\d.e+-]*)|[{}]/gi;
 
 function lossIn(json: string): string | null {
-  const keysByDepth: Array<Set<unknown>> = [];
+  const keysByDepth: Array<Set<string>> = [];
 
-  for (const [text, string, colon, number] of json.matchAll(token)) {
+  // Escapes are blanked first, because a pattern for them overflows the stack on a long string.
+  for (const match of json.replace(/\\./g, '__').matchAll(token)) {
+    const [text, string, colon, number] = match;
     if (text === '{') {
       keysByDepth.push(new Set());
     } else if (text === '}') {
@@ -31,9 +33,9 @@ function lossIn(json: string): string | null {
     } else if (number !== undefined && !isPreserved(number)) {
       return `The number ${number.slice(0, 100)} is read as ${Number(number)}. To keep its digits, put it in double quotes.`;
     } else if (colon !== undefined) {
-      const key: unknown = JSON.parse(string!);
+      const key = JSON.parse(json.slice(match.index, match.index + string!.length)) as string;
       if (keysByDepth.at(-1)!.has(key)) {
-        return `The key ${string!.slice(0, 100)} is repeated, and only its last value is read. Remove the others.`;
+        return `The key ${JSON.stringify(key.slice(0, 100))} is repeated, and only its last value is read. Remove the others.`;
       }
       keysByDepth.at(-1)!.add(key);
     }

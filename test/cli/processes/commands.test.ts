@@ -181,6 +181,8 @@ test('signal warns of a pipe without reading it or waiting for its end', async (
 test.each([
   ['package.json', '{"type":"module",}', ['cli'], /Failed to read .*package\.json: .*position 17/],
   ['mikro-orm.config.js', 'export default {,};', ['cli'], /config\.js: Unexpected token.*\n.*syntax error.*\n$/],
+  ['package.json', '{"mikro-orm":{"configPaths":"./a.js"}}', [], /in package\.json must be an array/],
+  ['package.json', '\ufeff{"mikro-orm":{"configPaths":["./a.js"]}}', ['cli'], /byte order mark/],
   ['mikro-orm.config.js', '', ['cli'], /config\.js: the file is empty/],
   ['mikro-orm.config.js', 'export const a = {};', [], /config\.js: .*default export/s],
   ['mikro-orm.config.js', Buffer.from('\ufeffexport default {};', 'utf16le'), [], /config\.js: the file isn't UTF-8/],
