@@ -62,7 +62,7 @@ export interface RecurringControl {
 /** The methods for recurring jobs that can run in the application's transaction. */
 export type RecurringWrites = Pick<RecurringControl, 'upsert' | 'remove'>;
 
-type WithRecurring = WithStores<Pick<ControlStores, 'recurring'> & Partial<Pick<ControlStores, 'logger'>>>;
+type WithRecurring = WithStores<Pick<ControlStores, 'recurring' | 'logger'>>;
 
 export function recurringControlOf(scope: string, withStores: WithRecurring, clock: Clock): RecurringControl {
   const on = <T>(operation: string, work: (store: RecurringStore) => Promise<T>) => {
@@ -75,7 +75,7 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
       return withStores('recurring.upsert()', async ({ recurring: store, logger }) => {
         const upsert = upsertOf(keyOf(id), options, clock.now());
         await refuseDeclared(store, [upsert]);
-        if (logger) warnOfAmbiguousSchedules(logger, [upsert]);
+        warnOfAmbiguousSchedules(logger, [upsert]);
 
         return store.upsertRecurring(upsert);
       });
@@ -88,7 +88,7 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
         const now = clock.now();
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
         await refuseDeclared(store, upserts);
-        if (logger) warnOfAmbiguousSchedules(logger, upserts);
+        warnOfAmbiguousSchedules(logger, upserts);
 
         return store.replaceRecurring(scope, upserts);
       });

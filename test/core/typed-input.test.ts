@@ -49,7 +49,10 @@ describe('a schedule', () => {
     await forSeeds(200, random => {
       const pieces = ['?', ' ', ',', 'day', '\r', '\u001b', '\u200b', ' *'];
       const cron = random.mutate(random.oneOf(['0 9 * * ? *', '0 9 1 JAN MON', '@daily']), pieces);
-      const result = resultOrError(() => new Schedule(cron, 'UTC') && scheduleAmbiguities({ cron, timeZone: 'UTC' }));
+      const result = resultOrError(() => [
+        new Schedule(cron, 'UTC').next(0),
+        ...scheduleAmbiguities({ cron, timeZone: 'UTC' }),
+      ]);
 
       expect(Array.isArray(result) || result instanceof InvalidOptionError).toBe(true);
       expect(String(result)).not.toMatch(/\p{C}|undefined/u);

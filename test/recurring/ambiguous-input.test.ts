@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import { defineJob } from '../../src/index.ts';
 import { forEachStore } from './every-store.ts';
 
@@ -16,6 +17,23 @@ forEachStore(app => {
     const times = (await app.jobs.recurring.list()).map(({ nextFireAt }) => nextFireAt!.toISOString().slice(11, 16));
     expect(times).toEqual(['00:09', '03:00', '09:00']);
     expect(app.log.of('schedule_ambiguous')).toMatchObject([{ level: 'warn', id: 'zone' }, { id: 'fields' }]);
+  });
+
+  test("an executor warns of a schedule that a handler declares, and of a queue's name, which it still serves", async () => {
+    const schedule = declaredSchedule(sync, null, { cron: '0 9 * * ? *' }, 0);
+    const handlers = [
+      withSchedule(
+        app.jobs.handler(sync, () => {}),
+        schedule,
+      ),
+    ];
+    await app.jobs.submit(sync.create(null, { id: 'padded', queue: ' reports' }));
+
+    await app.jobs.executor({ handlers, queues: 'default, reports'.split(',') }).runUntilIdle();
+
+    expect(await app.jobs.get('padded')).toMatchObject({ state: 'succeeded' });
+    expect(app.log.of('queue_ambiguous')).toMatchObject([{ queue: ' reports' }]);
+    expect(app.log.of('schedule_ambiguous')).toMatchObject([{ id: 'declared:sync' }]);
   });
 
   test('pausing a queue warns of an ambiguous name, unless it has jobs', async () => {

@@ -30,6 +30,14 @@ forEachDriver(driver => {
     return em;
   }
 
+  test('an ambiguous schedule is logged', async () => {
+    await host()
+      .jobs.in(await begin())
+      .recurring.upsert('digest', { ...daily, timeZone: 'BST' });
+
+    expect(host().log.of('schedule_ambiguous')).toMatchObject([{ id: 'digest' }]);
+  });
+
   test.each([
     ['commit', ['new']],
     ['rollback', ['old']],
