@@ -162,10 +162,12 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
   readonly #plans = new WeakMap<object, PlanCache>();
   /** Null if statements can't be prepared; undefined until that has been checked. */
   #Query: QueryClass | null | undefined;
+  /** Whether a pooler has been ruled out. */
+  #isDirect = false;
   /** Keyed by the ORM's Kysely or knex instance, because a reopened ORM has a new pool. */
   readonly #pools = new WeakMap<object, DirectPool | null>();
 
-  /** @param isTrusted skips pooler detection: any pooler is assumed to support prepared statements */
+  /** @param isTrusted whether a pooler is assumed to support the protocol's prepared statements */
   constructor(em: EntityManager, clock: Clock, isTrusted = false) {
     this.#em = em;
     this.#connection = em.getConnection('write') as unknown as KyselyConnection | KnexConnection;
@@ -219,13 +221,16 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     }
   }
 
-  /** A batch has no parameters, so it uses SQL's `prepare` and `execute`. Until `send` has ruled out a pooler, it doesn't. */
+  /**
+   * A batch has no parameters, so it uses SQL's `prepare` and `execute`, but only once `send` has ruled out a pooler.
+   * PgBouncer doesn't track those commands, even with `max_prepared_statements`.
+   */
   async sendBatch(
     connection: RawConnection,
     statements: readonly Statement[],
     send: (statements: readonly Statement[]) => Promise<Row[]>,
   ): Promise<Row[]> {
-    if (!this.#Query || !statements.some(({ isPrepared }) => isPrepared)) {
+    if (!this.#Query || !this.#isDirect || !statements.some(({ isPrepared }) => isPrepared)) {
       return send(statements);
     }
 
@@ -233,7 +238,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     const calls: Statement[] = [];
     try {
       if (this.#resetIfExpired(plans)) {
-        await connection.executeQuery({ sql: 'discard plans', parameters: [] });
+        await discardPlans(connection);
       }
       for (const statement of statements) {
         calls.push(await this.#callOf(connection, plans, statement));
@@ -304,7 +309,9 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
           if (error) return reject(error);
 
           try {
-            resolve(sent.unparsedRows?.map(fields => reader!.parseRow!(fields)) ?? result.rows);
+            resolve(
+              sent.unparsedRows.length > 0 ? sent.unparsedRows.map(fields => reader!.parseRow!(fields)) : result.rows,
+            );
           } catch (thrown) {
             // The application may have its own type parsers.
             reject(thrown as Error);
@@ -314,8 +321,8 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
           }
         };
         const sent = new Query(query.text, values, callback, name, reader !== undefined);
-        // Kysely resolves without rows once the query is sent.
-        (around === undefined ? sendOn(connection, sent) : around(() => sendOn(connection, sent))).catch?.(reject);
+        if (around === undefined) sendQuery(connection, sent, reject);
+        else around(() => sendQuery(connection, sent, reject));
       });
 
     if (!this.#hasExpired(plans)) {
@@ -327,7 +334,7 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
     }
 
     this.#resetIfExpired(plans);
-    return (sendOn(connection, 'discard plans') as Promise<unknown>).then(() => send(query.name));
+    return discardPlans(connection).then(() => send(query.name));
   }
 
   /**
@@ -364,14 +371,16 @@ export class PostgresqlPreparedStatements implements PreparedStatements {
 
     const pool = (await nativeClientOf(this.#em)) as PgPool | undefined;
     const Query = queryClassOf(pool);
-    if (Query === null || this.#isTrusted) {
-      return Query;
+    if (Query === null) {
+      return null;
     }
 
     const { rows } = await onConnection(this.#em, connection, backendPid, { on }, raw =>
       raw.executeQuery({ sql: backendPid.sql, parameters: [] }),
     );
-    return pool!._clients?.some(({ processID }) => processID === rows[0]!.pid) ? Query : null;
+    this.#isDirect = pool!._clients?.some(({ processID }) => processID === rows[0]!.pid) ?? false;
+
+    return this.#isDirect || this.#isTrusted ? Query : null;
   }
 
   async #queryClassOfKnex(connection: KnexConnection): Promise<QueryClass | null> {
@@ -422,7 +431,7 @@ interface PgClient {
   /** The backend PID that the server, or a pooler, has reported. */
   readonly processID?: number | null;
   query(query: string): Promise<{ readonly rows: Row[] }>;
-  query(query: object): object;
+  query(query: object): unknown;
   release(): void;
 }
 
@@ -458,11 +467,30 @@ async function directPoolOf(em: EntityManager, connection: OrmConnection): Promi
   return { acquire: () => pool.connect(), release: client => client.release() };
 }
 
-/** @returns a promise, except for a `Query` on a `pg` client */
-function sendOn(connection: RawConnection | PgClient, query: object | string): Partial<Promise<unknown>> {
-  return 'executeQuery' in connection
-    ? connection.executeQuery({ sql: query, parameters: [] })
-    : connection.query(query as object);
+/**
+ * Sends a `Query` of `pg`, whose callback gets the result.
+ *
+ * To add its comment, OpenTelemetry's instrumentation (seen with 0.79) passes a plain copy on. `pg` runs that and calls
+ * the callback, but returns undefined, which Kysely fails to destructure. That error must not count as the query's.
+ */
+export function sendQuery(
+  connection: RawConnection | PgClient,
+  query: { readonly values?: Statement['params'] },
+  onUnsent: (error: Error) => void,
+): void {
+  if (!('executeQuery' in connection)) {
+    return void connection.query(query);
+  }
+
+  // `pg` replaces the values of a copy with these parameters.
+  connection.executeQuery({ sql: query, parameters: query.values ?? [] }).catch((error: Error) => {
+    if (error.name !== 'TypeError' || !/destructure|\bcommand\b/.test(error.message)) onUnsent(error);
+  });
+}
+
+function discardPlans(connection: RawConnection | PgClient): Promise<unknown> {
+  const sql = 'discard plans';
+  return 'executeQuery' in connection ? connection.executeQuery({ sql, parameters: [] }) : connection.query(sql);
 }
 
 /** `pg`'s `Result`, which knows the columns and their parsers. */
@@ -475,20 +503,24 @@ type QueryCallback = (error: Error | null, result: RowReader & { readonly rows: 
 type QueryArguments = [text: string, values: Statement['params'], callback: QueryCallback];
 
 type QueryClass = new (...query: [...QueryArguments, name: string, isDescribed: boolean]) => {
-  /** Set instead of the result's rows, if the columns weren't asked for. */
-  readonly unparsedRows: readonly Fields[] | undefined;
+  readonly values: Statement['params'];
+  /** Filled instead of the result's rows, if the columns weren't asked for. */
+  readonly unparsedRows: readonly Fields[];
 };
 
 /** The methods with which a query takes part in the protocol, as those of pg-cursor do. */
 type PgQueryClass = new (...query: QueryArguments) => {
-  name: string;
+  readonly text: string;
   readonly values: Statement['params'];
-  readonly binary?: boolean;
+  binary?: boolean;
+  submit(protocol: Protocol): unknown;
   prepare(protocol: Protocol): void;
   handleDataRow(message: { readonly fields: Fields }): void;
 };
 
 interface Protocol {
+  /** The text of each prepared statement, by name. Missing in `pg-native`. */
+  readonly parsedStatements?: Readonly<Record<string, string>>;
   bind(config: { readonly statement: string; readonly values: Fields }): void;
   execute(): void;
   sync(): void;
@@ -512,8 +544,10 @@ function queryClassOf(pg: Pick<PgPool, 'Client'> | undefined): QueryClass | null
   }
 
   class PreparedQuery extends Query {
-    unparsedRows: Fields[] | undefined;
-    readonly #isDescribed: boolean;
+    // No private fields, because a tracing agent may send a clone.
+    readonly unparsedRows: Fields[] = [];
+    statementName: string;
+    isDescribed: boolean;
 
     // `pg` would otherwise assign a callback later, which V8 retains with the rows until a full garbage collection.
     constructor(
@@ -524,24 +558,45 @@ function queryClassOf(pg: Pick<PgPool, 'Client'> | undefined): QueryClass | null
       isDescribed: boolean,
     ) {
       super(text, values, callback);
-      this.name = name;
-      this.#isDescribed = isDescribed;
+      this.statementName = name;
+      this.isDescribed = isDescribed;
+    }
+
+    /** An accessor, so that an agent's plain copy of this query is unnamed, and may have any comment. */
+    get name(): string {
+      return this.statementName;
+    }
+
+    set name(name: string) {
+      this.statementName = name;
+    }
+
+    override submit(protocol: Protocol): unknown {
+      const preparedText = protocol.parsedStatements?.[this.name];
+      if (preparedText !== this.text) {
+        this.isDescribed = false;
+        // `pg` refuses a second text for a name, which an agent's comment causes if it differs per call.
+        if (preparedText !== undefined) this.name = '';
+      }
+      // With the pool's `binary` option, `pg` would garble row ids and other values, which it decodes as UTF-8 first.
+      this.binary = false;
+
+      return super.submit(protocol);
     }
 
     override prepare(protocol: Protocol): void {
-      if (!this.#isDescribed || this.binary) {
+      if (!this.isDescribed) {
         return super.prepare(protocol);
       }
 
-      this.unparsedRows = [];
       protocol.bind({ statement: this.name, values: this.values.map(toText) });
       protocol.execute();
       protocol.sync();
     }
 
     override handleDataRow(message: { readonly fields: Fields }): void {
-      if (this.unparsedRows === undefined) super.handleDataRow(message);
-      else this.unparsedRows.push(message.fields);
+      if (this.isDescribed) this.unparsedRows.push(message.fields);
+      else super.handleDataRow(message);
     }
   }
 

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
 import type { RunBatch } from '../sql/session.ts';
 import type { Row, Statement } from '../sql/statement.ts';
-import { kyselyConnectionOf, onConnection, type PreparedStatements } from './prepared-statements.ts';
+import { kyselyConnectionOf, onConnection, sendQuery, type PreparedStatements } from './prepared-statements.ts';
 import { runOn, withErrorMapping } from './run.ts';
 
 interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
@@ -44,7 +44,7 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
     const text = em.getPlatform().formatQuery(sql, params);
     return new Promise<Row[]>((resolve, reject) => {
       const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
-      raw.executeQuery({ sql: new Query({ text, callback }), parameters: [] }).catch(reject);
+      sendQuery(raw, new Query({ text, callback }), reject);
     });
   };
 
