@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
 import type { Row, Statement } from '../sql/statement.ts';
 import type { DriverTransaction } from '../transactions/open-transaction.ts';
 import { nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
@@ -51,6 +52,9 @@ interface Pool {
   readonly used?: ReadonlyArray<{ readonly resource: Client }>;
 }
 
+const commitText = consistingOf(/commit/);
+const insertText = startingWith(/insert /);
+
 const patched = new WeakSet<DriverTransaction>();
 /**
  * Whether a client talks to the server itself, which a pooler's made-up backend PID rules out. Some poolers hand the
@@ -74,7 +78,7 @@ export async function followCommit(
 
   patched.add(transaction);
   const pool = await poolOf(em);
-  const sendCommit = <T>(send: () => T) => sendFollowed(pool, /^commit;?$/i, followUpOf, send);
+  const sendCommit = <T>(send: () => T) => sendFollowed(pool, commitText, followUpOf, send);
   if (pool?.used !== undefined) {
     transaction.commit = value => sendCommit(() => commit(value));
     return;
@@ -93,7 +97,7 @@ export async function followCommit(
 export async function followInsert(em: EntityManager, insert: Statement, followUpOf: FollowUpOf): Promise<Statement> {
   const pool = await poolOf(em);
 
-  return { ...insert, aroundAutocommit: send => sendFollowed(pool, /^\s*insert /, followUpOf, send) };
+  return { ...insert, aroundAutocommit: send => sendFollowed(pool, insertText, followUpOf, send) };
 }
 
 async function poolOf(em: EntityManager): Promise<Pool | undefined> {

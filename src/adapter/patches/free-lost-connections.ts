@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
+import { consistingOf } from '../sql/statement-patterns.ts';
 import { registerDatabase } from '../transactions/open-transaction.ts';
 import { isThreadClient, isThreadPool, watchThreadClient, type ThreadClient } from './mysql-clients.ts';
 import { hasHiddenPool, kyselyStatusOf, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
@@ -34,6 +35,10 @@ interface SqliteDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): unknown;
 }
+
+const begin = consistingOf(/begin/);
+const rollback = consistingOf(/rollback/);
+const ends = consistingOf(/commit|end|rollback/);
 
 const watched = new WeakSet<object>();
 
@@ -154,7 +159,7 @@ function letRollbacksSucceed(database: SqliteDatabase): void {
   const prepare = database.prepare.bind(database);
 
   database.prepare = sql => {
-    if (sql === 'rollback' && !database.inTransaction) {
+    if (rollback.test(sql) && !database.inTransaction) {
       database.exec('begin');
     }
     return prepare(sql);
@@ -169,8 +174,6 @@ export function isSqlite(client: object): client is SqliteDatabase {
   const { inTransaction, exec, prepare } = client as Partial<SqliteDatabase>;
   return typeof inTransaction === 'boolean' && typeof exec === 'function' && typeof prepare === 'function';
 }
-
-const ends = /^\s*(commit|end|rollback)\s*;?\s*$/i;
 
 /**
  * Tracks whether SQLite is in a transaction when the driver doesn't expose that, as before MikroORM 7.2, or
@@ -210,13 +213,13 @@ class WatchedTransactions {
 
     sqlite.executeQuery = async (query, options) => {
       const text = String(query.sql);
-      if (text === 'rollback' && !this.inTransaction) {
+      if (rollback.test(text) && !this.inTransaction) {
         return { rows: [] };
       }
 
       try {
         const result = await executeQuery(query, options);
-        this.inTransaction = text === 'begin' || (this.inTransaction && !ends.test(text));
+        this.inTransaction = begin.test(text) || (this.inTransaction && !ends.test(text));
 
         return result;
       } catch (error) {
@@ -314,7 +317,7 @@ function closeAfterQueryTimeout(client: QueryingClient, onRollbackTimeout?: () =
     const onError = (error: Error | null) => {
       if (error?.message === 'Query read timeout') {
         discardOnRelease(client, 'a query has timed out');
-        if (args[0] === 'rollback') onRollbackTimeout?.();
+        if (typeof args[0] === 'string' && rollback.test(args[0])) onRollbackTimeout?.();
       }
     };
     // Looked up for each call, because instrumentation may patch the prototype later.

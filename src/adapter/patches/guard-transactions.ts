@@ -1,4 +1,5 @@
 import { DriverException, IsolationLevel, type EntityManager } from '@mikro-orm/core';
+import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
 import { markEnded, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { pendingCalls, throwUnhandled } from '../transactions/pending-calls.ts';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
@@ -195,10 +196,10 @@ function isUniqueViolation(error: unknown): boolean {
 /** Sends SQL on the transaction's connection, past the guard. */
 type Send = (sql: string) => Promise<unknown>;
 
-const commit = /^\s*commit\b/i;
-const rollback = /^\s*rollback\b/i;
-const end = /^\s*(commit|rollback)[\s;]*$/i;
-const rollbackToSavepoint = /^\s*rollback\s+(work\s+)?to\b/i;
+const commit = startingWith(/commit\b/);
+const rollback = startingWith(/rollback\b/);
+const end = consistingOf(/commit|rollback/);
+const rollbackToSavepoint = startingWith(/rollback\s+(work\s+)?to\b/);
 
 /**
  * Makes a transaction fail as it would on PostgreSQL, on a database that goes on after errors. There a deadlock rolls

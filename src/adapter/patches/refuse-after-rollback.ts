@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { startingWith } from '../sql/statement-patterns.ts';
 import {
   assertNotAbortedInKysely,
   isRolledBack,
@@ -36,7 +37,7 @@ interface Executor
 
 /** These change only types, but return a copy of the transaction that has none of the patches. */
 const casts = ['withTables', '$extendTables', '$omitTables', '$pickTables'] as const;
-const select = /^(\s|\/\*((?!\*\/).)*\*\/)*select\b/is;
+const select = startingWith(/select\b/);
 const patched = new WeakSet<object>();
 /** The outermost transactions in which the library has sent statements. */
 const joined = new WeakSet<DriverTransaction>();

@@ -7,6 +7,7 @@ import {
   UniqueConstraintViolationException,
 } from '@mikro-orm/core';
 import { equivalentSqlState } from './mysql/error-codes.ts';
+import { startingWith } from './statement-patterns.ts';
 
 const serializationFailureCode = '40001';
 const deadlockCode = '40P01';
@@ -99,6 +100,8 @@ export function isPreparedStatementRejected(error: unknown): boolean {
   );
 }
 
+const quotedStatement = startingWith(/(\([\s(]*)?(with|select|insert|update|delete|\/\*M!)\s/);
+
 /**
  * Removes payloads and results from a driver's error, in place, so that it can be logged. MikroORM 6 puts the statement
  * with its values before the message, and PostgreSQL quotes the refused row or value in `detail` and `where`.
@@ -114,7 +117,7 @@ export function withoutData<E>(error: E): E {
     .replace(/\nsql: [^]* - parameters:.*$/, '')
     .replace(`\n - detail: ${String(fields.detail)}`, '')
     .replace(`\n - hint: ${String(fields.hint)}`, '');
-  const statementEnd = /^[\s(]*(with|select|insert|update|delete|\/\*M!)\s/.test(text) ? text.lastIndexOf(' - ') : -1;
+  const statementEnd = quotedStatement.test(text) ? text.lastIndexOf(' - ') : -1;
   const frames = (error.stack ?? '').replace(error.message, '').match(/^ {4}at .*$/gm) ?? [];
 
   error.message = statementEnd === -1 ? text : text.slice(statementEnd + 3);
