@@ -4,6 +4,7 @@ import { uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { logSideFailuresTo } from '../patches/side-logins.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
 import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
@@ -47,6 +48,7 @@ export class OwnConnections {
     this.prepared = prepared;
     this.logger = logger;
     this.#run = runOn(em, undefined, prepared);
+    if (logger !== undefined) logSideFailuresTo(em, logger);
   }
 
   /**

@@ -6,7 +6,7 @@ import {
   type TransactionEventArgs,
 } from '@mikro-orm/core';
 import { TransactionControlError, TransactionRequiredError } from '../../core/basics/errors.ts';
-import { handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
+import { canCancel, handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
@@ -17,21 +17,25 @@ import { addedDuringFlush, changedIn } from './pending-changes.ts';
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
 
 /**
- * Transaction options that make `signal` cancel the running statement. MikroORM 6 ignores them
- * and SQLite statements can't be interrupted, so there the statement runs to completion.
+ * Transaction options that make `signal` cancel the running statement. On SQLite, and where `canCancel` finds no
+ * support for them, the statement runs to completion.
  */
 export function cancelOptions(signal: AbortSignal, em: EntityManager): object {
   return sqlDialectOf(em).canCancelStatements ? { signal, inflightQueryAbortStrategy: 'cancel query' } : {};
 }
 
 /** Runs `work`, flushes, and stores the attempt's outcome or a step (`settle`), all in one transaction. */
-export function settledTransaction<Em extends EntityManager, Store, T>(
+export async function settledTransaction<Em extends EntityManager, Store, T>(
   em: Em,
   options: TransactionOptions,
   storeIn: (transaction: EntityManager) => Store,
   work: (em: Em) => Promise<T>,
   settle: (store: Store, result: T) => Promise<void>,
 ): Promise<T> {
+  // Kysely rejects every statement that has an abort strategy which its dialect lacks.
+  const { signal, inflightQueryAbortStrategy: _, ...uncancellable } = options as Record<string, unknown>;
+  const supported = signal === undefined || (await canCancel(em)) ? options : uncancellable;
+
   return em.transactional(async transaction => {
     await handleCancelClientErrors(transaction);
     transaction.getEventManager().registerSubscriber(rawValues);
@@ -42,7 +46,7 @@ export function settledTransaction<Em extends EntityManager, Store, T>(
       .registerSubscriber(new FinalFlush(transaction, em, () => settle(storeIn(transaction), result)));
 
     return result;
-  }, options);
+  }, supported);
 }
 
 export const rawValues: EventSubscriber = { afterFlush: reloadRawValues };

@@ -1,6 +1,5 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { errorText } from '../../core/basics/error-text.ts';
 import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { clientPoolOf } from './client-pool.ts';
 import {
@@ -12,6 +11,7 @@ import {
   type ThreadPool,
 } from './mysql-clients.ts';
 import { nativeClientOf } from './native-client.ts';
+import { logSideFailure, withCurrentPassword, type KnexClient } from './side-logins.ts';
 
 interface Command {
   execute(): Promise<unknown>;
@@ -36,7 +36,7 @@ interface KnexTransaction {
 }
 
 interface KnexConnection {
-  getKnex(): { readonly client: { cancelQuery(connection: object): Promise<unknown> } };
+  getKnex(): { readonly client: KnexClient & { cancelQuery(connection: object): Promise<unknown> } };
 }
 
 /**
@@ -46,8 +46,8 @@ interface KnexConnection {
  */
 export class AbandonableTransactions implements EventSubscriber {
   readonly #abandoned: AbortSignal;
-  /** Maps each open transaction to the ORM connection that it was opened on. */
-  readonly #open = new Map<DriverTransaction, object>();
+  /** Maps each open transaction to the EntityManager that opened it. */
+  readonly #open = new Map<DriverTransaction, EntityManager>();
 
   constructor(abandoned: AbortSignal) {
     this.#abandoned = abandoned;
@@ -59,7 +59,7 @@ export class AbandonableTransactions implements EventSubscriber {
   }
 
   afterTransactionStart({ em, transaction }: TransactionEventArgs): void {
-    this.#open.set(transaction as DriverTransaction, em.getConnection('write'));
+    this.#open.set(transaction as DriverTransaction, em);
     // The handler was abandoned while it waited for the connection.
     if (this.#abandoned.aborted) {
       this.#rollBackAll();
@@ -80,12 +80,12 @@ export class AbandonableTransactions implements EventSubscriber {
   }
 
   #rollBackAll(): void {
-    for (const [transaction, connection] of this.#open) {
+    for (const [transaction, em] of this.#open) {
       markEnded(transaction);
       const rolledBack =
         transaction.isCompleted === undefined
           ? rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason)
-          : rollBackKnex(transaction as KnexTransaction, connection as KnexConnection);
+          : rollBackKnex(transaction as KnexTransaction, em);
       // A rollback fails if the transaction has just ended or its connection is broken. Neither case holds locks.
       rolledBack.catch(() => {});
     }
@@ -126,10 +126,20 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
  * Cancels a running statement before the rollback. knex waits only five seconds for a rollback, and then returns the
  * connection to the pool even if a statement is still running on it.
  */
-async function rollBackKnex(transaction: KnexTransaction, orm: KnexConnection): Promise<void> {
+async function rollBackKnex(transaction: KnexTransaction, em: EntityManager): Promise<void> {
   const connection = await transaction.client.acquireConnection();
-  if (isThreadClient(connection) ? busyMsOf(connection) !== null : connection.readyForQuery === false) {
-    await Promise.allSettled([orm.getKnex().client.cancelQuery(connection), transaction.raw('select 1')]);
+  const isBusy = isThreadClient(connection) ? busyMsOf(connection) !== null : connection.readyForQuery === false;
+  const cancel = async () => {
+    const client = await withCurrentPassword((em.getConnection('write') as unknown as KnexConnection).getKnex().client);
+    // During the wait for the password, the connection may have returned to the pool.
+    if (!transaction.isCompleted()) await client.cancelQuery(connection);
+  };
+
+  if (isBusy) {
+    await Promise.allSettled([
+      cancel().catch(error => logSideFailure(em, 'cancel', error)),
+      transaction.raw('select 1'),
+    ]);
   }
 
   if (!transaction.isCompleted()) {
@@ -300,8 +310,7 @@ export class AbandonableStatements {
       await killQueries(this.#em, slow, cancelTimeoutMs);
     } catch (error) {
       pauseMs = cancelTimeoutMs;
-      const message = `A statement of an abandoned job handler couldn't be cancelled: ${errorText(error)}`;
-      this.#em.config.getLogger().warn('info', message);
+      logSideFailure(this.#em, 'cancel', error);
     }
     this.#timer = undefined;
     this.#cancelIn(pauseMs);

@@ -1,6 +1,7 @@
 import type { EntityManager, EventSubscriber } from '@mikro-orm/core';
 import { hasHiddenPool, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
 import { baseClassOf, isThreadPool, type ThreadPool } from './mysql-clients.ts';
+import { logSideFailure, passwordFunctionOf } from './side-logins.ts';
 
 interface Pool {
   readonly Client?: { readonly prototype: Client };
@@ -13,11 +14,22 @@ interface Client {
   on(event: 'error', listener: () => void): void;
 }
 
+interface MysqlClient extends Client {
+  readonly config: { password: unknown };
+  pause(): void;
+  resume(): void;
+}
+
+/** @param onError the callback of `connect()`, which only `mysql2` is given */
+type SetPassword = (client: Client, onError: (error: unknown) => void) => void;
+
 interface CancellableConnection extends RawConnection {
   cancelQuery?: (...args: unknown[]) => Promise<void>;
 }
 
 const guarded = new WeakSet<RawConnection>();
+/** Keyed by driver. */
+const cancelSupport = new WeakMap<object, boolean>();
 
 /**
  * Delays the rollback until the connection is idle. MikroORM 7.1.0 sends it while the aborted statement is still
@@ -29,8 +41,26 @@ const waitBeforeRollback: EventSubscriber = {
 };
 
 /**
+ * Whether Kysely's dialect can cancel a statement. PGlite's can't, and one from `driverOptions` needn't. Only a
+ * connection tells, so the first call borrows one.
+ */
+export async function canCancel(em: EntityManager): Promise<boolean> {
+  const orm = em.getConnection('write') as unknown as { ensureConnection(): Promise<void>; getClient?(): Kysely };
+  if (orm.getClient !== undefined && !cancelSupport.has(em.getDriver())) {
+    await orm.ensureConnection();
+    const executor = (em.getTransactionContext<Kysely>() ?? orm.getClient()).getExecutor();
+    await executor.provideConnection(async ({ cancelQuery }: CancellableConnection) => {
+      cancelSupport.set(em.getDriver(), cancelQuery !== undefined);
+    });
+  }
+
+  return cancelSupport.get(em.getDriver()) ?? false;
+}
+
+/**
  * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (0.29.2 to 0.29.10) opens a
- * separate client for that without a listener, so losing the server at that moment would crash the process.
+ * separate client for that without a listener, so losing the server at that moment would crash the process. The client
+ * also gets the current password, and its failure is logged.
  */
 export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {
   const pool = (await nativeClientOf(transaction)) as Pool | undefined;
@@ -45,13 +75,44 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
 
   const executor = transaction.getTransactionContext<Kysely>()!.getExecutor();
   await executor.provideConnection(async (connection: CancellableConnection) => {
-    const { cancelQuery } = connection;
-    if (cancelQuery !== undefined && !guarded.has(connection)) {
+    if (connection.cancelQuery !== undefined && !guarded.has(connection)) {
       guarded.add(connection);
-      connection.cancelQuery = (...args) =>
-        withListener(clients, pool!.options?.password, () => cancelQuery.apply(connection, args));
+      // An empty fork, because the connection would keep the transaction's entities in memory.
+      guardCancel(
+        transaction.fork({ disableContextResolution: true, freshEventManager: true }),
+        pool!,
+        clients,
+        connection,
+      );
     }
   });
+}
+
+function guardCancel(em: EntityManager, pool: Pool, clients: Client, connection: CancellableConnection): void {
+  const cancelQuery = connection.cancelQuery!.bind(connection);
+  const setPassword: SetPassword = (client, onError) => {
+    if (isThreadPool(pool)) return refreshPassword(em, client as MysqlClient, onError);
+    // Kysely 0.29.2 (MikroORM 7.1.0) drops the pool's password, which isn't enumerable.
+    client.password ||= pool.options?.password ?? null;
+  };
+
+  connection.cancelQuery = (...args) =>
+    withListener(clients, setPassword, () => cancelQuery(...args)).catch(error => logSideFailure(em, 'cancel', error));
+}
+
+/**
+ * Holds the handshake until the password function has answered. Kysely (seen up to 0.29.10) reuses the password of the
+ * busy connection. Asking before `cancelQuery()` would delay that call, which could then cancel a later statement.
+ */
+function refreshPassword(em: EntityManager, client: MysqlClient, onError: (error: unknown) => void): void {
+  const password = passwordFunctionOf(em);
+  if (password !== undefined) {
+    client.pause();
+    password()
+      .then(current => void (client.config.password = current), onError)
+      .then(() => client.resume())
+      .catch(onError);
+  }
 }
 
 function threadClientsOf(pool: ThreadPool): Client | undefined {
@@ -63,13 +124,12 @@ function threadClientsOf(pool: ThreadPool): Client | undefined {
  * Patches `connect` for the duration of `cancel()`. Kysely doesn't expose the client, but connects it before its first
  * `await`, so the patch can't affect an application client.
  */
-function withListener<T>(clients: Client, password: unknown, cancel: () => T): T {
+function withListener<T>(clients: Client, setPassword: SetPassword, cancel: () => T): T {
   const { connect } = clients;
   clients.connect = function (...args) {
     // The error can be ignored here, because the cancel request in flight rejects with it too.
     this.on('error', () => {});
-    // Kysely 0.29.2 (MikroORM 7.1.0) drops the pool's password, which isn't enumerable.
-    this.password ||= password ?? null;
+    setPassword(this, args[0] as (error: unknown) => void);
     return connect.apply(this, args);
   };
 

@@ -2,7 +2,9 @@ import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
 import { isReadOnly } from '../sql/database-errors.ts';
+import { consistingOf } from '../sql/statement-patterns.ts';
 import { nativeClientOf } from './native-client.ts';
+import { passwordFunctionOf, withCurrentPassword, type KnexClient } from './side-logins.ts';
 
 type Callback = (error: Error | null, ...results: unknown[]) => void;
 
@@ -33,6 +35,7 @@ interface ClientState {
   mustClose: boolean;
 }
 
+const transactionEnd = consistingOf(/(commit|rollback)/);
 const states = new WeakMap<ThreadClient, ClientState>();
 
 export function isThreadPool(pool: object | undefined): pool is ThreadPool {
@@ -74,7 +77,7 @@ export function watchThreadClient(client: ThreadClient, leaks: boolean): void {
     }
 
     const text = typeof args[0] === 'string' ? args[0] : String((args[0] as { sql?: unknown }).sql);
-    const end = /^(commit|rollback);?$/i.exec(text)?.[1]?.toLowerCase();
+    const end = transactionEnd.exec(text)?.[1]?.toLowerCase();
     state.pending.push(end === undefined ? uptime.now() : null);
 
     return query(...args.slice(0, -1), ((error, ...results) => {
@@ -103,7 +106,7 @@ type ClientClass = new (options: { readonly config: object }) => ThreadClient & 
 };
 
 interface Connection6 {
-  getKnex?(): { readonly client: { acquireRawConnection(): Promise<ThreadClient> } };
+  getKnex?(): { readonly client: KnexClient & { acquireRawConnection(): Promise<ThreadClient> } };
 }
 
 /**
@@ -137,11 +140,15 @@ export function baseClassOf(pooled: ThreadClient): ClientClass {
 async function connect(em: EntityManager, sample: ThreadClient): Promise<ThreadClient> {
   const knex = (em.getConnection('write') as Connection6).getKnex?.();
   if (knex !== undefined) {
-    return knex.client.acquireRawConnection();
+    return (await withCurrentPassword(knex.client)).acquireRawConnection();
   }
 
   const { config } = (await nativeClientOf(em)) as ThreadPool;
-  const control = new (baseClassOf(sample))({ config: Object.create(config.connectionConfig) as object });
+  const password = passwordFunctionOf(em);
+  const current = password && { password: await password() };
+  const control = new (baseClassOf(sample))({
+    config: Object.assign(Object.create(config.connectionConfig) as object, current),
+  });
   // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
   control.on('error', () => {});
 

@@ -1,0 +1,68 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+
+interface Connection {
+  readonly options: { readonly driverOptions?: unknown };
+  getConnectionOptions(): { readonly password?: unknown };
+}
+
+/**
+ * The `password` option, if it is a function. MikroORM 7's MySQL driver (seen up to 7.2.16) calls it only for the pool,
+ * whose settings then hold a password that may have expired.
+ */
+export function passwordFunctionOf(em: EntityManager): (() => Promise<unknown>) | undefined {
+  const connection = em.getConnection('write') as unknown as Connection;
+  const overrides = (connection.options.driverOptions ?? em.config.get('driverOptions')) as { password?: unknown };
+  const password = overrides.password ?? connection.getConnectionOptions().password;
+
+  return typeof password === 'function' ? async () => (password as () => unknown)() : undefined;
+}
+
+export interface KnexClient {
+  /** `connection` is a function if the password is one. */
+  readonly config: { readonly connection: object | (() => Promise<object>) };
+}
+
+/** A view of knex's client that logs in with the current password. knex 3 refreshes its settings only for the pool. */
+export async function withCurrentPassword<Client extends KnexClient>(client: Client): Promise<Client> {
+  const { connection } = client.config;
+  if (typeof connection !== 'function') {
+    return client;
+  }
+
+  // `mysql2` warns of options that it doesn't know.
+  const { expirationChecker: _, ...connectionSettings } = (await connection()) as { expirationChecker?: unknown };
+  return Object.assign(Object.create(client) as Client, { connectionSettings });
+}
+
+const consequences = {
+  cancel: "a job's statement was not cancelled, and keeps its connection and locks until it ends",
+} as const;
+
+type Purpose = keyof typeof consequences;
+
+const logIntervalMs = 60_000;
+/** Keyed by driver, because all `Jobs` instances on an ORM share its patches. */
+const logs = new WeakMap<object, { readonly logger: Logger; readonly loggedAt: Map<Purpose, Micros> }>();
+
+/** Chooses the logger of `logSideFailure`. That of the ORM's latest `Jobs` applies. */
+export function logSideFailuresTo(em: EntityManager, logger: Logger): void {
+  logs.set(em.getDriver(), { logger, loggedAt: new Map() });
+}
+
+/** Logs that a connection outside the pool has failed, at most once a minute for each purpose. */
+export function logSideFailure(em: EntityManager, purpose: Purpose, error: unknown): void {
+  const log = logs.get(em.getDriver());
+  const loggedAt = log?.loggedAt.get(purpose);
+  if (log === undefined || (loggedAt !== undefined && msBetween(loggedAt, uptime.now()) < logIntervalMs)) {
+    return;
+  }
+
+  log.loggedAt.set(purpose, uptime.now());
+  log.logger.warn(
+    { event: 'side_connection_failed', purpose, error },
+    `a connection outside the pool has failed, so ${consequences[purpose]}; check the \`password\` option and the ` +
+      "server's connection limit",
+  );
+}
