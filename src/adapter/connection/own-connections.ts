@@ -11,6 +11,7 @@ import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statemen
 import type { Tables } from '../sql/tables.ts';
 import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
 import { PostgresqlPreparedStatements, type PreparedStatements } from './prepared-statements.ts';
+import { hiding, isHiddenCall, unlogged } from './query-log.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
 
 /** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
@@ -85,16 +86,19 @@ export class OwnConnections {
   /** @param onAcquired called once a connection is acquired */
   run(statement: Command, onAcquired?: () => void): Promise<Row[]> {
     const run = onAcquired === undefined ? this.#run : runWithAcquireHook(this.em, onAcquired, this.prepared);
-    return run(statement);
+    return hiding(run, isHiddenCall(this.em, onAcquired))(statement);
   }
 
   transaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
+    const isHidden = isHiddenCall(this.em, onAcquired);
+
     return this.dialect.hasOneWriter
-      ? this.#groupCommit(setup).run(work, onAcquired ?? (() => {}))
-      : this.#singleTransaction(work, setup, onAcquired);
+      ? this.#groupCommit(setup).run(work, onAcquired ?? (() => {}), isHidden)
+      : this.#singleTransaction(run => work(hiding(run, isHidden)), setup, isHidden, onAcquired);
   }
 
-  #singleTransaction<T>(work: (run: Run) => Promise<T>, setup: DatabaseSetup, onAcquired?: () => void): Promise<T> {
+  /** @param isHidden applies to the statements around `work`, which may combine hidden calls with others */
+  #singleTransaction<T>(work: Work<T>, setup: DatabaseSetup, isHidden: boolean, onAcquired?: () => void): Promise<T> {
     const { sessionTransaction } = setup;
     if (sessionTransaction !== undefined) {
       this.#sessionTransactions ??= new SessionTransactions(this.em, sessionTransaction);
@@ -104,15 +108,18 @@ export class OwnConnections {
     return this.#connections.transactional(
       async transaction => {
         onAcquired?.();
-        return this.dialect.transaction(runOn(this.em, transaction, this.prepared), work, setup);
+        const run = runOn(this.em, transaction, this.prepared);
+        return this.dialect.transaction(hiding(run, isHidden), () => work(run), setup);
       },
-      { ...this.dialect.transactionOptions },
+      { ...this.dialect.transactionOptions, loggerContext: isHidden ? unlogged : undefined },
     );
   }
 
   #groupCommit(setup: DatabaseSetup): GroupCommit {
     const client = this.#client;
-    const groupCommit = this.#groupCommits.get(client) ?? new GroupCommit(work => this.#singleTransaction(work, setup));
+    const groupCommit =
+      this.#groupCommits.get(client) ??
+      new GroupCommit((work, isHidden) => this.#singleTransaction(work, setup, isHidden));
     this.#groupCommits.set(client, groupCommit);
 
     return groupCommit;
@@ -162,6 +169,7 @@ interface Entry {
   /** The call's async context, so that the application's query hooks see the request that a statement belongs to. */
   readonly context: AsyncResource;
   readonly work: Work<unknown>;
+  readonly isHidden: boolean;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -175,19 +183,19 @@ const maxGroupSize = 10;
  * back and each is rerun alone. If the database is busy, all are rejected and their callers retry.
  */
 export class GroupCommit {
-  readonly #transaction: <T>(work: Work<T>) => Promise<T>;
+  readonly #transaction: <T>(work: Work<T>, isHidden: boolean) => Promise<T>;
   readonly #waiting: Entry[] = [];
   #sending: Promise<void> | null = null;
 
-  constructor(transaction: <T>(work: Work<T>) => Promise<T>) {
+  constructor(transaction: <T>(work: Work<T>, isHidden: boolean) => Promise<T>) {
     this.#transaction = transaction;
   }
 
-  run<T>(work: Work<T>, onAcquired: () => void): Promise<T> {
+  run<T>(work: Work<T>, onAcquired: () => void, isHidden = false): Promise<T> {
     return new Promise((resolve, reject) => {
       const context = new AsyncResource('GroupCommit');
-      const workInContext = (run: Run) => context.runInAsyncScope(work, undefined, run);
-      this.#waiting.push({ onAcquired, context, work: workInContext, resolve, reject });
+      const workInContext = (run: Run) => context.runInAsyncScope(work, undefined, hiding(run, isHidden));
+      this.#waiting.push({ onAcquired, context, work: workInContext, isHidden, resolve, reject });
       this.#sending ??= this.#sendAll();
     });
   }
@@ -203,6 +211,7 @@ export class GroupCommit {
 
   async #sendGroup(): Promise<void> {
     const waitingAtStart = Math.min(this.#waiting.length, maxGroupSize);
+    const isHidden = this.#waiting.slice(0, waitingAtStart).every(entry => entry.isHidden);
     const group: Entry[] = [];
     let step = 'begin' as 'begin' | 'work' | 'commit';
 
@@ -218,7 +227,7 @@ export class GroupCommit {
         step = 'commit';
 
         return results;
-      });
+      }, isHidden);
       group.forEach(({ resolve }, index) => resolve(results[index] as never));
     } catch (error) {
       if (step === 'begin') {
@@ -235,8 +244,8 @@ export class GroupCommit {
   }
 
   async #runEach(group: readonly Entry[]): Promise<void> {
-    for (const { work, resolve, reject } of group) {
-      await this.#transaction(work).then(result => resolve(result as never), reject);
+    for (const { work, isHidden, resolve, reject } of group) {
+      await this.#transaction(work, isHidden).then(result => resolve(result as never), reject);
     }
   }
 }
@@ -337,7 +346,8 @@ class SessionTransactions {
       throw error;
     }
 
-    return { run: runOn(this.#em, connection, null), since: uptime.now(), release };
+    const run = hiding(runOn(this.#em, connection, null), isHiddenCall(this.#em, onAcquired));
+    return { run, since: uptime.now(), release };
   }
 
   /** Never rejects. Nothing is restored after a failed rollback, because restoring autocommit would commit. */

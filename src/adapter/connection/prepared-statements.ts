@@ -4,6 +4,7 @@ import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { nativeClientOf, type Kysely, type RawConnection } from '../patches/native-client.ts';
 import { isPreparedStatementRejected } from '../sql/database-errors.ts';
 import { list, Raw, sql, type Row, type Statement, type Value } from '../sql/statement.ts';
+import { sendHidden } from './query-log.ts';
 
 /** Sends statements as prepared statements, so that the database reuses their plans. */
 export interface PreparedStatements {
@@ -105,11 +106,13 @@ export async function onConnection<T>(
 function logged<T>(
   em: EntityManager,
   connection: OrmConnection,
-  { sql, params }: Statement,
+  { sql, params, isHidden }: Statement,
   work: () => Promise<T>,
 ): Promise<T> {
   const query = em.config.getLogger().isEnabled('query-params') ? em.getPlatform().formatQuery(sql, params) : sql;
-  return connection.executeQuery(query, work, { query: sql, params });
+  return isHidden
+    ? sendHidden(em, { sql, params }, log => connection.executeQuery(query, work, { query: sql, params, ...log }))
+    : connection.executeQuery(query, work, { query: sql, params });
 }
 
 /**

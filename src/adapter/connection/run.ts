@@ -6,6 +6,7 @@ import type { DatabaseSetup } from '../sql/dialect.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { runnerOf, type Row, type Run, type Statement } from '../sql/statement.ts';
 import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
+import { sendHidden } from './query-log.ts';
 
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {
@@ -54,8 +55,8 @@ function sendWhenAcquired(em: EntityManager, onAcquired: () => void, statement: 
  * resolution or replicas.
  */
 interface SqlDriver {
-  execute(sql: string, params: readonly unknown[], method: 'all', transaction: unknown): Promise<Row[]>;
-  execute(sql: string, params: readonly unknown[], method: 'run', transaction: unknown): Promise<Row>;
+  execute(sql: string, params: readonly unknown[], method: 'all', transaction: unknown, log?: object): Promise<Row[]>;
+  execute(sql: string, params: readonly unknown[], method: 'run', transaction: unknown, log?: object): Promise<Row>;
 }
 
 /**
@@ -69,10 +70,13 @@ function runSql(em: EntityManager, transaction: unknown, statement: Statement): 
   const sender = senders.get(driver) ?? senderOf(em, driver);
   senders.set(driver, sender);
 
-  return sender(transaction, statement);
+  return statement.isHidden
+    ? sendHidden(em, statement, log => sender(transaction, statement, log))
+    : sender(transaction, statement);
 }
 
-type Sender = (transaction: unknown, statement: Statement) => Promise<Row[]>;
+/** @param log the ORM's logger context */
+type Sender = (transaction: unknown, statement: Statement, log?: object) => Promise<Row[]>;
 
 const senders = new WeakMap<SqlDriver, Sender>();
 
@@ -81,18 +85,18 @@ function senderOf(em: EntityManager, driver: SqlDriver): Sender {
   const dialect = sqlDialectOf(em);
   const { inlineValue } = dialect;
   if (inlineValue === undefined) {
-    return (transaction, statement) => execute(driver, transaction, statement, statement.params);
+    return (transaction, statement, log) => execute(driver, transaction, statement, statement.params, log);
   }
 
   let setup: DatabaseSetup | undefined;
-  const send: Sender = (transaction, statement) =>
-    execute(driver, transaction, statement, statement.params.map(inlineValue));
+  const send: Sender = (transaction, statement, log) =>
+    execute(driver, transaction, statement, statement.params.map(inlineValue), log);
 
-  return async (transaction, statement) => {
+  return async (transaction, statement, log) => {
     setup ??= await dialect.setup(runnerOf(check => send(transaction, check)));
 
     // The driver's errors quote the statement with its values.
-    return send(transaction, setup.rewrite?.(statement) ?? statement).catch((error: unknown) => {
+    return send(transaction, setup.rewrite?.(statement) ?? statement, log).catch((error: unknown) => {
       withoutData(error instanceof SchemaMissingError ? error.cause : error);
       throw error;
     });
@@ -104,13 +108,14 @@ function execute(
   transaction: unknown,
   { sql, isCounted }: Statement,
   params: readonly unknown[],
+  log: object | undefined,
 ): Promise<Row[]> {
   const count = async () => {
-    const { affectedRows, insertId = 0 } = await driver.execute(sql, params, 'run', transaction);
+    const { affectedRows, insertId = 0 } = await driver.execute(sql, params, 'run', transaction, log);
     return [{ affected_rows: Number(affectedRows), insert_id: Number(insertId) }];
   };
 
-  return withErrorMapping(isCounted ? count : () => driver.execute(sql, params, 'all', transaction));
+  return withErrorMapping(isCounted ? count : () => driver.execute(sql, params, 'all', transaction, log));
 }
 
 /** @throws SchemaMissingError if a table or column doesn't exist */

@@ -3,6 +3,7 @@ import { nativeClientOf, type RawConnection } from '../patches/native-client.ts'
 import type { RunBatch } from '../sql/session.ts';
 import type { Row, Statement } from '../sql/statement.ts';
 import { kyselyConnectionOf, onConnection, sendQuery, type PreparedStatements } from './prepared-statements.ts';
+import { hiding, isHiddenCall } from './query-log.ts';
 import { runOn, withErrorMapping } from './run.ts';
 
 interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
@@ -27,7 +28,7 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
     // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
     const run: SendBatch['run'] = (build, onAcquired) => {
       onAcquired?.();
-      const send = runOn(em, undefined, null);
+      const send = hiding(runOn(em, undefined, null), isHiddenCall(em, onAcquired));
       return withErrorMapping(async () => (await send(joined(build()))).at(-1) as unknown as Row[]);
     };
     return { run, buildsOnConnection: false };
@@ -50,7 +51,10 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
 
   const run: SendBatch['run'] = (build, onAcquired) => {
     let statements: readonly Statement[];
-    const batch = () => afterOnQuery(em, joined((statements = build())));
+    const batch = () => ({
+      ...afterOnQuery(em, joined((statements = build()))),
+      isHidden: isHiddenCall(em, onAcquired),
+    });
 
     return withErrorMapping(() =>
       onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {

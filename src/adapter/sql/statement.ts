@@ -9,6 +9,8 @@ export interface Statement {
   readonly isPrepared?: boolean;
   /** Whether this write returns one row, with the `affected_rows` and the `insert_id` that the driver reports. */
   readonly isCounted?: boolean;
+  /** Whether to leave the statement out of the ORM's query log, unless it fails. */
+  readonly isHidden?: boolean;
   /** Wraps the synchronous call that hands a prepared statement to the `pg` client. Never used in a transaction. */
   readonly aroundAutocommit?: <T>(send: () => T) => T;
 }
