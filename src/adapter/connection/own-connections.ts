@@ -10,6 +10,7 @@ import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/diale
 import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
+import { OpenCalls } from './open-calls.ts';
 import { PostgresqlPreparedStatements, type PreparedStatements } from './prepared-statements.ts';
 import { hiding, isHiddenCall, unlogged } from './query-log.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
@@ -31,6 +32,7 @@ export class OwnConnections {
   readonly dialect: SqlDialect;
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
+  readonly openCalls: OpenCalls;
   /**
    * Lets concurrent transactions share one commit on SQLite. Keyed by client, because a call on a closed client may
    * hang forever.
@@ -48,6 +50,7 @@ export class OwnConnections {
     this.dialect = dialect;
     this.prepared = prepared;
     this.logger = logger;
+    this.openCalls = new OpenCalls(em, logger);
     this.#run = runOn(em, undefined, prepared);
     if (logger !== undefined) logSideFailuresTo(em, logger);
   }

@@ -5,6 +5,7 @@ import { consistingOf } from '../sql/statement-patterns.ts';
 import { registerDatabase } from '../transactions/open-transaction.ts';
 import { isThreadClient, isThreadPool, watchThreadClient, type ThreadClient } from './mysql-clients.ts';
 import { hasHiddenPool, kyselyStatusOf, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+import { servePriorityFirst } from './pool-priority.ts';
 
 interface Client extends CheckedOutClient {
   once(event: 'end', listener: () => void): void;
@@ -79,6 +80,7 @@ function watchNativeClient(em: EntityManager, client: object, leaks: boolean): v
   }
 
   watched.add(client);
+  servePriorityFirst(client);
   if (isThreadPool(client)) {
     const watch = (pooled: ThreadClient) => watchThreadClient(pooled, leaks);
     client._allConnections.toArray().forEach(watch);

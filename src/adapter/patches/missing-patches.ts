@@ -2,10 +2,11 @@ import type { EntityManager } from '@mikro-orm/core';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { isSqlite } from './free-lost-connections.ts';
 import { hasMethods, isPlainOptions, kyselyStatusOf, nativeClientOf } from './native-client.ts';
+import { hasWaitQueue } from './pool-priority.ts';
 
 const consequences = {
   transactions: 'a write that races with a rollback can be committed',
-  pool: 'connections that are lost, read-only or held by an abandoned handler are not freed',
+  pool: 'connections that are lost, read-only or held by an abandoned handler are not freed, and lease renewals wait behind a backlog',
   sqlite: 'a job can be committed although its transaction was rolled back',
 };
 
@@ -70,18 +71,21 @@ function isPoolMissing(em: EntityManager, connection: Connection, pool: object |
     return false;
   }
   if (packages.includes('pg')) {
-    return !hasMethods(pool, ['on', 'connect', 'Client']) || !('_clients' in pool!);
+    return !hasMethods(pool, ['on', 'connect', 'Client']) || !('_clients' in pool!) || !hasWaitQueue(pool);
   }
 
   // Before 7.2, MikroORM hides this pool, which `warnIfOrmOutdated` reports.
   const isExpected = packages.includes('mysql2') && 'getNativeClient' in connection;
   const connections = (pool as { readonly _allConnections?: unknown } | undefined)?._allConnections;
-  return isExpected && !(hasMethods(pool, ['on', 'getConnection']) && hasMethods(connections, ['toArray']));
+  return (
+    isExpected &&
+    !(hasMethods(pool, ['on', 'getConnection']) && hasMethods(connections, ['toArray']) && hasWaitQueue(pool!))
+  );
 }
 
 function missingInKnex(em: EntityManager, { pool, driverName, driver }: KnexClient): Patch[] {
   if (!sqlDialectOf(em).hasOneWriter) {
-    return hasMethods(pool, ['on', 'acquire']) ? [] : ['pool'];
+    return hasMethods(pool, ['on', 'acquire']) && hasWaitQueue(pool!) ? [] : ['pool'];
   }
 
   const isOrdered = driverName !== 'sqlite3' || hasMethods(driver?.Database?.prototype, ['serialize', 'parallelize']);
