@@ -260,6 +260,11 @@ export function isClosed(em: EntityManager): boolean {
   return isKnexPoolClosed(em) || (connected === false && !('dbName' in options));
 }
 
+/** Whether all queries share one connection, as on SQLite and PGlite. */
+export function hasOneConnection(em: EntityManager): boolean {
+  return sqlDialectOf(em).hasOneWriter || em.getDriver().getDependencies().includes('@electric-sql/pglite');
+}
+
 /** Whether the ORM is open. A statement after `close()` would make MikroORM 7 reconnect. */
 export function isConnected(em: EntityManager): boolean {
   const connection = em.getConnection('write') as unknown as Connection;

@@ -3,6 +3,7 @@ import { msBetween, uptime } from '../../core/basics/clock.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';
 import { beforeClose } from '../patches/before-close.ts';
 import { isPlainOptions } from '../patches/native-client.ts';
+import { logSideFailure } from '../patches/side-logins.ts';
 import type { Row, Statement } from '../sql/statement.ts';
 import { runOn } from './run.ts';
 
@@ -72,7 +73,12 @@ class SideConnection {
     }
 
     const opened = this.#open();
-    const read = opened.last.then(() => this.#send(opened.connection, statement)).catch(() => null);
+    const read = opened.last
+      .then(() => this.#send(opened.connection, statement))
+      .catch((error: unknown) => {
+        logSideFailure(this.#em, 'read', error);
+        return null;
+      });
     opened.last = read;
     const rows = (await settlesWithin(read, timeoutMs)) ? await read : null;
     if (rows === null) {

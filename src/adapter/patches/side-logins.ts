@@ -38,6 +38,7 @@ export async function withCurrentPassword<Client extends KnexClient>(client: Cli
 
 const consequences = {
   cancel: "a job's statement was not cancelled, and keeps its connection and locks until it ends",
+  read: 'transactions at REPEATABLE READ use locking reads instead, which can cause deadlocks',
 } as const;
 
 type Purpose = keyof typeof consequences;
