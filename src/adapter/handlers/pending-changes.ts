@@ -202,7 +202,7 @@ function isRelationChanged(entity: object, relation: EntityProperty): boolean {
 }
 
 /** @returns null if a custom type rejects a value */
-function columnsOf(em: EntityManager, entity: object): Values | null {
+export function columnsOf(em: EntityManager, entity: object): Values | null {
   try {
     return em.getComparator().prepareEntity(entity);
   } catch {

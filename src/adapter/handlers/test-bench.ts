@@ -2,6 +2,7 @@ import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { SettableClock } from '../../core/basics/clock.ts';
+import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Stage, StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
@@ -26,6 +27,7 @@ import {
   stagingTransaction,
 } from '../transactions/open-transaction.ts';
 import { hasUnflushed } from './pending-changes.ts';
+import { warnIfFlushedLater } from './rolled-back-changes.ts';
 import { cancelOptions, settledTransaction } from './settled-transaction.ts';
 import { MikroOrmStepEntities } from './step-entities.ts';
 import { withContext } from './lazy-forks.ts';
@@ -193,10 +195,13 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     signal: AbortSignal,
+    attempt?: Attempt,
   ): Promise<T> {
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
-    const result = await settledTransaction(em, cancelOptions(signal, em), this.#storeIn, this.#watched(work), settle);
+    const result = await warnIfFlushedLater(em, { logger: this.#logger, attempt }, this.#watched(work), watched => {
+      return settledTransaction(em, cancelOptions(signal, em), this.#storeIn, watched, settle);
+    });
     await this.#keep(em);
 
     return result;
