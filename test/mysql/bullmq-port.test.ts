@@ -31,14 +31,10 @@ forEachServer(server => {
   let jobsOfHook: (hook: string, score: Score) => Submission[];
   let stop: (() => Promise<unknown>) | undefined;
 
-  function enqueue(em: EntityManager, submission: Submission) {
-    return em.isInTransaction() ? jobs.stage(em, submission) : jobs.submit(submission);
-  }
-
   beforeAll(async () => {
     const on = (hook: string) => {
       return async ({ em, entity }: EventArgs<Score>) => {
-        for (const submission of jobsOfHook(hook, entity)) await enqueue(em, submission);
+        for (const submission of jobsOfHook(hook, entity)) await jobs.stageAndFlush(em, submission);
       };
     };
     const subscriber = { getSubscribedEntities: () => [Score], afterUpdate: on('updated'), afterDelete: on('deleted') };
@@ -77,11 +73,11 @@ forEachServer(server => {
     await executor.start();
   };
 
-  test('one helper enqueues inside and outside transactions', async () => {
-    await enqueue(fork(), notify.create('outside'));
-    await fork().transactional(em => enqueue(em, notify.create('inside')));
-    await orm.em.transactional(() => enqueue(orm.em, notify.create('global')));
-    await rollingBack(em => enqueue(em, notify.create('rolled back')));
+  test('stageAndFlush() enqueues inside and outside transactions', async () => {
+    await jobs.stageAndFlush(fork(), notify.create('outside'));
+    await fork().transactional(em => jobs.stageAndFlush(em, notify.create('inside')));
+    await orm.em.transactional(() => jobs.stageAndFlush(orm.em, notify.create('global')));
+    await rollingBack(em => jobs.stageAndFlush(em, notify.create('rolled back')));
 
     expect(await payloads()).toEqual(['global', 'inside', 'outside']);
   });

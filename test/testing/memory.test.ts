@@ -1,7 +1,10 @@
 import { expect, test } from '@jest/globals';
+import { EntityManager } from '@mikro-orm/core';
+import type * as Decorators from '@mikro-orm/decorators/legacy';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
+import { mikroOrmMajor } from '../support/orm.ts';
 import { charge, step } from './shop.ts';
 
 test('in-memory jobs can be staged, drained and advanced in time too', async () => {
@@ -28,6 +31,34 @@ test('in-memory jobs can be staged, drained and advanced in time too', async () 
   kit.clock.advance('1h');
   expect(await kit.drain({ handlers })).toEqual({ succeeded: 2, failed: 0 });
   expect(ran).toEqual(['urgent', 'fails once', 'fails once', 'later']);
+});
+
+test('stageAndFlush() enqueues after the flush of a mock, unless that fails', async () => {
+  const jobs = new MemoryJobs({ logger: new Log() });
+  let label = 'unflushed';
+  const make = () => step.create({ label });
+
+  await jobs.stageAndFlush({ flush: () => Promise.resolve().then(() => (label = 'flushed')) }, make);
+  await expect(jobs.stageAndFlush({ flush: () => Promise.reject(new Error('busy')) }, make)).rejects.toThrow('busy');
+
+  expect(await jobs.stageAndFlush(undefined, [])).toEqual([]);
+  expect(await testJobs(jobs).staged(undefined, step)).toMatchObject([{ payload: { label: 'flushed' } }]);
+});
+
+test("a service with @Transactional() runs on the manual's mock EntityManager", async () => {
+  const { Transactional } = (await import(
+    mikroOrmMajor === 6 ? '@mikro-orm/core' : '@mikro-orm/decorators/legacy'
+  )) as typeof Decorators;
+  const jobs = new MemoryJobs({ logger: new Log() });
+  const methods = { transactional: (work: (em: EntityManager) => unknown) => work(em) };
+  const em: EntityManager = Object.assign(Object.create(EntityManager.prototype) as EntityManager, methods);
+  const place = { value: async () => jobs.stage(em, step.create({ label: 'placed' })) };
+  Transactional()({}, 'place', place);
+
+  await expect(place.value.call({ em: methods })).rejects.toThrow('can only be applied');
+  await place.value.call({ em });
+
+  expect(await testJobs(jobs).staged(undefined, step)).toHaveLength(1);
 });
 
 test('a staged job is shown with its repaired payload', async () => {
