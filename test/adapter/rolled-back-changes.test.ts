@@ -15,7 +15,6 @@ class Account {
   seenAt = new Date(0);
   data = { paid: ['first'], error: '' };
   address = new Address();
-  version!: number;
   entries = new Collection<Entry>(this);
   tags = new Collection<Tag>(this);
 }
@@ -41,7 +40,6 @@ const entities = [
       seenAt: { type: 'Date' },
       data: { type: 'json' },
       address: { kind: 'embedded', entity: () => Address },
-      version: { type: 'integer', version: true },
       entries: { kind: '1:m', entity: () => Entry, mappedBy: 'account' },
       tags: { kind: 'm:n', entity: () => Tag, inversedBy: 'accounts' },
     },
@@ -218,7 +216,9 @@ forEachDriver(driver => {
   });
 
   test.each(right)('a flush after a failed job.transactional() accepts %s', async (_, program) => {
-    expect(await run(handlerOf(program))).toMatchObject({ errors: [{ error: { message: 'busy' } }] });
+    const { errors } = await run(handlerOf(program));
+
+    expect(String(errors[0]?.error)).toBe('Error: busy');
     expect(warnings).toEqual([]);
   });
 
