@@ -17,7 +17,7 @@ beforeAll(() => {
 afterAll(() => fs.rmSync(folder, { recursive: true }));
 
 forEachDriver(driver => {
-  test('an application works in a minified bundle, where all classes have other names', async () => {
+  test('an application works in a minified bundle, where only the entities keep their class names', async () => {
     const orm = await createOrm(driver, jobEntities, { createSchema: false });
     const clientUrl = driver === 'sqlite' ? '' : serverUrl(driver);
 
@@ -25,7 +25,12 @@ forEachDriver(driver => {
 
     expect(await child.exited).toEqual({ code: 0, signal: null });
     expect(child.stderr()).toBe('');
-    expect(JSON.parse(child.stdout())).toEqual({ results: ['42 of 2', '42 of 2'], status: 'ok' });
+    expect(JSON.parse(child.stdout())).toEqual({
+      results: ['42 of 2', '42 of 2'],
+      status: 'ok',
+      // Another bundled copy of the library finds the entities by these names.
+      entities: jobEntities.map(({ meta }) => meta.className),
+    });
     await dropOrm(orm);
   });
 });

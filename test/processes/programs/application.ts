@@ -34,7 +34,8 @@ await executor.start();
 await jobs.recurring.upsert('yearly', { cron: '0 0 1 1 *', job: step.create({ n: 0 }) });
 const ends = await Promise.all(['submitted', 'staged'].map(id => jobs.scope('').wait(id, { timeout: '30s' })));
 const { status } = await jobs.health();
+const entities = jobEntities.map(({ meta }) => meta.className);
 await executor.stop();
 await orm.close(true);
 
-console.log(JSON.stringify({ results: ends.map(({ resultRef }) => resultRef), status }));
+console.log(JSON.stringify({ results: ends.map(({ resultRef }) => resultRef), status, entities }));

@@ -1,13 +1,16 @@
-import { Jobs } from 'mikro-orm-jobs';
-import { orm } from './orm';
+import { jobs, orm } from './orm';
 import { handleReceipt, sendReceipt } from './receipts';
 
-export const jobs = new Jobs({ orm });
+export { jobs, orm };
 
 const shared = globalThis as { stopExecutor?: () => Promise<void> };
 
 export async function startExecutor() {
-  const executor = jobs.executor({ handlers: [jobs.handler(sendReceipt, handleReceipt)], drainTimeout: '20s' });
+  const executor = jobs.executor({
+    handlers: [jobs.handler(sendReceipt, handleReceipt)],
+    concurrency: 4,
+    drainTimeout: '20s',
+  });
   const removeListeners = executor.stopOnSignals(['SIGTERM', 'SIGINT'], { deferListeners: true });
 
   void shared.stopExecutor?.(); // after a hot reload, the previous executor finishes its running jobs

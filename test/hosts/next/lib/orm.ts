@@ -1,6 +1,6 @@
 import { Migrator } from '@mikro-orm/migrations';
 import { MikroORM } from '@mikro-orm/postgresql';
-import { jobEntities } from 'mikro-orm-jobs';
+import { jobEntities, Jobs } from 'mikro-orm-jobs';
 import { jobMigrations } from 'mikro-orm-jobs/migrations';
 import { CreateOrders, Order } from './orders';
 
@@ -13,3 +13,4 @@ export const orm = await MikroORM.init({
     snapshot: false,
   },
 });
+export const jobs = new Jobs({ orm });

@@ -1,6 +1,5 @@
-import { jobs } from '../../lib/jobs';
+import { jobs, orm } from '../../lib/jobs';
 import { Order } from '../../lib/orders';
-import { orm } from '../../lib/orm';
 import { sendReceipt } from '../../lib/receipts';
 
 export async function POST(request: Request) {
