@@ -1,16 +1,21 @@
 import { expect, test } from '@jest/globals';
 import ts from 'typescript';
 import { compile } from './support/compile.ts';
-import { codeIn, entries, pages, samplesOf, tablesOf } from './support/pages.ts';
+import { codeIn, entries, samplePages, samplesOf, tablesOf, textOf } from './support/pages.ts';
 
 const wrong = 'await jobs.submit(sendReceipt.create({ orderId: 5 }));\nexport {};';
-const { program, problems } = compile(
-  pages.filter(page => samplesOf(page).length > 0),
-  { 'wrong.md': wrong },
-);
+const { program, problems } = compile(samplePages, { 'wrong.md': wrong });
 
 test('all samples compile', () => {
   expect(problems).toEqual([`wrong.md:1: Type 'number' is not assignable to type 'string'.`]);
+});
+
+// They are fenced as `typescript`, which isn't compiled here, because they import each other.
+test('the samples of docs/nextjs.md are files of the sample application', () => {
+  const samples = samplesOf('docs/nextjs.md', 'typescript').map(({ code }) => `${code}\n`);
+  const files = ['lib/orm.ts', 'lib/jobs.ts', 'instrumentation.ts', 'app/orders/route.ts'];
+
+  expect(samples).toEqual(files.map(file => `// ${file}\n${textOf(`test/hosts/next/${file}`)}`));
 });
 
 test('docs/options.md has every option that the package takes, and no other', () => {

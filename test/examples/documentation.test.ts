@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { spawnNode, type Child } from '../support/child.ts';
-import { pages, samplesOf, textOf } from '../docs/support/pages.ts';
+import { samplePages, samplesOf, textOf } from '../docs/support/pages.ts';
 
 let folder: string;
 
@@ -28,7 +28,7 @@ const notRunHere = [
 ];
 
 test('the first sample of each page runs', async () => {
-  const run = pages.filter(page => samplesOf(page).length > 0 && !notRunHere.includes(page));
+  const run = samplePages.filter(page => !notRunHere.includes(page));
   const program = spawnNode('test/docs/support/run-first-samples.ts', run);
   await program.exited;
 
