@@ -97,7 +97,10 @@ function guardCancel(em: EntityManager, pool: Pool, clients: Client, connection:
   };
 
   connection.cancelQuery = (...args) =>
-    withListener(clients, setPassword, () => cancelQuery(...args)).catch(error => logSideFailure(em, 'cancel', error));
+    withListener(clients, setPassword, () => cancelQuery(...args)).catch((error: unknown) => {
+      logSideFailure(em, 'cancel', error);
+      throw error;
+    });
 }
 
 /**

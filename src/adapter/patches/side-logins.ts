@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { withTimeout } from '../../core/loops/waiting.ts';
 
 interface Connection {
   readonly options: { readonly driverOptions?: unknown };
@@ -16,7 +17,7 @@ export function passwordFunctionOf(em: EntityManager): (() => Promise<unknown>) 
   const overrides = (connection.options.driverOptions ?? em.config.get('driverOptions')) as { password?: unknown };
   const password = overrides.password ?? connection.getConnectionOptions().password;
 
-  return typeof password === 'function' ? async () => (password as () => unknown)() : undefined;
+  return typeof password === 'function' ? () => ask(password as () => unknown) : undefined;
 }
 
 export interface KnexClient {
@@ -32,12 +33,19 @@ export async function withCurrentPassword<Client extends KnexClient>(client: Cli
   }
 
   // `mysql2` warns of options that it doesn't know.
-  const { expirationChecker: _, ...connectionSettings } = (await connection()) as { expirationChecker?: unknown };
+  const { expirationChecker: _, ...connectionSettings } = (await ask(connection as () => unknown)) as {
+    expirationChecker?: unknown;
+  };
   return Object.assign(Object.create(client) as Client, { connectionSettings });
 }
 
+/** Without a timeout, a token service that hangs would delay an abandoned handler's rollback for good. */
+function ask(password: () => unknown): Promise<unknown> {
+  return withTimeout(10_000, 'The `password` function did not return within 10 s.', async () => password());
+}
+
 const consequences = {
-  cancel: "a job's statement was not cancelled, and keeps its connection and locks until it ends",
+  cancel: 'a statement was not cancelled, and keeps its connection and locks until it ends',
   read: 'transactions at REPEATABLE READ use locking reads instead, which can cause deadlocks',
 } as const;
 
