@@ -10,6 +10,7 @@ import { sqlDialectOf } from '../../src/adapter/sql/sql-dialect-of.ts';
 import { prepared, sql } from '../../src/adapter/sql/statement.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { jobEntities } from '../../src/entities/index.ts';
+import { defineJob } from '../../src/index.ts';
 import type { JobsOptions } from '../../src/jobs-options.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { adapterOf } from '../support/adapter.ts';
@@ -194,6 +195,27 @@ forEachDriver(driver => {
       pooler.close();
 
       expect(names.length).toBe(expected);
+    });
+
+    test.each([
+      ['a direct connection', false, mikroOrmMajor === 7],
+      ['a pooler', true, false],
+    ])("a claim with a limit uses SQL's `prepare` only where it is safe: %s", async (_, isPooled, isPrepared) => {
+      await jobsWith();
+      const pooler = await openPooler();
+      const options = { ...oneConnection, clientUrl: isPooled ? pooler.url : postgresUrl(), dbName: dbNameOf(orm) };
+      const through = await openOrm(driver, jobEntities, options as OpenOptions);
+      const jobs = jobsOn(through, { preparedStatements: true });
+      const limited = defineJob<null>()({ name: 'limited', limit: { concurrency: 1 } });
+
+      await jobs.submit(limited.create(null, { id: 'a' }));
+      await jobs.executor({ handlers: [jobs.handler(limited, () => {})], concurrency: 1 }).runUntilIdle();
+      const fromSql = await through.em.fork().execute('select name from pg_prepared_statements where from_sql');
+      const job = await jobs.get('a');
+      await closeOrm(through);
+      pooler.close();
+
+      expect([job?.state, fromSql.length > 0]).toEqual(['succeeded', isPrepared]);
     });
 
     test('a connection that loses its statements, as behind a pooler, only disables preparing', async () => {

@@ -7,7 +7,15 @@ import { jobEntities } from '../../src/entities/index.ts';
 import { jobAttemptSchema } from '../../src/entities/job-attempt.entity.ts';
 import { jobSchema } from '../../src/entities/job.entity.ts';
 import { adapterOf } from '../support/adapter.ts';
-import { createOrm, dbNameOf, dropOrm, openOrm, type Driver, type TestOrm } from '../support/orm.ts';
+import {
+  createOrm,
+  dbNameOf,
+  dropOrm,
+  openOrm,
+  type CreateOptions,
+  type Driver,
+  type TestOrm,
+} from '../support/orm.ts';
 
 /** A harness on one database, which is emptied for each conformance test, and a function that drops it. */
 export interface OpenHarness extends Harness {
@@ -29,15 +37,28 @@ const tables = [
 ];
 
 /** @param file SQLite only: a file in place of `:memory:`, so that each handle has a connection of its own */
-export async function mikroOrmHarness(driver: Driver, { file = false } = {}): Promise<OpenHarness> {
-  const orm = await createOrm(driver, jobEntities, { file });
+export async function mikroOrmHarness(
+  driver: Driver,
+  { file = false, ...options }: CreateOptions = {},
+  onOpen?: (orm: TestOrm) => Promise<void>,
+): Promise<OpenHarness> {
+  const orm = await createOrm(driver, jobEntities, { file, ...options });
+  await onOpen?.(orm);
   // In memory there is one connection, and the database is in it; other handles share it.
   const isShared = driver === 'sqlite' && !file;
   const others: TestOrm[] = [];
 
   const another = async (index: number) => {
     if (isShared) return orm;
-    return (others[index] ??= await openOrm(driver, jobEntities, { dbName: dbNameOf(orm), pool: { min: 0, max: 2 } }));
+    if (others[index] === undefined) {
+      others[index] = await openOrm(driver, jobEntities, {
+        ...options,
+        dbName: dbNameOf(orm),
+        pool: { min: 0, max: 2 },
+      });
+      await onOpen?.(others[index]);
+    }
+    return others[index];
   };
 
   return {
