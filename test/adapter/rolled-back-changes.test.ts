@@ -174,8 +174,9 @@ forEachDriver(driver => {
   });
   beforeEach(async () => {
     const em = orm.em.fork();
-    for (const table of ['durable_job_attempt', 'durable_job', 'account_tags', 'entry', 'tag', 'account'])
+    for (const table of ['durable_job_attempt', 'durable_job', 'account_tags', 'entry', 'tag', 'account']) {
       await em.execute(`delete from ${table}`);
+    }
     const account = new Account();
     em.create(Entry, { id: 1, account });
     account.tags.add(em.create(Tag, { id: 1 }));

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { AsyncResource } from 'node:async_hooks';
 import { TransactionRequiredError } from '../../core/basics/errors.ts';
+import { boundToCaller } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { callersEntityManager, stagingTransaction } from '../transactions/open-transaction.ts';
 import { trackRejection } from '../transactions/pending-calls.ts';
@@ -25,7 +25,7 @@ export function stageAndFlush<T>(callers: CallerDeps, given: EntityManager, prep
   try {
     const em = callersEntityManager(given, callers.em, use);
     // The flush may run in another caller's async context, whose trace the jobs must not get.
-    const stageIn = AsyncResource.bind(prepare());
+    const stageIn = boundToCaller(prepare());
     assertFlushIsAtomic(em);
     callers.commits.watch(em);
 

@@ -23,3 +23,8 @@ export class AsyncVariable<T> {
  * executor's background work outlives the code that started, woke or stopped it, and must not inherit its context.
  */
 export const runDetached = AsyncLocalStorage.snapshot();
+
+/** Makes `work` run in the current async context, wherever it is called from. */
+export function boundToCaller<Work extends (...args: never[]) => unknown>(work: Work): Work {
+  return AsyncLocalStorage.bind(work);
+}
