@@ -1,5 +1,6 @@
 import { SavepointConflictError } from '../../core/basics/errors.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { startingWith } from '../sql/statement-patterns.ts';
 import { isRolledBack, parentOf, rootOf, type DriverTransaction } from './open-transaction.ts';
 
 /** The last queued call, keyed by root transaction because savepoints share its connection. */
@@ -153,8 +154,11 @@ interface KnexTransaction extends DriverTransaction {
   on?(event: 'query', listener: (query: { readonly sql?: string }) => void): unknown;
 }
 
-const knexSavepoint = /^(release |rollback to |)savepoint (trx\d+)/i;
-const writingVerb = /(^|[()]|\*\/)\s*(insert|update|delete)\s/i;
+const knexSavepoint = startingWith(/(release |rollback to |)savepoint (trx\d+)/);
+const writingVerb = new RegExp(
+  `${startingWith(/(insert|update|delete)\s/).source}|([()]|\\*/)\\s*(insert|update|delete)\\s`,
+  'i',
+);
 const libraryTable = /["`]durable_/;
 /** Keyed by root transaction. */
 const logs = new WeakMap<DriverTransaction, SavepointLog>();

@@ -10,7 +10,8 @@ import { until } from '../../support/until.ts';
 import { useHost } from './host.ts';
 
 forEachDriver(driver => {
-  const host = useHost(driver);
+  // A pooled connection can keep the async context of the code that opened or last used it.
+  const host = useHost(driver, { pool: { min: 1, max: 1 } });
 
   test('all instances on an ORM share one subscriber, and each emits its own events', async () => {
     const { orm } = host;
