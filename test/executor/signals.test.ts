@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
-import { stopOnSignals } from '../../src/core/loops/stop-on-signals.ts';
+import { stopOnSignals, type awaitOnSignals } from '../../src/core/loops/stop-on-signals.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
@@ -221,7 +221,7 @@ describe('deferListeners', () => {
 
   test('the listeners also wait for work that another copy of the library begins during the shutdown', async () => {
     const path = '../../src/core/loops/stop-on-signals.ts';
-    const copy = (await import(`${path}?copy`)) as typeof import('../../src/core/loops/stop-on-signals.ts');
+    const copy = (await import(`${path}?copy`)) as { stopOnSignals: unknown; awaitOnSignals: typeof awaitOnSignals };
     expect(copy.stopOnSignals).not.toBe(stopOnSignals);
     const undo = defer(Promise.resolve());
     let finish!: () => void;
