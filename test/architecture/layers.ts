@@ -54,7 +54,7 @@ export const layers: readonly Layer[] = [
   // MikroORM and SQL.
   folder('entities', ['core'], ['@mikro-orm/core']),
   folder('adapter/sql', ['core', 'entities'], ['@mikro-orm/core', 'uuid']),
-  folder('adapter/transactions', ['core'], ['@mikro-orm/core']),
+  folder('adapter/transactions', ['core', 'adapter/sql'], ['@mikro-orm/core']),
   folder('adapter/patches', ['core', 'adapter/sql', 'adapter/transactions'], ['@mikro-orm/core', 'node:async_hooks']),
   folder(
     'adapter/connection',
