@@ -40,6 +40,7 @@ const rest = [
   'test/control/overview.test.ts',
   'test/control/wait.test.ts',
   'test/adapter/continuations/continuations.test.ts',
+  'test/conformance/comments.test.ts',
   'test/conformance/sqlite-file.test.ts',
   'test/conformance/random-sequences.test.ts',
   'test/executor/crash-isolation.test.ts',
@@ -78,6 +79,7 @@ const onOneDatabase = [
 
 /** Slow files of `rest` that prove the same rules on each database, and whose SQL the conformance tests cover. */
 const onPostgresql = [
+  'test/conformance/comments.',
   'test/examples/task-outbox.',
   'test/executor/crash-isolation.',
   'test/executor/problems.',
@@ -139,7 +141,7 @@ const ofMajor = [
   'test/hostile/payloads.test.ts',
   'test/limits/{concurrency,stored-keys}.test.ts',
   'test/migrations/!(live-upgrade).test.ts',
-  'test/outages/{connection-budget,crashed-server,executor,full-disk,one-connection,pool-backlog}.test.ts',
+  'test/outages/{connection-budget,crashed-server,executor,full-disk,one-connection,pool-backlog,rotated-password}.test.ts',
   'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
@@ -150,6 +152,7 @@ const ofMajor = [
 
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
 const aboveTheDriver = [
+  'test/adapter/rolled-back-changes.',
   'test/adapter/staging/invalid-submissions.',
   'test/adapter/staging/same-request.',
   'test/adapter/staging/similar-jobs.',
@@ -168,7 +171,7 @@ const aboveTheDriver = [
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
   'test/adapter/{handler-context,patches}.test.ts',
-  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints}.test.ts',
+  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{entities,replay,transactions}.test.ts',
@@ -181,7 +184,9 @@ const onMysql = {
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/',
       'test/combinations/',
+      'test/adapter/driver-scenario.test.ts',
       'test/adapter/staging/parallel-savepoints.test.ts',
+      'test/adapter/staging/stage-and-flush.test.ts',
       'test/control/paging.test.ts',
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
@@ -191,23 +196,36 @@ const onMysql = {
     ],
     mariadb: [
       'test/mysql/',
+      'test/adapter/comments.test.ts',
+      'test/adapter/driver-scenario.test.ts',
+      'test/adapter/query-log.test.ts',
       'test/adapter/store/queue-claims.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
       'test/limits/ordered.test.ts',
       'test/limits/turns.test.ts',
       'test/outages/pool-backlog.test.ts',
+      'test/outages/rotated-password.test.ts',
       'test/relay/outbox-store.test.ts',
       'test/steps/store-contract.test.ts',
       'test/unit-of-work/consume.test.ts',
     ],
   },
   6: {
-    mysql: ['test/mysql/aborted-transactions.test.ts', 'test/mysql/migration.test.ts', 'test/entities/values.test.ts'],
+    mysql: [
+      'test/adapter/driver-scenario.test.ts',
+      'test/mysql/aborted-transactions.test.ts',
+      'test/mysql/migration.test.ts',
+      'test/entities/values.test.ts',
+    ],
     // With MikroORM 6, MariaDB has a client package of its own.
     mariadb: [
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/aborted-transactions.test.ts',
+      'test/adapter/comments.test.ts',
+      'test/adapter/driver-scenario.test.ts',
+      'test/adapter/staging/stage-and-flush.test.ts',
+      'test/outages/rotated-password.test.ts',
       'test/mysql/cli.test.ts',
       'test/mysql/connections.test.ts',
       'test/entities/values.test.ts',

@@ -1,4 +1,4 @@
-import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { hasPriority } from '../../core/loops/connection-priority.ts';
 
 /** How long a request with priority keeps its place. A pool without a backlog therefore keeps its order. */
 const patienceMs = 250;
@@ -22,30 +22,6 @@ type Pool = Record<(typeof poolShapes)[number][0], (...args: unknown[]) => unkno
   Record<(typeof poolShapes)[number][1], WaitQueue>;
 
 const moved = new WeakSet<object>();
-const priority = new AsyncVariable<{ isActive: boolean } | null>();
-
-/**
- * Lets the connection requests of `work` pass a backlog in the pool. Use it for statements that a lease depends on, and
- * only if their number is bounded.
- */
-export async function withPriority<T>(work: () => Promise<T>): Promise<T> {
-  const scope = { isActive: true };
-  try {
-    return await priority.run(scope, work);
-  } finally {
-    // Sockets and timers that `work` has created keep its async context.
-    scope.isActive = false;
-  }
-}
-
-/** Runs the application's code inside `withPriority()`. */
-export function withoutPriority<T>(work: () => T): T {
-  return priority.run(null, work);
-}
-
-export function hasPriority(): boolean {
-  return priority.get()?.isActive === true;
-}
 
 /**
  * Moves requests with priority to the front of the pool's wait queue. The pools of `pg` 8, `mysql2` 3 and knex 3 serve

@@ -11,7 +11,7 @@ import type {
 import type { HintListener } from '../../core/contracts/claims.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
-import { withPriority } from '../patches/pool-priority.ts';
+import { withPriority } from '../../core/loops/connection-priority.ts';
 import { isRowRejected } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {
