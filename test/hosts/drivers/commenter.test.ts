@@ -1,12 +1,13 @@
+import { trace } from '@opentelemetry/api';
 import { PgInstrumentation } from '@opentelemetry/instrumentation-pg';
-import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
+import { TracerProvider } from '@opentelemetry/sdk-trace';
 import * as library from 'mikro-orm-jobs';
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { bookingSchema, runScenario } from './scenario.ts';
 
-new NodeTracerProvider().register();
+trace.setGlobalTracerProvider(new TracerProvider());
 new PgInstrumentation({ addSqlCommenterCommentToQueries: true }).enable();
 // The instrumentation hooks into `require()`.
 createRequire(import.meta.url)('pg');
