@@ -45,6 +45,7 @@ const scenarios = [
     name: 'recipes for Nest microservices',
     servers: { AMQP_URL: () => startBroker(RabbitmqServer), NATS_URL: () => startBroker(NatsServer) },
     runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
+    timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
   },
   {
     ...recipes,
@@ -215,7 +216,7 @@ await inTemporaryFolder(async folder => {
         servers.push(server);
         urls[variable] = server.url;
       }
-      for (const command of scenario.runs) await shell(scenario, command, { urls });
+      for (const command of scenario.runs) await shell(scenario, command, { urls, timeout: scenario.timeout });
     } finally {
       await Promise.all(servers.map(server => server.stop()));
       await query(postgres.url, `drop database ${database} with (force)`);

@@ -22,6 +22,8 @@ const malformed = [
   'not JSON',
   '',
   'null',
+  '{"id":"from a relay","name":"order.paid","version":"1","content":"{}"}',
+  '{"id":"a request","pattern":"order.paid","data":{}}',
   '{"pattern":"unknown","data":{}}',
   '{"pattern":"order.paid"}',
   '{"pattern":"order.paid","data":{"orderId":"no id"}}',
