@@ -12,6 +12,7 @@ class Account {
   balance = 100;
   exact = '100.00';
   status = 'open';
+  notes = ['first'];
   seenAt = new Date(0);
   data = { paid: ['first'], error: '' };
   address = new Address();
@@ -37,6 +38,7 @@ const entities = [
       balance: { type: 'integer' },
       exact: { type: 'decimal', scale: 2 },
       status: { type: 'string' },
+      notes: { type: 'string[]' },
       seenAt: { type: 'Date' },
       data: { type: 'json' },
       address: { kind: 'embedded', entity: () => Address },
@@ -107,6 +109,11 @@ const wrong: Array<[string, Program, string]> = [
     'a part of a JSON value',
     { inside: ({ data }) => data.paid.push('second'), caught: ({ data }) => (data.error = 'busy') },
     'Account data',
+  ],
+  [
+    'an array that was extended again',
+    { inside: ({ notes }) => notes.push('paid'), caught: ({ notes }) => notes.push('failed') },
+    'Account notes',
   ],
   ['an embeddable', { inside: ({ address }) => (address.city = 'Rome') }, 'Account address_city'],
   ['a new item of a collection', { inside: addEntry }, 'Entry '],

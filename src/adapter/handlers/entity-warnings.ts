@@ -2,10 +2,10 @@ import { helper, type Collection, type EntityManager, type EntityProperty } from
 import type { Logger } from '../../core/basics/logger.ts';
 import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
 import { watchSavepoint } from '../patches/savepoints.ts';
-import { deletedBy } from '../transactions/entity-graph.ts';
+import { deletedBy, isNew } from '../transactions/entity-graph.ts';
 import { isRolledBack, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
 import type { DetachedEntities } from './detached-entities.ts';
-import { addedDuringFlush, changedIn, collectionAtRisk, isNew, isRemoved, removedIn } from './pending-changes.ts';
+import { addedDuringFlush, changedIn, collectionAtRisk, isRemoved, removedIn } from './pending-changes.ts';
 
 const warnings = {
   otherContext: {

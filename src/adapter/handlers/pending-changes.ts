@@ -11,7 +11,7 @@ import {
 import {
   collectionsOf,
   entitiesOf,
-  isLoaded,
+  isNew,
   isStored,
   snapshotOf,
   targetsOf,
@@ -122,11 +122,6 @@ export function differences(em: EntityManager, entity: object, one: Values, othe
     // A value that can't be compared, such as `raw()` in a date, is not the one that was loaded.
     return Object.keys(other);
   }
-}
-
-/** Whether a flush would insert the entity. */
-export function isNew(entity: object): boolean {
-  return !isStored(entity) && !helper(entity).__meta.readonly && isLoaded(entity);
 }
 
 /** The unflushed changes at one moment, to tell later ones from them. */

@@ -10,6 +10,7 @@ import {
   deletedBy,
   entitiesOf,
   isLoaded,
+  isNew,
   isStored,
   reachableFrom,
   rowKeyOf,
@@ -17,7 +18,7 @@ import {
 } from '../transactions/entity-graph.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { EntityWarnings } from './entity-warnings.ts';
-import { hasUnflushed, isNew, isRemoved, PendingChanges, removedIn } from './pending-changes.ts';
+import { hasUnflushed, isRemoved, PendingChanges, removedIn } from './pending-changes.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
 import { rawValues } from './settled-transaction.ts';
 

@@ -5,7 +5,7 @@ export interface FlushObserver {
   around(flush: () => Promise<void>): Promise<void>;
   /** The running flush has determined what it writes. */
   computed(): void;
-  /** No flush is running any more, and MikroORM starts none of those that are still queued. */
+  /** The last flush has ended. MikroORM now empties its persist stack, and starts none of the queued flushes. */
   idle(): void;
   /** `em.clear()` has dropped the pending changes. */
   cleared(): void;
@@ -41,8 +41,8 @@ export function observeFlushes(em: EntityManager, observer: FlushObserver): bool
     observer.computed();
   };
   unitOfWork.postCommitCleanup = (...args) => {
-    postCommitCleanup.apply(unitOfWork, args);
     if (!isClearing) observer.idle();
+    postCommitCleanup.apply(unitOfWork, args);
   };
   unitOfWork.clear = (...args) => {
     isClearing = true;

@@ -1,6 +1,7 @@
 import { ValidationError, type EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { observeFlushes } from '../patches/observe-flushes.ts';
+import { isNew } from '../transactions/entity-graph.ts';
 
 /** A call of `stageAndFlush()`. */
 export interface FlushCall {
@@ -62,6 +63,8 @@ function observe(em: EntityManager): void {
 export class FlushSeries {
   /** Resolves after the last flush, when MikroORM has emptied its lists of persisted and removed entities. */
   readonly ended: Promise<void>;
+  /** Once the series has ended, the entities that were persisted too late for its last flush. */
+  unwritten: object[] = [];
   readonly #em: EntityManager;
   /** The calls whose changes no flush has taken yet. */
   readonly #waiting = new Set<FlushCall>();
@@ -150,6 +153,7 @@ export class FlushSeries {
   }
 
   end(): void {
+    this.unwritten = [...this.#em.getUnitOfWork(false).getPersistStack()].filter(isNew);
     this.#failBehindOtherFlush();
     this.#resolveEnded();
   }

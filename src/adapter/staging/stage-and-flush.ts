@@ -1,7 +1,9 @@
-import type { EntityManager } from '@mikro-orm/core';
+import { helper, type EntityManager } from '@mikro-orm/core';
 import { TransactionRequiredError } from '../../core/basics/errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
 import { boundToCaller } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { isNew } from '../transactions/entity-graph.ts';
 import { callersEntityManager, stagingTransaction } from '../transactions/open-transaction.ts';
 import { trackRejection } from '../transactions/pending-calls.ts';
 import { seriesFor, type FlushSeries } from './flush-series.ts';
@@ -68,7 +70,13 @@ function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, st
 
   series.add({
     stage: async target => void (result = await stageIn(target)),
-    stageInHook: () => settleBeforeCommit(async () => stageIn(stagingTransaction(em, callers.em, use))),
+    stageInHook: () => {
+      settleBeforeCommit(async () => {
+        const target = stagingTransaction(em, callers.em, use);
+        callers.commits.afterCommit(target, () => void warnOfUnwritten(series, callers.parts.logger));
+        return stageIn(target);
+      });
+    },
     checkTransaction: () => void (em.isInTransaction() && stagingTransaction(em, callers.em, use)),
     // MikroORM would forget an entity that the caller persists before the series has ended.
     resolve: () => settle(series.ended.then(() => result)),
@@ -82,4 +90,18 @@ function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, st
   });
 
   return tracked?.promise ?? outcome;
+}
+
+/** A call in a hook can't refuse a pending entity, because a queued flush or the transaction's last one may write it. */
+async function warnOfUnwritten(series: FlushSeries, logger: Logger): Promise<void> {
+  await series.ended;
+  const unwritten = series.unwritten.splice(0).filter(isNew);
+
+  for (const entity of new Set(unwritten.map(each => helper(each).__meta.className))) {
+    logger.warn(
+      { event: 'unflushed_work', entity },
+      `a new ${entity} was not committed with the jobs of \`stageAndFlush()\`, which can't flush in an ORM hook; ` +
+        'persist it in `beforeFlush`, or write it with `em.insert(entity)`',
+    );
+  }
 }

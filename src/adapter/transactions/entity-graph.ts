@@ -58,6 +58,11 @@ export function isLoaded(entity: object): boolean {
   return helper(entity).isInitialized();
 }
 
+/** Whether a flush would insert the entity. */
+export function isNew(entity: object): boolean {
+  return !isStored(entity) && !helper(entity).__meta.readonly && isLoaded(entity);
+}
+
 /** Equal for all instances of one row. */
 export function rowKeyOf(entity: object): string {
   const wrapped = helper(entity);

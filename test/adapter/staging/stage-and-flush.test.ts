@@ -347,6 +347,25 @@ forEachDriver(driver => {
       expect(await stored()).toEqual(both('a', 'b', 'c'));
     });
 
+    test('it warns of an entity that the hook has persisted, unless another flush writes it', async () => {
+      const own = new Log();
+      const jobs = new Jobs({ orm: host.orm, logger: own });
+      const auditing = (id: string, record: object) => {
+        const afterCreate: EventSubscriber<Order>['afterCreate'] = async ({ em, entity }) => {
+          if (entity.id === id) await jobs.stageAndFlush(em.persist(record), job(id));
+        };
+        return fork({ afterCreate }).persist(anOrder(id));
+      };
+
+      const queued = auditing('a', anOrder('a2'));
+      await Promise.all([queued.flush(), queued.flush()]);
+      await auditing('b', anOrder('b2')).transactional(em => em.flush());
+      await auditing('c', new Ticket()).flush();
+
+      expect(await stored()).toEqual({ orders: ['a', 'a2', 'b', 'b2', 'c'], jobs: ['a', 'b', 'c'] });
+      expect(own.of('unflushed_work')).toMatchObject([{ entity: 'Ticket' }]);
+    });
+
     test.each(['beforeFlush', 'onFlush', 'afterFlush'])('it throws in %s, which has no transaction', async event => {
       const em: EntityManager = fork({ [event]: () => host.jobs.stageAndFlush(em, job('hook')) });
 
