@@ -96,10 +96,21 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
       expect(failures()).toEqual([]);
     });
 
+    if (isMysql(driver)) {
+      test("is cancelled with the pool's password if no other can be fetched", async () => {
+        password = () => Promise.reject(new Error('no password today'));
+
+        await timeOut(isTransactional);
+
+        expect(failures()).toEqual([]);
+      });
+    }
+
     test.each([
       ['is refused', () => 'expired'],
       ['cannot be fetched', () => Promise.reject(new Error('no password today'))],
     ])('that stays because the password %s is logged', async (_, broken) => {
+      await rotate();
       password = broken;
 
       await timeOut(isTransactional);

@@ -112,7 +112,7 @@ function refreshPassword(em: EntityManager, client: MysqlClient, onError: (error
   if (password !== undefined) {
     client.pause();
     password()
-      .then(current => void (client.config.password = current), onError)
+      .then(current => void (client.config.password = current ?? client.config.password))
       .then(() => client.resume())
       .catch(onError);
   }

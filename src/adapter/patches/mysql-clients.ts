@@ -144,8 +144,8 @@ async function connect(em: EntityManager, sample: ThreadClient): Promise<ThreadC
   }
 
   const { config } = (await nativeClientOf(em)) as ThreadPool;
-  const password = passwordFunctionOf(em);
-  const current = password && { password: await password() };
+  const password = await passwordFunctionOf(em)?.();
+  const current = password === undefined ? {} : { password };
   const control = new (baseClassOf(sample))({
     config: Object.assign(Object.create(config.connectionConfig) as object, current),
   });

@@ -10,7 +10,7 @@ interface Connection {
 
 /**
  * The `password` option, if it is a function. MikroORM 7's MySQL driver (seen up to 7.2.16) calls it only for the pool,
- * whose settings then hold a password that may have expired.
+ * whose settings then hold a password that may have expired. The result is undefined if the function fails.
  */
 export function passwordFunctionOf(em: EntityManager): (() => Promise<unknown>) | undefined {
   const connection = em.getConnection('write') as unknown as Connection;
@@ -28,20 +28,22 @@ export interface KnexClient {
 /** A view of knex's client that logs in with the current password. knex 3 refreshes its settings only for the pool. */
 export async function withCurrentPassword<Client extends KnexClient>(client: Client): Promise<Client> {
   const { connection } = client.config;
-  if (typeof connection !== 'function') {
+  const current = typeof connection === 'function' ? await ask(connection as () => unknown) : undefined;
+  if (current === undefined) {
     return client;
   }
 
   // `mysql2` warns of options that it doesn't know.
-  const { expirationChecker: _, ...connectionSettings } = (await ask(connection as () => unknown)) as {
-    expirationChecker?: unknown;
-  };
+  const { expirationChecker: _, ...connectionSettings } = current as { expirationChecker?: unknown };
   return Object.assign(Object.create(client) as Client, { connectionSettings });
 }
 
-/** Without a timeout, a token service that hangs would delay an abandoned handler's rollback for good. */
+/**
+ * Returns undefined if the token service fails or hangs, because the pool's password may still be valid. The timeout is
+ * below the 10 s that MySQL allows for a handshake.
+ */
 function ask(password: () => unknown): Promise<unknown> {
-  return withTimeout(10_000, 'The `password` function did not return within 10 s.', async () => password());
+  return withTimeout(5000, 'The `password` function timed out.', async () => password()).catch(() => undefined);
 }
 
 const consequences = {
