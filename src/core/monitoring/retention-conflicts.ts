@@ -6,6 +6,8 @@ interface Setting {
   /** The executor's name. */
   readonly executor: string;
   readonly host: string;
+  /** Null for all. They tell the executors of a host apart, whose default name is that of the host. */
+  readonly queues: readonly string[] | null;
   /** Null for forever. */
   readonly ms: number | null;
 }
@@ -27,9 +29,9 @@ export function retentionConflicts(active: readonly ExecutorSnapshot[], now: Dat
 
   return kinds.flatMap(kind => {
     const settings = alive
-      .flatMap(({ name, host, retentionMs }) => {
+      .flatMap(({ name, host, queues, retentionMs }) => {
         const ms = retentionMs?.[kind];
-        return ms === null || typeof ms === 'number' ? [{ executor: name, host, ms }] : [];
+        return ms === null || typeof ms === 'number' ? [{ executor: name, host, queues, ms }] : [];
       })
       .sort((a, b) => (a.ms ?? Number.MAX_VALUE) - (b.ms ?? Number.MAX_VALUE));
     const [shortest, longest] = [settings[0], settings.at(-1)];
@@ -45,7 +47,9 @@ export function describeConflict({ kind, shortest, longest }: RetentionConflict)
 const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 });
 
 /** The duration isn't rounded, so that two different ones never look equal. */
-function describeSetting({ executor, host, ms }: Setting): string {
+function describeSetting({ executor, host, queues, ms }: Setting): string {
   const [unit, length] = units.find(([, each]) => ms !== null && ms % each === 0) ?? ['ms', 1];
-  return `${ms === null ? 'unlimited' : `${ms / length}${unit}`} in executor ${executor} on ${host}`;
+  const served = queues === null ? 'all queues' : `queues: ${queues.join(', ')}`;
+
+  return `${ms === null ? 'unlimited' : `${ms / length}${unit}`} in executor ${executor} on ${host} (${served})`;
 }
