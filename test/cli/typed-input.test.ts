@@ -162,6 +162,10 @@ describe('spaces in --metadata', () => {
     expect(await listed('list', '--metadata', 'orderId= 77', '--queue', 'default')).toBe('');
   });
 
+  test('list drops no entry whose key differs from another only by them', async () => {
+    expect(await listed('list', '--metadata', 'orderId =78', '--metadata', 'orderId=77')).toBe('');
+  });
+
   test('a change keeps them, and says so', async () => {
     const { err } = await operator.types('cancel', '--metadata', 'orderId = 77', ...confirmed);
 

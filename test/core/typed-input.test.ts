@@ -22,7 +22,15 @@ describe('a schedule', () => {
   });
 
   test('is not ambiguous with `?` in a day field, or in the zone of any place', () => {
-    const crons = ['0 9 ? * 1', '0 9 1 * ?', '0 0 9 ? * MON#2', '0 0 9 * * ?', '0 0 9 * * 1', '@every 60s'];
+    const crons = [
+      '0 9 ? * 1',
+      '0 9 1 * ?',
+      '0 0 9 ? * MON#2',
+      '0 0 9 * * ?',
+      '0 0 9 * * 1',
+      '0 0 9 ? * 1-7',
+      '@every 60s',
+    ];
     const zones = [...Intl.supportedValuesOf('timeZone').filter(zone => !zone.startsWith('Etc')), 'utc', 'GMT', 'CET'];
 
     expect(crons.flatMap(cron => zones.flatMap(timeZone => scheduleAmbiguities({ cron, timeZone })))).toEqual([]);
@@ -102,6 +110,14 @@ describe("a signal's JSON", () => {
     '%s is reported as changed',
     text => expect(hasLoss(text)).toBe(true),
   );
+
+  test('names its first five losses, and counts the others', () => {
+    const numbers = Array.from({ length: 6 }, (_, index) => `1234567890123456789${index}`);
+
+    expect(parseSignalValue(`{"a":1,"a":[${numbers.join()}]}`)).toMatchObject({
+      loss: expect.stringMatching(/^The key "a" is repeated.* 12345678901234567893 is read as .* 5 of 7 /),
+    });
+  });
 
   test('loses nothing if JavaScript has written it', async () => {
     const aText = (random: Random) => random.array(0, 4, () => random.oneOf([...'"\\{}:', '9'.repeat(20)])).join('');

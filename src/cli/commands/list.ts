@@ -50,7 +50,8 @@ async function withTrimmedMetadata({ jobs, stderr }: Invocation, filter: Selecti
 
   const entries = Object.entries(filter.metadata);
   const trimmed = entries.map(([key, value]) => [key.trim(), value.trim()] as const);
-  if (entries.flat().every(text => text === text.trim())) {
+  const wouldDropEntry = new Map(trimmed).size < entries.length;
+  if (wouldDropEntry || entries.flat().every(text => text === text.trim())) {
     return filter;
   }
   // A search is bounded, so the whole filter may reach older jobs than the metadata alone.

@@ -4,6 +4,8 @@ interface SignalValue {
   readonly loss: string | null;
 }
 
+const maxNamed = 5;
+
 /** Parses the JSON that an operator has typed. A blank string is null. @returns the error if it isn't JSON */
 export function parseSignalValue(text: string): SignalValue | SyntaxError {
   const json = text.trim() || 'null';
@@ -14,13 +16,16 @@ export function parseSignalValue(text: string): SignalValue | SyntaxError {
     return error as SyntaxError;
   }
 
-  return { value, loss: lossIn(json) };
+  const losses = [...new Set(lossesIn(json))];
+  const rest = losses.length > maxNamed ? ` These are ${maxNamed} of ${losses.length} such problems.` : '';
+
+  return { value, loss: losses.length === 0 ? null : losses.slice(0, maxNamed).join(' ') + rest };
 }
 
 /** In valid JSON without escapes: a string, with its colon if it is a key, a number, or a brace. */
 const token = /("[^"]*")(\s*:)?|(-?\d[\d.e+-]*)|[{}]/gi;
 
-function lossIn(json: string): string | null {
+function* lossesIn(json: string): Generator<string> {
   const keysByDepth: Array<Set<string>> = [];
 
   // Escapes are blanked first, because a pattern for them overflows the stack on a long string.
@@ -31,17 +36,15 @@ function lossIn(json: string): string | null {
     } else if (text === '}') {
       keysByDepth.pop();
     } else if (number !== undefined && !isPreserved(number)) {
-      return `The number ${number.slice(0, 100)} is read as ${Number(number)}. To keep its digits, put it in double quotes.`;
+      yield `The number ${number.slice(0, 100)} is read as ${Number(number)}. To keep its digits, put it in double quotes.`;
     } else if (colon !== undefined) {
       const key = JSON.parse(json.slice(match.index, match.index + string!.length)) as string;
       if (keysByDepth.at(-1)!.has(key)) {
-        return `The key ${JSON.stringify(key.slice(0, 100))} is repeated, and only its last value is read. Remove the others.`;
+        yield `The key ${JSON.stringify(key.slice(0, 100))} is repeated, and only its last value is read. Remove the others.`;
       }
       keysByDepth.at(-1)!.add(key);
     }
   }
-
-  return null;
 }
 
 /** Whether the number is stored with the same value, however it is spelt. */

@@ -17,7 +17,7 @@ function cronAmbiguity(fields: readonly string[]): string | null {
     return `'${fields.join(' ')}' has a \`?\` outside the day fields, and is read as ${reading}. ${advice}`;
   }
   // Quartz requires this `?` beside a weekday, and has no weekday 0.
-  if (fields.length === 6 && fields[3] === '?' && /^[1-7]/.test(fields[5]!)) {
+  if (fields.length === 6 && fields[3] === '?' && /^[1-7]/.test(fields[5]!) && fields[5] !== '1-7') {
     return `'${fields.join(' ')}' is read with 1 as Monday, whereas Quartz has 1 as Sunday. Write weekdays as names, such as MON.`;
   }
 
