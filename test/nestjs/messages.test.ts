@@ -4,6 +4,8 @@ import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
 import { Jobs, type Consumed, type Message, type OutgoingMessage, type Unit } from '../../src/index.ts';
 import { ConsumeMessage, JobsHealth } from '../../src/nestjs/index.ts';
+import { latch, turns } from '../executor/support/latch.ts';
+import { eventually } from '../processes/support/wait.ts';
 import { openShop, decorate, Payment } from './shop.ts';
 
 const shop = openShop();
@@ -73,4 +75,24 @@ test("a shutdown awaits the application's own consume() calls before it destroys
   await app.close();
 
   expect(handledAtDestroy).toBe(3);
+});
+
+test('a shutdown listens for a repeated signal until those calls have ended', async () => {
+  const broker = new Broker();
+  const app = await shop.start([Refunds], { broker });
+  const gate = latch();
+  const message = { id: 'm-1', name: 'order.paid', version: '1', content: '{}' };
+  // The call stays open after its commit, and leaves the only connection to the relay's shutdown.
+  void app.get(Jobs).unitOfWork.consume(message, 'own', async ({ em }) => {
+    em.getEventManager().registerSubscriber({ afterTransactionCommit: () => gate.opened });
+  });
+
+  const closed = app.close();
+  await eventually(() => broker.log.includes('stopped'));
+  await turns(100);
+  const listeners = process.listenerCount('SIGTERM');
+  gate.open();
+  await closed;
+
+  expect([listeners, process.listenerCount('SIGTERM')]).toEqual([1, 0]);
 });
