@@ -7,6 +7,7 @@ import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt, type JobsEvent } from '../../core/events/events.ts';
 import { errorKind, type Problems } from '../../core/events/problems.ts';
 import type { JobState } from '../../core/job/states.ts';
+import { withPriority } from '../../core/loops/connection-priority.ts';
 import { Backoff, nextTurn, WakeUp } from '../../core/loops/waiting.ts';
 
 /** The minimum interval between batches under load, unless a batch is full. */
@@ -158,7 +159,8 @@ export class Settler {
 
   async #sendGroup(group: readonly Entry[]): Promise<void> {
     try {
-      const answers = await this.#store.settle(group.map(({ settlement }) => settlement));
+      // Behind a backlog in the pool, a shutdown would give up the outcomes of jobs that have finished.
+      const answers = await withPriority(() => this.#store.settle(group.map(({ settlement }) => settlement)));
       answers.forEach((answer, index) => this.#answered(group[index]!, answer));
     } catch (error) {
       await this.#refused(group, error);
