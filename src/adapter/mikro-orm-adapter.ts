@@ -134,7 +134,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.#schema = new SchemaCheck(em, dialect);
     this.dialect = dialect;
     this.session = session;
-    this.budget = connectionBudgetOf(em, dialect);
+    this.budget = connectionBudgetOf(em);
     this.stores = mikroOrmStores(parts);
 
     const afterCommit = this.#sessionWithTimeout('The dependency check or merge after a commit');

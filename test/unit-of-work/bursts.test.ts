@@ -1,7 +1,7 @@
 // A message handler's calls in a burst and at shutdown, with default options. Only the timers are simulated.
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { getEventListeners } from 'node:events';
-import { Jobs } from '../../src/jobs.ts';
+import { InboxMessage, Jobs } from '../../src/index.ts';
 import { aborted, latch, turns } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
 import { eventually } from '../processes/support/wait.ts';
@@ -64,6 +64,32 @@ forEachDriver(driver => {
         expect((await app.stored()).payments).toHaveLength(12);
       },
     );
+
+    test('execute() keeps waiting while the callbacks ahead of it throw', async () => {
+      const app = await open(driver);
+      await app.execute('first');
+      simulateTimers();
+      const decline = () => (jest.advanceTimersByTime(4000), Promise.reject(new Error('declined')));
+
+      await Promise.all([Promise.allSettled(times(12, id => app.execute(id, decline))), app.execute('last')]);
+
+      jest.useRealTimers();
+      expect((await app.stored()).payments).toEqual(['first', 'last']);
+    });
+
+    test("a job handler's consume() calls lease no message that has to wait for a connection", async () => {
+      const { jobs, submit } = await open(driver);
+      const receipts: number[] = [];
+      const count = async ({ em }: { em: Em }) => void receipts.push(await em.count(InboxMessage));
+      const handler = jobs.handler(sendReceipt, async () => {
+        await Promise.all(times(3, id => jobs.unitOfWork.consume(aMessage({ id }), 'billing', count)));
+      });
+      await submit('import');
+
+      await jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+      expect(receipts).toEqual([1, 2, 3]);
+    });
 
     test('a call behind a blocked callback times out, and its error names both messages', async () => {
       const app = await open(driver);
@@ -186,22 +212,22 @@ forEachDriver(driver => {
     await expect(last).rejects.toBe('stop');
   });
 
+  test.each(['callback', 'hook'])('a %s that awaits a second fork logs `connection_blocked`', async place => {
+    const app = await open(driver);
+    const block = async () => void (await Promise.race([app.orm.em.fork().count(Payment), app.hang()]));
+    if (place === 'hook') app.orm.em.getEventManager().registerSubscriber({ beforeCreate: block });
+    simulateTimers();
+
+    const consumed = app.consume('m-1', place === 'callback' ? block : undefined);
+    await app.entered.opened;
+    jest.advanceTimersByTime(5000);
+
+    expect(app.log.of('connection_blocked')).toMatchObject([{ operation: 'unitOfWork.consume()', messageId: 'm-1' }]);
+    app.gate.open();
+    await consumed;
+  });
+
   if (driver === 'sqlite') {
-    test.each(['callback', 'hook'])('a %s that awaits a second fork logs `connection_blocked`', async place => {
-      const app = await open(driver);
-      const block = async () => void (await Promise.race([app.orm.em.fork().count(Payment), app.hang()]));
-      if (place === 'hook') app.orm.em.getEventManager().registerSubscriber({ beforeCreate: block });
-      simulateTimers();
-
-      const consumed = app.consume('m-1', place === 'callback' ? block : undefined);
-      await app.entered.opened;
-      jest.advanceTimersByTime(5000);
-
-      expect(app.log.of('connection_blocked')).toMatchObject([{ operation: 'unitOfWork.consume()', messageId: 'm-1' }]);
-      app.gate.open();
-      await consumed;
-    });
-
     test('without a connection, the whole burst times out at once, and each error names its message', async () => {
       const app = await open(driver);
       const host = app.orm.em.fork();
@@ -218,6 +244,7 @@ forEachDriver(driver => {
       expect(errors).toEqual(expect.arrayContaining(times(20, id => expect.stringContaining(`message '${id}'`))));
       expect(errors.join()).toContain("'m-0' waits for the database");
       await host.rollback();
+      expect(await app.consume('m-0')).toMatchObject({ outcome: 'processed' });
     });
   }
 });

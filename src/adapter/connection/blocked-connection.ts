@@ -1,6 +1,13 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
+import { hasOneConnection } from './run.ts';
 
 const blockedAfterMs = 5000;
+
+/** Whether a transaction blocks all other queries of the ORM: on SQLite, on PGlite, and with a pool of one. */
+export function blocksOtherQueries(em: EntityManager): boolean {
+  return hasOneConnection(em) || em.config.get('pool')?.max === 1;
+}
 
 /**
  * Runs the callback of a transaction that holds the database's only connection, and logs `connection_blocked` if it

@@ -37,22 +37,30 @@ export class OpenCalls {
     this.#logger = logger;
   }
 
-  /** A timer for `connectionTimeout` that restarts while the calls ahead of the waiting one succeed. */
+  /** A timer for `connectionTimeout` that restarts while the calls ahead of the waiting one are served. */
   readonly setTimer: NonNullable<AcquireTimeout['setTimer']> = (ms, onTimeout) =>
     setStallTimer(ms, () => this.#backlogMovedAt, onTimeout);
 
-  async track<T>(call: Promise<T>, subject: Subject, connectionTimeoutMs: number): Promise<T> {
+  /** @param hadConnection whether a call that has failed was served, as when its callback threw a business error */
+  async track<T>(
+    call: Promise<T>,
+    subject: Subject,
+    connectionTimeoutMs: number,
+    hadConnection?: () => boolean,
+  ): Promise<T> {
     const beganAt = uptime.now();
     if (this.#calls.size === 0) this.#watch();
     this.#calls.set(call, subject);
 
+    let wasServed = true;
     try {
-      const result = await call;
-      // A quick call wasn't in a backlog, and must not extend the wait of one whose connection attempt hangs.
-      if (msBetween(beganAt, uptime.now()) >= connectionTimeoutMs / 4) this.#backlogMovedAt = uptime.now();
-
-      return result;
+      return await call;
+    } catch (error) {
+      wasServed = hadConnection?.() ?? false;
+      throw error;
     } finally {
+      // A quick call wasn't in a backlog, and must not extend the wait of one whose connection attempt hangs.
+      if (wasServed && msBetween(beganAt, uptime.now()) >= connectionTimeoutMs / 4) this.#backlogMovedAt = uptime.now();
       this.#forget(call);
     }
   }
