@@ -32,7 +32,7 @@ export interface JobsOptions<Em extends EntityManager> {
   /**
    * How long a call (`submit()`, `unitOfWork`, reads and control calls, `executor.start()`) waits for a connection
    * before it throws `ConnectionTimeoutError`. With MikroORM 6, a single statement uses the pool's own timeout, one
-   * minute by default.
+   * minute by default. In a burst of `submit()` and `unitOfWork` calls, it counts from the last one that was served.
    * @default '30s'
    */
   readonly connectionTimeout?: Duration;

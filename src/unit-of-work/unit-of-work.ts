@@ -19,7 +19,7 @@ import { UnitTransactions } from './unit-transactions.ts';
 
 /** The options of `unitOfWork.execute()`. */
 export interface ExecuteOptions {
-  /** Aborting this signal before the commit rolls everything back. */
+  /** Aborting this signal ends the wait for a connection and, before the commit, rolls everything back. */
   readonly signal?: AbortSignal;
 }
 

@@ -91,6 +91,27 @@ forEachDriver(driver => {
       expect(receipts).toEqual([1, 2, 3]);
     });
 
+    test.each(['consume', 'execute'])('a signal ends the wait of %s(), whose callback never runs', async method => {
+      const app = await open(driver);
+      const blocked = app.consume('blocked', app.hang);
+      await app.entered.opened;
+      const deadline = new AbortController();
+      const options = { signal: deadline.signal };
+      const work = jest.fn(async () => {});
+
+      const waiting =
+        method === 'consume'
+          ? app.jobs.unitOfWork.consume(aMessage(), 'billing', work, options).then(({ outcome }) => outcome)
+          : app.jobs.unitOfWork.execute(work, options).catch(reason => reason);
+      await turns(1);
+      deadline.abort('aborted');
+
+      expect(await waiting).toBe('aborted');
+      app.gate.open();
+      await Promise.all([blocked, app.consume('next')]);
+      expect(work).not.toHaveBeenCalled();
+    });
+
     test('a call behind a blocked callback times out, and its error names both messages', async () => {
       const app = await open(driver);
       const blocked = app.consume('blocked', app.hang);

@@ -193,6 +193,8 @@ export function checkOut(em: EntityManager): Promise<{ connection: unknown; rele
 export interface AcquireTimeout {
   readonly ms: number;
   readonly operation: string;
+  /** Ends the wait early, with the signal's reason. It must not be aborted yet. */
+  readonly signal?: AbortSignal;
   /** Schedules `onTimeout` after `ms` and returns a function that cancels it. @default a Node timer */
   readonly setTimer?: (ms: number, onTimeout: () => void) => () => void;
 }
@@ -206,24 +208,31 @@ export interface AcquireTimeout {
  * @throws ConnectionTimeoutError
  */
 export function withAcquireTimeout<T>(
-  { ms, operation, setTimer = setNodeTimer }: AcquireTimeout,
+  { ms, operation, signal, setTimer = setNodeTimer }: AcquireTimeout,
   start: (onAcquired: () => void) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     let isAcquired = false;
-    let timeoutError: ConnectionTimeoutError | null = null;
-    const cancel = setTimer(ms, () => {
-      if (!isAcquired) {
-        timeoutError = new ConnectionTimeoutError(operation);
-        reject(timeoutError);
-      }
-    });
+    let refusal: { readonly error: Error } | undefined;
+    const refuse = (error: Error) => {
+      if (!isAcquired) reject((refusal ??= { error }).error);
+    };
+    const cancelTimer = setTimer(ms, () => refuse(new ConnectionTimeoutError(operation)));
+    const onAbort = () => {
+      cancelTimer();
+      refuse(signal!.reason as Error);
+    };
+    const cancel = () => {
+      cancelTimer();
+      signal?.removeEventListener('abort', onAbort);
+    };
+    signal?.addEventListener('abort', onAbort);
 
     const onAcquired = () => {
       isAcquired = true;
       cancel();
-      if (timeoutError !== null) {
-        throw timeoutError;
+      if (refusal !== undefined) {
+        throw refusal.error;
       }
     };
     start(onAcquired).then(resolve, reject).finally(cancel);
