@@ -1,5 +1,5 @@
 // Runs cells of the fault matrix. See README.md.
-//   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [pattern…]
+//   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [--repeat <n>] [pattern…]
 import { parseArgs } from 'node:util';
 import { mysqlFlavors, startMysql, urlVariables } from '../support/mysql.ts';
 import { startPostgres } from '../support/postgres.ts';
@@ -8,7 +8,12 @@ import { loadTable, runCell, sampleOf, withoutMissingBrokers, type TableCell } f
 
 const { values: flags, positionals: patterns } = parseArgs({
   allowPositionals: true,
-  options: { sample: { type: 'boolean' }, list: { type: 'boolean' }, parallel: { type: 'string', default: '4' } },
+  options: {
+    sample: { type: 'boolean' },
+    list: { type: 'boolean' },
+    parallel: { type: 'string', default: '4' },
+    repeat: { type: 'string', default: '1' },
+  },
 });
 const table = await loadTable();
 const matching = (flags.sample ? sampleOf(table) : table).filter(({ title }) => {
@@ -22,8 +27,9 @@ exempt.forEach(({ title, exemption }) => console.log(`n/a   ${title} (${exemptio
 if (flags.list) {
   cells.forEach(({ title }) => console.log(`      ${title}`));
 } else {
-  const failed = await runAll(cells);
-  console.log(`\n${cells.length - failed} passed, ${failed} failed, ${exempt.length} don't apply`);
+  const runs = Array.from({ length: Number(flags.repeat) }, () => cells).flat();
+  const failed = await runAll(runs);
+  console.log(`\n${runs.length - failed} passed, ${failed} failed, ${exempt.length} don't apply`);
   process.exitCode = failed === 0 && selected.length > 0 ? 0 : 1;
 }
 
