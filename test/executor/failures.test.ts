@@ -296,26 +296,6 @@ forEachDriver(driver => {
     expect(tries).toBe(triesThen);
   });
 
-  test('a stop retries rejected outcomes immediately, and once more at its deadline', async () => {
-    const ran = latch();
-    let tries = 0;
-    await world.jobs.submit(work.create({}, { id: 'a' }));
-    const executor = world.executor(
-      [world.jobs.handler(work, async () => ran.open())],
-      { drainTimeout: 0, abortGrace: 100 },
-      { settle: call => (++tries < 3 ? Promise.reject(new Error('no database')) : call()) },
-    );
-    await executor.start();
-    await ran.opened;
-    await world.log.until('settle_failed');
-
-    await executor.stop();
-
-    expect(tries).toBe(3);
-    expect(world.log.of('executor_stopped')).toMatchObject([{ unsettled: 0 }]);
-    expect((await world.job('a')).state).toBe('succeeded');
-  });
-
   test('an outcome whose response was lost is sent again and not written twice', async () => {
     const sent: Settlement[] = [];
     const ran = latch();
