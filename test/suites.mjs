@@ -93,7 +93,7 @@ const onPostgresql = [
 const withoutDatabase = [
   'test/adapter/notifications.test.ts',
   'test/control/control.test.ts',
-  'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run).test.ts',
+  'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries).test.ts',
   'test/steps/definition.test.ts',
 ];
 
@@ -241,6 +241,7 @@ export const isolated = [
   'test/executor/idle.',
   'test/executor/lease-survival.',
   'test/executor/stalled-run.',
+  'test/executor/stop-retries.',
   'test/mysql/bullmq-port.',
   'test/steps/attempts.',
   'test/steps/failures.',

@@ -296,6 +296,26 @@ forEachDriver(driver => {
     expect(tries).toBe(triesThen);
   });
 
+  test('a stop stores a rejected outcome even without a grace period', async () => {
+    const ran = latch();
+    let isBack = false;
+    await world.jobs.submit(work.create({}, { id: 'a' }));
+    const executor = world.executor(
+      [world.jobs.handler(work, async () => ran.open())],
+      { drainTimeout: 0, abortGrace: 0 },
+      { settle: call => (isBack ? call() : Promise.reject(new Error('no database'))) },
+    );
+    await executor.start();
+    await ran.opened;
+    await world.log.until('settle_failed');
+
+    isBack = true;
+    await executor.stop();
+
+    expect(world.log.of('executor_stopped')).toMatchObject([{ unsettled: 0 }]);
+    expect((await world.job('a')).state).toBe('succeeded');
+  });
+
   test('an outcome whose response was lost is sent again and not written twice', async () => {
     const sent: Settlement[] = [];
     const ran = latch();

@@ -2,7 +2,6 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { ExecutorStalledError } from '../../src/core/basics/errors.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
-import { turns } from './support/latch.ts';
 import { Log } from './support/log.ts';
 
 const work = defineJob<number>()({ name: 'work' });
@@ -77,25 +76,4 @@ test('a failed start leaves no timer', async () => {
 
   expect(await outcomeAfter(1000, 0)).toBe(down);
   expect(jest.getTimerCount()).toBe(0);
-});
-
-test('a stop retries rejected outcomes immediately, and once more at its deadline', async () => {
-  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
-  const pass = (ms: number) => jest.advanceTimersByTimeAsync(ms).then(() => turns(20));
-  const settle = jest.spyOn(jobs.store, 'settle').mockRejectedValueOnce(down).mockRejectedValueOnce(down);
-  await jobs.submit(work.create(0, { id: 'a' }));
-  const executor = jobs.executor({ handlers: [jobs.handler(work, () => {})], drainTimeout: 0, abortGrace: 50 });
-  await executor.start();
-  await pass(0);
-  expect(settle).toHaveBeenCalledTimes(1);
-
-  // The first backoff is 100 ms, so only the stop can cause these retries.
-  const stopped = executor.stop();
-  await pass(49);
-  expect(settle).toHaveBeenCalledTimes(2);
-  await pass(1);
-  expect(settle).toHaveBeenCalledTimes(3);
-
-  await stopped;
-  expect(await jobs.get('a')).toMatchObject({ state: 'succeeded' });
 });
