@@ -1,7 +1,7 @@
 export { Jobs, type JobHandler, type JobOf, type JobsOutbox } from './jobs.ts';
 export type { ExecutorOptions, JobsOptions } from './jobs-options.ts';
 
-export { defineJob, type DefinitionOptions } from './core/job/define-job.ts';
+export { defineJob, defineWorkflow, type DefinitionOptions } from './core/job/define-job.ts';
 export {
   type AnyDefinition,
   type JobDefinition,

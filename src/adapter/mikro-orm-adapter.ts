@@ -16,8 +16,8 @@ import { OwnConnections, preparedStatementsOf } from './connection/own-connectio
 import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
-import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './handlers/handler-environment.ts';
-import { MikroOrmTestBench } from './handlers/test-bench.ts';
+import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './environments/handler-environment.ts';
+import { MikroOrmTestBench } from './environments/test-bench.ts';
 import { withContext } from './handlers/lazy-forks.ts';
 import { createHintChannel, type Notifications } from './notifications/notifications.ts';
 import type { SqlDialect } from './sql/dialect.ts';

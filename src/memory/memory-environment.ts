@@ -1,6 +1,6 @@
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
-import type { StepEntities, StepEnvironment } from '../core/contracts/step-environment.ts';
+import type { StepAttempt, StepEnvironment, StepMode } from '../core/contracts/step-environment.ts';
 import type { MemoryStepStore } from './memory-step-store.ts';
 
 type Store = Pick<JobStore, 'settle'> & { readonly steps?: MemoryStepStore };
@@ -36,20 +36,21 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     return result;
   }
 
-  stepEntities(): StepEntities<undefined> {
+  stepMode(_: unknown, { checkpoints }: StepAttempt): StepMode<undefined> {
     return {
-      duringStep: (_, step) => step(),
-      changes: () => 'none',
-      flush: async () => null,
+      step: async ({ work }) => {
+        const step = await work();
+        if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+
+        return step;
+      },
       transaction: async ({ work, checkpoint }) => {
         const result = await work(undefined);
         await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);
 
         return result;
       },
-      beginCompleting: async () => {},
-      releaseConnections: async () => false,
-      end: () => false,
+      complete: (transactional, work) => transactional(() => work(undefined)),
     };
   }
 

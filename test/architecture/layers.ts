@@ -20,6 +20,8 @@ const ofBrokers = [
   'transports/broker.ts',
 ];
 
+const ofStepModes = ['core', 'adapter/transactions', 'adapter/patches', 'adapter/handlers'];
+
 /**
  * The layers, lowest first: each imports only from those above it in this list. A file belongs to the layer whose path
  * matches best, so an unlisted folder, such as a new one in `src/adapter`, has none.
@@ -80,9 +82,13 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core'],
   ),
+  folder('adapter/handlers', ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'], ['@mikro-orm/core']),
+  // The two step modes, neither of which imports the other.
+  folder('adapter/steps', ofStepModes, ['@mikro-orm/core']),
+  folder('adapter/steps/shared', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder(
-    'adapter/handlers',
-    ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection', 'adapter/store'],
+    'adapter/environments',
+    [...ofStepModes, 'adapter/sql', 'adapter/connection', 'adapter/store', 'adapter/steps/shared'],
     ['@mikro-orm/core'],
   ),
   file('adapter/mikro-orm-adapter.ts', ['core', 'control', 'adapter'], ['type @mikro-orm/core']),

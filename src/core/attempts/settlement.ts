@@ -13,6 +13,7 @@ import type { ResultSettlement } from '../contracts/store.ts';
 import type { FailureReason } from '../job/states.ts';
 import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
 import { retryDelayMs, type ResolvedRetryPolicy } from '../job/retry-policy.ts';
+import { isPermanentStepError } from '../job/steps.ts';
 
 /** How an attempt ended, as its executor saw it. */
 export type Outcome =
@@ -235,6 +236,8 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'PERMANENT':
       case 'STEP_FAILED':
         return { kind: 'permanent' };
+      case 'STEP':
+        return isPermanentStepError(error) ? { kind: 'permanent' } : null;
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };
       case 'RETRY_AFTER':

@@ -1,7 +1,8 @@
 import type { StageResult } from '../job/snapshot.ts';
+import type { Checkpoint, WithSteps } from '../job/steps.ts';
 import type { Submission } from '../job/submission.ts';
 import type { LazyEm } from './executor-environment.ts';
-import type { StoresSteps } from './step-store.ts';
+import type { StepStore, StoresSteps } from './step-store.ts';
 
 /** What the built-in environments add to `ExecutorEnvironment` for handlers with steps. */
 export interface StepEnvironment<Em> {
@@ -11,68 +12,104 @@ export interface StepEnvironment<Em> {
   readonly hasOneConnection?: boolean;
   /** In a test's transaction: protects the handler's writes so far, as the commit of a checkpoint would. */
   keepWrites?(): Promise<void>;
-  /**
-   * Call once per attempt, before anything reads `lazy.em`.
-   *
-   * @param logFields identify the attempt in warnings
-   */
-  stepEntities(lazy: LazyEm<Em>, logFields: object): StepEntities<Em>;
+  /** Call once per attempt, before anything reads `lazy.em`. */
+  stepMode(lazy: LazyEm<Em>, attempt: StepAttempt): StepMode<Em>;
   /** Whether calls on `given` use the EntityManager `transaction`, directly or through the current context. */
   resolvesTo(given: Em, transaction: Em): boolean;
 }
 
-/** Runs the steps of one attempt on the handler's EntityManager. */
-export interface StepEntities<Em> {
-  /**
-   * Runs a `job.step()`, including its checkpoint.
-   *
-   * @param onLateFlush called if the step throws, and a later flush writes the changes that it has left
-   */
-  duringStep<T>(name: string, step: () => Promise<T>, onLateFlush: () => void): Promise<T>;
-  changes(): StepChanges;
-  /** Commits the unflushed changes with `checkpoint`. @returns the error, if a later flush can still write them */
-  flush(
-    transaction: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>,
-  ): Promise<{ readonly error: unknown } | null>;
+/** Decides on which EntityManager the callbacks of one attempt run, and writes their changes with the checkpoints. */
+export interface StepMode<Em> {
+  /** Call before each step or wait, even one that is stored already. @throws StepError if it must not begin */
+  beforeCall?(name: string): void;
+  /** Call for a transactional step that an earlier attempt has committed. */
+  skipped?(name: string): void;
+  /** Runs a `job.step()`, and stores the checkpoint that its `work` returns. */
+  step(step: PlainStep): Promise<Checkpoint>;
   /** Like `ExecutorEnvironment.transactional`, with `checkpoint` in place of `settle`. */
   transaction<T>(transaction: StepTransaction<Em, T>): Promise<T>;
-  /** Call in the transaction of `job.transactional()`, before its callback. */
-  beginCompleting(transaction: Em): Promise<void>;
+  /** Runs `job.transactional()`. */
+  complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T>;
   /** Ends the streams and transactions of a suspended handler. @returns whether it rolled one back */
-  releaseConnections(): Promise<boolean>;
-  /**
-   * @returns whether an entity that has left the identity map has unflushed changes
-   * @throws PermanentError if a stored step or page has lost a change
-   */
-  end(): boolean;
+  releaseConnections?(): Promise<boolean>;
+  /** Call after the handler and its middleware. @throws a permanent error if a change to an entity is lost */
+  end?(): Promise<void>;
 }
 
-/**
- * The unflushed changes of a handler's entities:
- *
- * - `earlier`: all of them were made before the running steps began.
- * - `ready`: all of them were made by the running steps.
- * - `unready`: the steps' changes are mixed with earlier ones, or include an incomplete entity.
- * - `rolled_back`: they may be left over from a transaction or flush whose error the step has caught.
- * - `discarded`: a parallel transactional step has dropped them with its own.
- */
-export type StepChanges = 'none' | 'earlier' | 'ready' | 'unready' | 'rolled_back' | 'discarded';
+/** What a `StepMode` needs from the executor. */
+export interface StepAttempt {
+  readonly entities: WithSteps['entities'];
+  /** Identify the attempt in warnings. */
+  readonly logFields: object;
+  readonly checkpoints: CheckpointWriter;
+  /** Whether the attempt's outcome is decided, so that nothing more can be stored. */
+  isOver(): boolean;
+  /** Whether the attempt has failed, or is suspended at a place that the handler didn't choose. */
+  isInterrupted(): boolean;
+  /** @returns a signal that fires when the transaction must no longer commit */
+  beginTransaction(): AbortSignal;
+  restartTimeout(): void;
+  /** Makes the attempt fail even if the handler catches the error, and returns that error. */
+  fail(error: unknown): unknown;
+}
+
+export interface CheckpointWriter {
+  /** Writes a step outside a transaction. @returns false if the store refused it */
+  write(step: Checkpoint): Promise<boolean>;
+  /** Writes a step in its transaction. Call `progressed` after the commit. @returns false if the store refused it */
+  writeIn(steps: StepStore, step: Checkpoint): Promise<boolean>;
+  progressed(step: Checkpoint): void;
+  /** Returns the error that says why the store refused a step. Call it outside the step's transaction. */
+  refusalOf(step: Checkpoint): Promise<Error>;
+  /** Retries for as long as the attempt may run, because a step is repeated if its value isn't stored. */
+  persistently<T>(call: (steps: StepStore) => Promise<T>): Promise<T>;
+}
+
+/** Rolls back the transaction of a step that the store refused. The reason is read afterwards. */
+export class Refused extends Error {
+  readonly step: Checkpoint;
+
+  constructor(step: Checkpoint) {
+    super(`The step "${step.name}" could not be stored.`);
+    this.step = step;
+  }
+}
+
+/** The callback of a `job.step()` has returned, but the commit of its entity changes has failed with `cause`. */
+export class CommitFailed extends Error {}
+
+export interface PlainStep {
+  readonly name: string;
+  /** Whether it has the option `maxAttempts`. */
+  readonly hasOwnAttempts: boolean;
+  readonly work: () => Promise<Checkpoint>;
+}
 
 export interface StepTransaction<Em, T> {
   readonly name: string;
   /** Whether it is one of any number of pages, whose entities must not stay in memory. */
   readonly isPage: boolean;
-  /** Called if a page commits although it may have changed an outside entity. */
-  readonly onOutsideChange: () => void;
   /** Aborted when the transaction will not commit. */
   readonly signal: AbortSignal;
   readonly work: (em: Em) => Promise<T>;
   readonly checkpoint: (store: StoresSteps, result: T) => Promise<void>;
 }
 
+/** `job.transactional()` without the rules for steps. It calls `beforeSettle` in the transaction, after the flush. */
+export type Transactional = <T>(
+  work: (em: unknown) => Promise<T>,
+  beforeSettle?: (store: object) => Promise<void>,
+) => Promise<T>;
+
+/** Opens a transaction on `from`, and calls `checkpoint` after its flush. */
+export type Transact<Em> = <T>(
+  from: Em,
+  step: Pick<StepTransaction<Em, T>, 'work' | 'checkpoint' | 'signal'>,
+) => Promise<T>;
+
 /** `jobs.stage()` for an array. */
 export type Stage = (em: unknown, submissions: readonly Submission[]) => Promise<StageResult[]>;
 
 export function runsSteps(environment: object): environment is StepEnvironment<unknown> {
-  return 'stepEntities' in environment;
+  return 'stepMode' in environment;
 }

@@ -85,12 +85,36 @@ export function defineJob<P, R>(): <
 // This overload stays last, because `ReturnType<typeof defineJob>` reads the last one.
 export function defineJob<P>(): DefineWithoutSchema<P>;
 export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
+  return defineWith(stepFieldsOf, options);
+}
+
+/**
+ * Defines a durable workflow: a job whose steps each run in an EntityManager of their own, as HTTP requests do. Only
+ * return values pass from one step to the next, and writing an entity from outside a step fails the job. It has the
+ * forms, the options and the `withDefaults()` of `defineJob`:
+ * `defineWorkflow<{ orderId: string }>()({ name: 'order.fulfil', steps: ['charge', 'book'] })`.
+ *
+ * @throws InvalidOptionError for an invalid or unknown option
+ */
+export const defineWorkflow = Object.assign(defineIsolated, {
+  withDefaults: (defaults: object) => withDefaults(defineIsolated as Define, defaults),
+}) as typeof defineJob;
+
+function defineIsolated(options?: GivenOptions): unknown {
+  return defineWith(workflowFieldsOf, options);
+}
+
+function defineWith(fieldsOf: typeof stepFieldsOf, options?: GivenOptions & { readonly schema?: unknown }): unknown {
   if (options === undefined) {
-    return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined);
+    return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined, fieldsOf(later));
   }
 
   const { schema } = checkKnown(options, [...knownOptions, 'schema']);
-  return definitionOf(options, checkedSchema(schema));
+  return definitionOf(options, checkedSchema(schema), fieldsOf(options));
+}
+
+function workflowFieldsOf({ steps = [], ...options }: Parameters<typeof stepFieldsOf>[0]): WithSteps {
+  return { ...stepFieldsOf({ ...options, steps })!, entities: 'isolated' };
 }
 
 type DefineWithoutSchema<P> = {
@@ -134,8 +158,11 @@ const knownOptions: ReadonlyArray<keyof GivenOptions> = [
   'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals',
 ]; // prettier-ignore
 
-function definitionOf(options: GivenOptions, schema: StandardSchema | undefined): JobDefinition<unknown, unknown> {
-  const stepFields = stepFieldsOf(options);
+function definitionOf(
+  options: GivenOptions,
+  schema: StandardSchema | undefined,
+  stepFields: WithSteps | undefined,
+): JobDefinition<unknown, unknown> {
   const defaults = defaultsOf(options, stepFields);
   const { fields, keysOf } = limitsOf(options, schema);
   const make = (text: string, given?: SubmissionOptions & Identity, payload?: unknown): Submission => {

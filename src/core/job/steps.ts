@@ -97,6 +97,8 @@ export interface WithSteps<Step extends string = string, Signals extends SignalO
   /** The names of its steps, iterations, sleeps and batches. */
   readonly steps: readonly Step[];
   readonly signals: Signals;
+  /** `'isolated'` for `defineWorkflow()`. Absent if the steps share the handler's entities. */
+  readonly entities?: 'isolated' | 'legacy';
 }
 
 /** A listed name, or one with a suffix, such as `charge:42`. */
@@ -251,14 +253,31 @@ export function batchCountsOf(total: number, members: Iterable<readonly [JobStat
   return { total, succeeded: total - counts.failed - counts.cancelled - counts.pending, ...counts };
 }
 
-/** A handler has broken a rule for steps. The attempt fails and is retried, so a deployment can fix the handler. */
+/**
+ * A handler has broken a rule for steps. The attempt fails and is retried, so a deployment can fix the handler. If a retry
+ * would hide the mistake, as with an entity from outside a workflow's step, the job fails at once.
+ */
 export class StepError extends JobsError {
   readonly code = 'STEP';
   /** The name of the step. */
   readonly step: string;
 
-  constructor(step: string, message: string) {
-    super(message);
+  constructor(step: string, message: string, options?: ErrorOptions) {
+    super(message, options);
     this.step = step;
   }
+}
+
+const permanentErrors = new WeakSet<object>();
+
+/** A `StepError` that fails the job at once, whatever the handler does with it. */
+export function permanentStepError(step: string, message: string, options?: ErrorOptions): StepError {
+  const error = new StepError(step, message, options);
+  permanentErrors.add(error);
+
+  return error;
+}
+
+export function isPermanentStepError(error: unknown): error is StepError {
+  return permanentErrors.has(error as object);
 }

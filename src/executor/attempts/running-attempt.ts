@@ -143,7 +143,8 @@ export class RunningAttempt {
    *   of the job. A shutdown fires it only after the grace period, when the job is lost.
    */
   beginTransaction(): AbortSignal {
-    this.#transactionAbort = new AbortController();
+    // The transactions of parallel steps can overlap, so they share the signal until it fires.
+    if (this.#transactionAbort?.signal.aborted !== false) this.#transactionAbort = new AbortController();
     return this.#transactionAbort.signal;
   }
 

@@ -3,26 +3,20 @@ import type { StepMethods } from '../../core/attempts/step-methods.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import type { StepEntities } from '../../core/contracts/step-environment.ts';
-import type { ArmedSnooze, StoresSteps } from '../../core/contracts/step-store.ts';
+import type { StepAttempt, StepMode, Transactional } from '../../core/contracts/step-environment.ts';
+import type { ArmedSnooze } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { withFailedSteps } from '../../core/job/step-failures.ts';
 import type { Checkpoint, WithSteps } from '../../core/job/steps.ts';
-import { Checkpoints, Refused, RetryBudget } from './checkpoints.ts';
-import { PlainSteps } from './plain-steps.ts';
+import { Checkpoints, RetryBudget } from './checkpoints.ts';
 import { checkCalledName, isMismatch, StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
 import { StepRetries } from './step-retries.ts';
 import { noteSuspension, StepSequence, Suspension, type StepCall } from './step-sequence.ts';
-import { StepTransactions, type AttemptParts } from './step-transactions.ts';
+import { StepTransactions } from './step-transactions.ts';
 import { Waits } from './waits.ts';
 import { WorkSteps } from './work-steps.ts';
-
-type Transactional = <T>(
-  work: (em: unknown) => Promise<T>,
-  beforeSettle?: (store: object) => Promise<void>,
-) => Promise<T>;
 
 /** The steps of one attempt: provides the handler's step methods, and their part in the attempt's outcome. */
 export class AttemptSteps {
@@ -33,8 +27,7 @@ export class AttemptSteps {
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
   readonly #checkpoints: Checkpoints;
-  #plainSteps: PlainSteps | undefined;
-  #entities: StepEntities<unknown> | undefined;
+  #mode: StepMode<unknown> | undefined;
   #retries: StepRetries | undefined;
 
   constructor(run: SteppedAttempt, definition: AnyDefinition & WithSteps, parts: StepParts) {
@@ -84,11 +77,11 @@ export class AttemptSteps {
       return value;
     } catch (error) {
       await this.#retries?.reopenUnhandled(error);
-      throw error;
+      throw this.#sequence.permanentError ?? error;
     } finally {
       if (this.isSuspended) await this.#releaseConnections();
       // After the middleware, which may flush.
-      await this.#plainSteps?.end();
+      await this.#mode?.end?.();
     }
   }
 
@@ -127,13 +120,11 @@ export class AttemptSteps {
     transactional: Transactional,
   ): StepMethods<unknown> & { transactional: Transactional } {
     const own = { sequence: this.#sequence, history: this.#history, checkpoints: this.#checkpoints };
-    const entities = this.#parts.environment.stepEntities(lazy, attemptFields(this.#run.attempt));
-    const shared = { ...this.#parts, ...own, run: this.#run, lazy, entities };
-    const parts = { ...shared, plainSteps: (this.#plainSteps = new PlainSteps(shared)) };
+    const mode = (this.#mode = this.#parts.environment.stepMode(lazy, this.#stepAttempt()));
+    const parts = { ...this.#parts, ...own, run: this.#run, lazy, mode };
     const transactions = new StepTransactions(parts);
     const policy = this.#run.attempt.retryPolicy ?? this.#definition.retryPolicy;
     this.#retries = new StepRetries(parts, policy);
-    this.#entities = entities;
     const steps = new WorkSteps(parts, transactions, this.#retries);
     const waits = new Waits(parts, policy !== false);
     const call = (method: string, is: StepCall['is'], name: string, step: () => Promise<Checkpoint | Suspension>) => {
@@ -150,29 +141,33 @@ export class AttemptSteps {
       waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
       stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
       waitForBatch: (name, options) => call('waitForBatch', 'wait', name, () => waits.forBatch(name, options)),
-      transactional: work => this.#complete(parts, transactional, work),
+      transactional: work => this.#complete(transactional, work),
     };
   }
 
-  #complete<T>(
-    { entities, plainSteps }: AttemptParts,
-    transactional: Transactional,
-    work: (em: unknown) => Promise<T>,
-  ): Promise<T> {
+  #stepAttempt(): StepAttempt {
+    const [run, sequence] = [this.#run, this.#sequence];
+
+    return {
+      entities: this.#definition.entities,
+      logFields: attemptFields(run.attempt),
+      checkpoints: this.#checkpoints,
+      isOver: () => run.isOver,
+      isInterrupted: () => sequence.hasFailed || sequence.suspension?.reason === 'interruption',
+      beginTransaction: () => run.beginTransaction(),
+      restartTimeout: () => run.stepped(this.#parts.clock.now()),
+      fail: error => sequence.fail(error),
+    };
+  }
+
+  #complete<T>(transactional: Transactional, work: (em: unknown) => Promise<T>): Promise<T> {
     const checkedWork = async (em: unknown) => {
-      await entities.beginCompleting(em);
       const value = await work(em);
       this.#sequence.throwIfFailed();
       return value;
     };
 
-    return this.#sequence.complete(() =>
-      plainSteps.aroundTransaction({ flushesHandler: true }, storeDeferred => {
-        // The outcome's own write finds out why the store refuses a step.
-        const beforeSettle = (store: object) => storeDeferred(store as StoresSteps).catch(ignoreRefusal);
-        return transactional(checkedWork, beforeSettle);
-      }),
-    );
+    return this.#sequence.complete(() => this.#mode!.complete(transactional, checkedWork));
   }
 
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
@@ -183,6 +178,7 @@ export class AttemptSteps {
         checkCalledName(call.name);
         // A transaction may hold the only connection, and a step needs one of its own.
         this.#parts.environment.refuseTransaction(lazy.em, `job.${call.method}()`, 'Call it outside the transaction.');
+        this.#mode!.beforeCall?.(call.name);
         const step = await run();
         if (step instanceof Suspension) {
           return step;
@@ -216,7 +212,7 @@ export class AttemptSteps {
   }
 
   async #releaseConnections(): Promise<void> {
-    if (await this.#entities!.releaseConnections()) {
+    if (await this.#mode!.releaseConnections?.()) {
       this.#parts.logger.warn(
         { event: 'open_transaction', ...attemptFields(this.#run.attempt) },
         'a job was suspended in a transaction that its handler had begun, so the transaction is rolled back; ' +
@@ -229,8 +225,4 @@ export class AttemptSteps {
 /** The name of a failed call may be the reason for its failure. */
 function withShownName({ name, ...call }: StepCall): StepCall {
   return { ...call, name: typeof name === 'string' ? name.slice(0, 128) : typeof name };
-}
-
-function ignoreRefusal(error: unknown): void {
-  if (!(error instanceof Refused)) throw error;
 }

@@ -1,6 +1,7 @@
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
+import type { CheckpointWriter } from '../../core/contracts/step-environment.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
@@ -11,18 +12,8 @@ import type { StepParts, SteppedAttempt } from './step-parts.ts';
 
 type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'events' | 'logger'>;
 
-/** Rolls back the transaction of a step that the store refused. The reason is read afterwards. */
-export class Refused extends Error {
-  readonly step: Checkpoint;
-
-  constructor(step: Checkpoint) {
-    super(`The step "${step.name}" could not be stored.`);
-    this.step = step;
-  }
-}
-
 /** Reads and writes the steps of one attempt, and counts its progress. */
-export class Checkpoints {
+export class Checkpoints implements CheckpointWriter {
   readonly #run: SteppedAttempt;
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
@@ -46,7 +37,6 @@ export class Checkpoints {
     return step;
   }
 
-  /** Writes a step outside a transaction. @returns false if the store refused it */
   async write(step: Checkpoint, from: Checkpoint['state'] = 'open'): Promise<boolean> {
     this.#history.reserve(step);
     const answer = await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from));
@@ -88,7 +78,6 @@ export class Checkpoints {
     return current;
   }
 
-  /** Writes a step in its transaction. Call `progressed` after the commit. @returns false if the store refused it */
   async writeIn(steps: StepStore, step: Checkpoint): Promise<boolean> {
     this.#history.reserve(step);
     const isWritten = (await steps.checkpoint(this.#run.ref, step, 'open')) !== false;
@@ -110,7 +99,6 @@ export class Checkpoints {
     }
   }
 
-  /** Returns the error that says why the store refused a step. Call it outside the step's transaction. */
   async refusalOf({ name, kind }: Checkpoint): Promise<Error> {
     const [status] = await this.persistently(() => this.#parts.store.status([this.#run.ref]));
     if (status === 'cancel_requested') {
@@ -126,7 +114,6 @@ export class Checkpoints {
       : new StepError(name, `The stored step "${name}" changed during this attempt. The next attempt reads it again.`);
   }
 
-  /** Retries for as long as the attempt may run, because a step is repeated if its value isn't stored. */
   async persistently<T>(call: (steps: StepStore) => Promise<T>): Promise<T> {
     const { store, environment, logger } = this.#parts;
     if (environment.isInTransaction) {

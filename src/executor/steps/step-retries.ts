@@ -9,7 +9,7 @@ import { attemptFields } from '../../core/events/events.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { failureOf, stepFailedError, type StepFailure } from '../../core/job/step-failures.ts';
-import type { Checkpoint, StoredStep } from '../../core/job/steps.ts';
+import { listedName, permanentStepError, type Checkpoint, type StoredStep } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
 import type { FinalFailure } from './held-failures.ts';
 import { Suspension } from './step-sequence.ts';
@@ -63,7 +63,13 @@ export class StepRetries {
     const asked = classify(error, clock.now());
     const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
     const isAborted = run.signal.aborted || sequence.hasFailed || environment.hasOpenTransaction?.(lazy.em);
-    if (isAborted || isOfAttempt || asked.kind === 'snoozed' || asked.kind === 'result_invalid') {
+    if (
+      sequence.permanentError ||
+      isAborted ||
+      isOfAttempt ||
+      asked.kind === 'snoozed' ||
+      asked.kind === 'result_invalid'
+    ) {
       throw error;
     }
 
@@ -95,6 +101,30 @@ export class StepRetries {
         : 'a step has failed, and will be retried',
     );
     return sequence.suspend(new Suspension(deadline ?? run.attempt.scheduledFor, 'interruption'));
+  }
+
+  /**
+   * Counts a failed commit as one of the step's attempts. After the last, the job fails: the callback has had its
+   * effect, so it must neither run again nor be compensated for as a failure.
+   */
+  async commitFailed(name: string, policy: StepPolicy | null, error: unknown): Promise<Suspension> {
+    if (policy === null) throw error;
+
+    // The commit may have succeeded, and only its response was lost. The retry then skips the step.
+    const stored = await this.#parts.checkpoints.read(name);
+    if (stored?.state === 'done') throw error;
+
+    const used = (stored === undefined ? 0 : failureOf(stored).used) + 1;
+    if (used < policy.maxAttempts && classify(error, this.#parts.clock.now()).kind === 'transient') {
+      return this.failed(name, stored, policy, error);
+    }
+
+    throw permanentStepError(
+      name,
+      `The step "${listedName(name)}" ran, but its entity changes could not be committed, and it has no attempts left. ` +
+        'Retrying the job runs it again. To retry only the write, move it into a `job.transactionalStep()`.',
+      { cause: error },
+    );
   }
 
   /** @param step was stored by an earlier attempt, because each failure suspends the job */

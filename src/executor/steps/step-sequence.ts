@@ -2,7 +2,7 @@ import { AmbientTransactionError, AttemptSettledError } from '../../core/basics/
 import { ResultInvalidError, SnoozeError } from '../../core/basics/handler-errors.ts';
 import { dateOf, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { shortened, storable } from '../../core/basics/text.ts';
-import { StepError } from '../../core/job/steps.ts';
+import { isPermanentStepError, StepError } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { FailedStep } from '../../core/job/step-failures.ts';
@@ -100,6 +100,11 @@ export class StepSequence {
     return this.#failure !== null;
   }
 
+  /** A mistake that a retry would hide. It takes precedence over the errors of other steps, the handler and middleware. */
+  get permanentError(): StepError | undefined {
+    return isPermanentStepError(this.#failure?.error) ? this.#failure.error : undefined;
+  }
+
   /** Runs the handler until it ends or is suspended, and then waits for the steps in flight. */
   async around<T>(handler: () => T | Promise<T>): Promise<T> {
     let value: T | undefined;
@@ -110,7 +115,7 @@ export class StepSequence {
       });
     } catch (error) {
       // The handler may translate a step's error, unless a retry would repeat a step whose value can't be stored.
-      if (!(this.#failure?.error instanceof ResultInvalidError)) {
+      if (!(this.#failure?.error instanceof ResultInvalidError) && this.permanentError === undefined) {
         this.#failure = { error };
       }
     }
@@ -137,6 +142,7 @@ export class StepSequence {
 
   /** Makes the attempt fail even if the handler catches the error, and returns that error. */
   fail(error: unknown): unknown {
+    if (isPermanentStepError(error) && this.permanentError === undefined) this.#failure = { error };
     this.#failure ??= { error };
     return error;
   }

@@ -1,11 +1,9 @@
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import type { StepEntities } from '../../core/contracts/step-environment.ts';
+import { Refused, type StepMode } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
-import { attemptFields } from '../../core/events/events.ts';
 import type { Checkpoint } from '../../core/job/steps.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import { Refused, type Checkpoints } from './checkpoints.ts';
-import type { PlainSteps } from './plain-steps.ts';
+import type { Checkpoints } from './checkpoints.ts';
 import { outsideStepError, StagedMembers } from './staged-members.ts';
 import { checkCalledName, type StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
@@ -18,14 +16,12 @@ export interface AttemptParts extends StepParts {
   readonly sequence: StepSequence;
   readonly history: StepHistory;
   readonly checkpoints: Checkpoints;
-  readonly entities: StepEntities<unknown>;
-  readonly plainSteps: PlainSteps;
+  readonly mode: StepMode<unknown>;
 }
 
 /** Commits the writes of a step or page together with its checkpoint. */
 export class StepTransactions {
   readonly #parts: AttemptParts;
-  #hasWarned = false;
   #lastTurn: Promise<unknown> = Promise.resolve();
   #open: { readonly call: StepCall | undefined; readonly members: StagedMembers; idBytes: number } | null = null;
 
@@ -58,33 +54,28 @@ export class StepTransactions {
     { name, kind }: Pick<Checkpoint, 'name' | 'kind'>,
     work: (em: unknown) => Promise<Checkpoint>,
   ): Promise<Checkpoint | Suspension> {
-    const { run, entities, plainSteps, sequence, history, checkpoints } = this.#parts;
-    const isPage = kind === 'cursor';
-    let signal: AbortSignal | undefined;
+    const { run, mode, sequence, history, checkpoints } = this.#parts;
+    const signal = run.beginTransaction();
     let batches: readonly Checkpoint[] = [];
 
     try {
-      const { step } = await plainSteps.aroundTransaction({ flushesHandler: !isPage }, storeDeferred =>
-        entities.transaction({
-          name,
-          isPage,
-          onOutsideChange: () => this.#warnOfOutsideChange(name),
-          signal: (signal = run.beginTransaction()),
-          work: em => this.#work(em, work),
-          checkpoint: async (store, { step, members }) => {
-            signal!.throwIfAborted();
-            await storeDeferred(store);
-            batches = await this.#write(store, step, members);
-          },
-        }),
-      );
+      const { step } = await mode.transaction({
+        name,
+        isPage: kind === 'cursor',
+        signal,
+        work: em => this.#work(em, work),
+        checkpoint: async (store, { step, members }) => {
+          signal.throwIfAborted();
+          batches = await this.#write(store, step, members);
+        },
+      });
       batches.forEach(batch => history.record(batch));
       checkpoints.progressed(step);
 
       return step;
     } catch (error) {
       // After an abort, the error of the cancelled statement is only a symptom.
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
       return sequence.suspendIfCutShort(error instanceof Refused ? await checkpoints.refusalOf(error.step) : error);
     }
   }
@@ -106,17 +97,6 @@ export class StepTransactions {
     open?.members.track(result);
 
     return result;
-  }
-
-  #warnOfOutsideChange(name: string): void {
-    if (!this.#hasWarned) {
-      this.#hasWarned = true;
-      this.#parts.logger.warn(
-        { event: 'unflushed_work', ...attemptFields(this.#parts.run.attempt), steps: [name] },
-        'a page changed an entity that was loaded outside it, and committed without that change, which a retry would ' +
-          'lose; load the entities that a page changes in its callback',
-      );
-    }
   }
 
   async #work(em: unknown, work: (em: unknown) => Promise<Checkpoint>) {

@@ -3,6 +3,7 @@ import { storedValue } from '../../core/attempts/once-options.ts';
 import type { StepOptions } from '../../core/attempts/step-methods.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
 import { PermanentError, ResultInvalidError } from '../../core/basics/handler-errors.ts';
+import { CommitFailed } from '../../core/contracts/step-environment.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { jsonText, jsonTextWithoutEntities, refuseLost } from '../../core/job/payload.ts';
 import { listedName, maxStepValueBytes, StepError, type Checkpoint } from '../../core/job/steps.ts';
@@ -19,7 +20,6 @@ export class WorkSteps {
   readonly #transactions: StepTransactions;
   readonly #retries: StepRetries;
   readonly #withLostValues = new Set<string>();
-  readonly #replayed = new Set<string>();
 
   constructor(parts: AttemptParts, transactions: StepTransactions, retries: StepRetries) {
     this.#parts = parts;
@@ -28,7 +28,7 @@ export class WorkSteps {
   }
 
   async step(name: string, work: () => unknown, options?: StepOptions): Promise<Checkpoint | Suspension> {
-    const { history, sequence, plainSteps } = this.#parts;
+    const { history, sequence, mode } = this.#parts;
     checkCallback('work', work);
     const policy = this.#retries.policyOf(options);
     const stored = history.begin(name, 'step');
@@ -46,11 +46,13 @@ export class WorkSteps {
       sequence.throwIfCutShort();
       return step;
     };
-    const run = () => plainSteps.run(name, checkedWork).catch((error: unknown) => sequence.suspendIfCutShort(error));
+    const plain = { name, hasOwnAttempts: policy !== null, work: checkedWork };
+    const run = () => mode.step(plain).catch((error: unknown) => sequence.suspendIfCutShort(error));
 
     try {
       return (await sequence.beforeWork()) ?? (await this.#traced(name, run));
     } catch (error) {
+      if (error instanceof CommitFailed) return this.#retries.commitFailed(name, policy, error.cause);
       if (policy === null || !isWorking) throw error;
       return this.#retries.failed(name, stored, policy, error);
     }
@@ -65,7 +67,7 @@ export class WorkSteps {
     const policy = this.#retries.policyOf(options);
     const stored = this.#parts.history.begin(name, 'step');
     if (stored?.state === 'done') {
-      if (!stored.isFailure) this.#warnOfRepeatedChanges(name);
+      if (!stored.isFailure) this.#parts.mode.skipped?.(name);
       return stored;
     }
 
@@ -143,23 +145,6 @@ export class WorkSteps {
     }
 
     return step;
-  }
-
-  /** When the step ran, it also flushed what the handler had changed before it. Now the handler has done so again. */
-  #warnOfRepeatedChanges(name: string): void {
-    const { entities, logger, run } = this.#parts;
-    if (this.#replayed.has(listedName(name))) {
-      return;
-    }
-
-    this.#replayed.add(listedName(name));
-    if (entities.changes() === 'earlier') {
-      logger.warn(
-        { event: 'repeated_changes', ...attemptFields(run.attempt), step: name },
-        'a handler changed entities outside its steps, before a transactional step that an earlier attempt committed; ' +
-          'the next flush may write those changes a second time, so move them into a step',
-      );
-    }
   }
 
   /** Its writes would be rolled back although the step is stored, and on SQLite the checkpoint would wait forever. */

@@ -3,7 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
+import type { StepAttempt, StepEnvironment, StepMode, Transact } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
@@ -20,11 +20,11 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/open-transaction.ts';
-import { HandlerForks, isInHandlerOf } from './lazy-forks.ts';
-import { hasUnflushed } from './pending-changes.ts';
-import { warnIfFlushedLater } from './rolled-back-changes.ts';
-import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { MikroOrmStepEntities } from './step-entities.ts';
+import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
+import { hasUnflushed } from '../handlers/pending-changes.ts';
+import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
+import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { SharedSteps } from '../steps/shared/shared-steps.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
 
@@ -135,12 +135,12 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     });
   }
 
-  stepEntities(lazy: LazyEm<Em>, logFields: object): StepEntities<Em> {
+  stepMode(lazy: LazyEm<Em>, attempt: StepAttempt): StepMode<Em> {
     (lazy as HandlerForks<Em>).hasOwnEvents = true;
+    const transact: Transact<Em> = (from, step) => this.#transaction(from, step.work, step.checkpoint, step.signal);
+    const parts = { em: lazy.em, attempt, transact, hasOneConnection: this.hasOneConnection, logger: this.#logger };
 
-    return new MikroOrmStepEntities(lazy.em, this.#logger, logFields, (from, { work, checkpoint, signal }) => {
-      return this.#transaction(from, work, checkpoint, signal);
-    });
+    return new SharedSteps(parts);
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

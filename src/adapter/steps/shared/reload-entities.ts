@@ -1,7 +1,7 @@
 import { helper, ReferenceKind, type Collection, type EntityManager } from '@mikro-orm/core';
-import { slicesOf } from '../../core/basics/slices.ts';
-import { isStored, rowKeyOf, snapshotOf, type Values } from '../transactions/entity-graph.ts';
-import { changedIn, differences, removedIn } from './pending-changes.ts';
+import { slicesOf } from '../../../core/basics/slices.ts';
+import { isStored, rowKeyOf, snapshotOf, type Values } from '../../transactions/entity-graph.ts';
+import { changedIn, differences, removedIn } from '../../handlers/pending-changes.ts';
 
 const rowsPerQuery = 500;
 

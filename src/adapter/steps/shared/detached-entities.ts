@@ -1,6 +1,6 @@
 import { ChangeSetType, helper, ReferenceKind, Utils, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
-import { StepError } from '../../core/job/steps.ts';
-import { copyColumns, forgetItems } from '../patches/entity-state.ts';
+import { StepError } from '../../../core/job/steps.ts';
+import { copyColumns, forgetItems } from '../../patches/entity-state.ts';
 import {
   collectionsOf,
   deletedBy,
@@ -10,8 +10,8 @@ import {
   snapshotOf,
   targetsOf,
   type Values,
-} from '../transactions/entity-graph.ts';
-import { changedColumns, differences, isChanged } from './pending-changes.ts';
+} from '../../transactions/entity-graph.ts';
+import { changedColumns, differences, isChanged } from '../../handlers/pending-changes.ts';
 
 /** The entities that one step or page has loaded or created. */
 interface Batch {

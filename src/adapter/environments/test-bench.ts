@@ -5,7 +5,7 @@ import type { SettableClock } from '../../core/basics/clock.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { Stage, StepEntities, StepEnvironment } from '../../core/contracts/step-environment.ts';
+import type { Stage, StepAttempt, StepEnvironment, StepMode, Transact } from '../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { StoreHint } from '../../core/contracts/claims.ts';
 import type { StagedText, TestBench, TestStores } from '../../core/contracts/test-bench.ts';
@@ -26,11 +26,11 @@ import {
   hasOpenTransaction,
   stagingTransaction,
 } from '../transactions/open-transaction.ts';
-import { hasUnflushed } from './pending-changes.ts';
-import { warnIfFlushedLater } from './rolled-back-changes.ts';
-import { cancelOptions, settledTransaction } from './settled-transaction.ts';
-import { MikroOrmStepEntities } from './step-entities.ts';
-import { withContext } from './lazy-forks.ts';
+import { hasUnflushed } from '../handlers/pending-changes.ts';
+import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
+import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { SharedSteps } from '../steps/shared/shared-steps.ts';
+import { withContext } from '../handlers/lazy-forks.ts';
 
 interface TestBenchDeps {
   /** The ORM's global EntityManager. */
@@ -207,11 +207,11 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     return result;
   }
 
-  stepEntities({ em }: LazyEm<Em>, logFields: object): StepEntities<Em> {
+  stepMode({ em }: LazyEm<Em>, attempt: StepAttempt): StepMode<Em> {
     // In an executor, `job.em` resolves to the step's transaction. MikroORM has no such option for a savepoint's fork.
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
 
-    return new MikroOrmStepEntities(em, this.#logger, logFields, async (from, { work, checkpoint, signal }) => {
+    const transact: Transact<Em> = async (from, { work, checkpoint, signal }) => {
       const result = await settledTransaction(
         from,
         cancelOptions(signal, em),
@@ -222,7 +222,10 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
       await this.#keep(em);
 
       return result;
-    });
+    };
+    const parts = { em, attempt, transact, hasOneConnection: true, logger: this.#logger };
+
+    return new SharedSteps(parts);
   }
 
   keepWrites(): Promise<void> {

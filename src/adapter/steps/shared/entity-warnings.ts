@@ -1,11 +1,9 @@
 import { helper, type Collection, type EntityManager, type EntityProperty } from '@mikro-orm/core';
-import type { Logger } from '../../core/basics/logger.ts';
-import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
-import { watchSavepoint } from '../patches/savepoints.ts';
-import { deletedBy, isNew } from '../transactions/entity-graph.ts';
-import { isRolledBack, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
+import type { Logger } from '../../../core/basics/logger.ts';
+import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
+import { collectionFields, droppedChangeWarnings, HookEntities } from '../dropped-changes.ts';
 import type { DetachedEntities } from './detached-entities.ts';
-import { addedDuringFlush, changedIn, collectionAtRisk, isRemoved, removedIn } from './pending-changes.ts';
+import { changedIn, collectionAtRisk, removedIn } from '../../handlers/pending-changes.ts';
 
 const warnings = {
   otherContext: {
@@ -26,40 +24,22 @@ const warnings = {
       "a step left a collection of the handler's entities with other items than the database has, so later steps get " +
       'those items, but the stored ones after a retry; load the entity inside the step, or filter with `matching()`',
   },
-  droppedChanges: {
-    event: 'unflushed_work',
-    message:
-      'a many-to-many relation was loaded while one of its collections had unflushed changes, which MikroORM can ' +
-      'drop; load its collections before you change one, or flush before the load',
-  },
-  droppedEntity: {
-    event: 'unflushed_work',
-    message:
-      'an entity that was persisted or added to a collection during a flush, as by an `afterCreate` hook, was not ' +
-      'written; persist it in `beforeFlush`, or write it with `em.insert(entity)`',
-  },
+  ...droppedChangeWarnings,
 } as const;
 
 type Kind = keyof typeof warnings;
-
-/** A new entity that a flush has left unwritten. */
-interface LeftOver {
-  readonly transaction: DriverTransaction | undefined;
-  /** Set if the entity wasn't persisted, but only added to this collection. */
-  readonly collection: Collection<object> | undefined;
-}
 
 /**
  * Reports where a handler's rows can depend on whether its attempt was resumed. These handlers may well work, so an
  * error would break them. Each kind is logged once per attempt.
  */
 export class EntityWarnings {
+  readonly hookEntities = new HookEntities();
   readonly #em: EntityManager;
   readonly #logger: Logger;
   readonly #logFields: object;
   readonly #detached: DetachedEntities;
   readonly #logged = new Set<Kind>();
-  readonly #leftOver = new Map<object, LeftOver>();
   #isIgnoringLoads = false;
 
   constructor(em: EntityManager, logger: Logger, logFields: object, detached: DetachedEntities) {
@@ -83,7 +63,7 @@ export class EntityWarnings {
       const pendingRoots = new Set<object>(pending.map(entity => helper(entity).__meta.root));
       const collection = collections.find(each => !each.isDirty() && !pendingRoots.has(each.property.targetMeta!.root));
 
-      return collection !== undefined && { step, ...fieldsOf(collection) };
+      return collection !== undefined && { step, ...collectionFields(collection) };
     });
   }
 
@@ -104,52 +84,17 @@ export class EntityWarnings {
     }
   }
 
-  /**
-   * Call from `afterFlush`. MikroORM 6.6 to 7.2 drop an entity that a hook has persisted if it has no primary key yet, or
-   * if its nested transaction ends. Which flush runs the hook depends on auto-flushes, and so on what is loaded.
-   */
-  flushed(em: EntityManager): void {
-    const unitOfWork = em.getUnitOfWork(false);
-    const transaction = em.getTransactionContext<DriverTransaction>();
-    const deleted = new Set(deletedBy(unitOfWork));
-    if (this.#leftOver.size > 0) unitOfWork.getChangeSets().forEach(({ entity }) => this.#leftOver.delete(entity));
-
-    const persisted = unitOfWork.getPersistStack();
-    const added = addedDuringFlush(em, [...deleted]);
-    for (const entity of [...persisted, ...added.keys()]) {
-      if (!isNew(entity) || deleted.has(entity) || isRemoved(em, entity)) continue;
-
-      this.#leftOver.set(entity, { transaction, collection: persisted.has(entity) ? undefined : added.get(entity) });
-      if (transaction !== undefined) watchSavepoint(transaction);
-    }
-  }
-
-  rolledBack(root: object): void {
-    for (const [entity, { transaction }] of this.#leftOver) {
-      if (transaction !== undefined && rootOf(transaction) === root) this.#leftOver.delete(entity);
-    }
-  }
-
   /** Call when no step is running, to report what the flushes since the last call have dropped. */
   checkFlushes(step: string | undefined): void {
-    const unwritten = [...this.#leftOver].filter(
-      ([entity, { transaction, collection }]) =>
-        isNew(entity) && !(transaction && isRolledBack(transaction)) && (collection?.contains(entity, false) ?? true),
-    );
-    this.#leftOver.clear();
-    this.#warnOnce('droppedEntity', () => {
-      const pending = new Set(unwritten.length === 0 ? [] : changedIn(this.#em));
-      const [dropped] = unwritten.find(([entity]) => !pending.has(entity)) ?? [];
-
-      return dropped !== undefined && { step, entity: helper(dropped).__meta.className };
-    });
+    const dropped = this.hookEntities.takeDropped(this.#em);
+    this.#warnOnce('droppedEntity', () => dropped !== undefined && { step, entity: helper(dropped).__meta.className });
   }
 
   /** Whether the load drops a change depends on what is loaded already. */
   #loading(relation: EntityProperty): void {
     this.#warnOnce('droppedChanges', () => {
       const collection = this.#isIgnoringLoads ? undefined : collectionAtRisk(this.#em.getContext(false), relation);
-      return collection !== undefined && fieldsOf(collection);
+      return collection !== undefined && collectionFields(collection);
     });
   }
 
@@ -161,8 +106,4 @@ export class EntityWarnings {
       this.#logger.warn({ event: warnings[kind].event, ...this.#logFields, ...fields }, warnings[kind].message);
     }
   }
-}
-
-function fieldsOf({ owner, property }: Collection<object>): object {
-  return { entity: helper(owner).__meta.className, collection: property.name };
 }

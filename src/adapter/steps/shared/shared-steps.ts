@@ -1,24 +1,29 @@
-import type { StepEntities } from '../../core/contracts/step-environment.ts';
-import type { StoresSteps } from '../../core/contracts/step-store.ts';
-import { attemptFields } from '../../core/events/events.ts';
-import type { Checkpoint } from '../../core/job/steps.ts';
-import { Refused, type Checkpoints } from './checkpoints.ts';
-import type { SteppedAttempt, StepParts } from './step-parts.ts';
-import type { StepSequence } from './step-sequence.ts';
-
-interface PlainStepParts extends Pick<StepParts, 'clock' | 'logger' | 'environment'> {
-  readonly run: SteppedAttempt;
-  readonly sequence: StepSequence;
-  readonly checkpoints: Checkpoints;
-  readonly entities: StepEntities<unknown>;
-}
+import type { EntityManager } from '@mikro-orm/core';
+import {
+  Refused,
+  type PlainStep,
+  type StepMode,
+  type StepTransaction,
+  type Transactional,
+} from '../../../core/contracts/step-environment.ts';
+import type { StoresSteps } from '../../../core/contracts/step-store.ts';
+import { listedName, type Checkpoint } from '../../../core/job/steps.ts';
+import type { ModeParts } from '../mode-parts.ts';
+import { StepEntities } from './step-entities.ts';
 
 /**
- * Stores each `job.step()` no earlier than the entity changes that it has made, because a retry skips a stored step.
+ * The mode of `defineJob({ steps })`, in which all steps share the handler's EntityManager. Released programs depend on
+ * each of its rules, so it is frozen.
+ *
+ * It stores each `job.step()` no earlier than the entity changes that it has made, because a retry skips a stored step.
  * If they can't be flushed yet, the handler continues, and the checkpoint is deferred until a flush writes them.
  */
-export class PlainSteps {
-  readonly #parts: PlainStepParts;
+export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
+  readonly #parts: ModeParts<Em>;
+  readonly #entities: StepEntities<Em>;
+  /** The listed names of the transactional steps that this attempt has skipped. */
+  readonly #skipped = new Set<string>();
+  #hasWarnedOfPage = false;
   #deferred: Checkpoint[] = [];
   /** The callbacks and transactions in progress, which a flush would catch halfway. */
   #working = 0;
@@ -29,11 +34,28 @@ export class PlainSteps {
   /** No step may begin meanwhile: MikroORM loses a change that is made during the entity's update. */
   #flushing: Promise<unknown> | null = null;
 
-  constructor(parts: PlainStepParts) {
+  constructor(parts: ModeParts<Em>) {
     this.#parts = parts;
+    this.#entities = new StepEntities(parts.em, parts.logger, parts.attempt.logFields, parts.transact);
   }
 
-  async run(name: string, work: () => Promise<Checkpoint>): Promise<Checkpoint> {
+  /** When the step ran, it also flushed what the handler had changed before it. Now the handler has done so again. */
+  skipped(name: string): void {
+    if (this.#skipped.has(listedName(name))) {
+      return;
+    }
+
+    this.#skipped.add(listedName(name));
+    if (this.#entities.changes() === 'earlier') {
+      this.#parts.logger.warn(
+        { event: 'repeated_changes', ...this.#parts.attempt.logFields, step: name },
+        'a handler changed entities outside its steps, before a transactional step that an earlier attempt committed; ' +
+          'the next flush may write those changes a second time, so move them into a step',
+      );
+    }
+  }
+
+  async step({ name, work }: PlainStep): Promise<Checkpoint> {
     if (this.#deferred.length > 0) await this.#storeFlushed();
     while (this.#flushing !== null) await this.#flushing;
 
@@ -47,7 +69,7 @@ export class PlainSteps {
     };
 
     try {
-      return await this.#parts.entities.duringStep(name, runAndStore, () => this.#warnOfLateFlush(name));
+      return await this.#entities.duringStep(name, runAndStore, () => this.#warnOfLateFlush(name));
     } finally {
       if (step === undefined) {
         this.#working--;
@@ -56,8 +78,36 @@ export class PlainSteps {
     }
   }
 
+  transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
+    return this.#aroundTransaction({ flushesHandler: !step.isPage }, storeDeferred =>
+      this.#entities.transaction({
+        ...step,
+        onOutsideChange: () => this.#warnOfOutsideChange(step.name),
+        checkpoint: async (store, result) => {
+          step.signal.throwIfAborted();
+          await storeDeferred(store);
+          await step.checkpoint(store, result);
+        },
+      }),
+    );
+  }
+
+  complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T> {
+    return this.#aroundTransaction({ flushesHandler: true }, storeDeferred =>
+      transactional(
+        em => this.#entities.beginCompleting(em as Em).then(() => work(em as Em)),
+        // The outcome's own write finds out why the store refuses a step.
+        store => storeDeferred(store as StoresSteps).catch(ignoreRefusal),
+      ),
+    );
+  }
+
+  releaseConnections(): Promise<boolean> {
+    return this.#entities.releaseConnections();
+  }
+
   /** @param transaction calls `storeDeferred` after its flush */
-  async aroundTransaction<T>(
+  async #aroundTransaction<T>(
     { flushesHandler }: { readonly flushesHandler: boolean },
     transaction: (storeDeferred: (store: StoresSteps) => Promise<void>) => Promise<T>,
   ): Promise<T> {
@@ -67,11 +117,13 @@ export class PlainSteps {
     const steps = flushesHandler ? this.#deferred.splice(0) : [];
     const queued: Checkpoint[] = [];
     let included: Checkpoint[] = [];
-    if (this.#parts.environment.hasOneConnection) this.#queued = queued;
+    if (this.#parts.hasOneConnection) this.#queued = queued;
     this.#working++;
     try {
       const result = await transaction(store => this.#writeIn(store, [...steps, ...(included = [...queued])]));
-      [...steps, ...queued.splice(0, included.length)].forEach(step => this.#parts.checkpoints.progressed(step));
+      [...steps, ...queued.splice(0, included.length)].forEach(step =>
+        this.#parts.attempt.checkpoints.progressed(step),
+      );
 
       return result;
     } catch (error) {
@@ -87,11 +139,10 @@ export class PlainSteps {
 
   /** Call when the attempt ends. Stores the deferred steps, unless the next attempt is to repeat them. */
   async end(): Promise<void> {
-    const { run, sequence, entities } = this.#parts;
-    const isInterrupted = sequence.hasFailed || sequence.suspension?.reason === 'interruption';
+    const { attempt } = this.#parts;
     const steps = this.#deferred.splice(0);
-    const isUnflushed = entities.end() || (steps.length > 0 && entities.changes() !== 'none');
-    if (isUnflushed && isInterrupted) {
+    const isUnflushed = this.#entities.end() || (steps.length > 0 && this.#entities.changes() !== 'none');
+    if (isUnflushed && attempt.isInterrupted()) {
       return this.#warnOfRepeat(steps);
     }
 
@@ -102,12 +153,11 @@ export class PlainSteps {
         'a handler ended or began to wait with unflushed changes to the entities of its steps, so those are lost',
       );
     }
-    if (!run.isOver) await this.#write(steps);
+    if (!attempt.isOver()) await this.#write(steps);
   }
 
   async #store(step: Checkpoint): Promise<void> {
-    const { entities, run, clock } = this.#parts;
-    const changes = entities.changes();
+    const changes = this.#entities.changes();
     if (changes === 'discarded') {
       return this.#warnOfRepeat([step]);
     }
@@ -125,7 +175,7 @@ export class PlainSteps {
     }
 
     this.#deferred.push(step);
-    run.stepped(clock.now());
+    this.#parts.attempt.restartTimeout();
     if (changes === 'ready' && this.#working === 0 && !this.#hasUnfinishedStep) {
       const flushed = this.#flush();
       this.#flushing = Promise.allSettled([flushed]).then(() => (this.#flushing = null));
@@ -135,17 +185,18 @@ export class PlainSteps {
 
   /** Stores the deferred steps if the handler has flushed their changes itself. */
   async #storeFlushed(): Promise<void> {
-    if (this.#working === 0 && this.#parts.entities.changes() === 'none') {
+    if (this.#working === 0 && this.#entities.changes() === 'none') {
       await this.#write(this.#deferred.splice(0));
     }
   }
 
   async #flush(): Promise<void> {
-    const { entities, checkpoints, run } = this.#parts;
+    const { attempt } = this.#parts;
+    const { checkpoints } = attempt;
     const steps = this.#deferred.splice(0);
     try {
       const checkpoint = (store: StoresSteps) => this.#writeIn(store, steps);
-      this.#flushFailure = await entities.flush({ signal: run.beginTransaction(), checkpoint });
+      this.#flushFailure = await this.#entities.flush({ signal: attempt.beginTransaction(), checkpoint });
       if (this.#flushFailure === null) {
         steps.forEach(step => checkpoints.progressed(step));
       } else {
@@ -157,7 +208,7 @@ export class PlainSteps {
   }
 
   async #write(steps: readonly Checkpoint[]): Promise<void> {
-    const { checkpoints } = this.#parts;
+    const { checkpoints } = this.#parts.attempt;
     for (const step of steps) {
       if (this.#queued !== null) this.#queued.push(step);
       else if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
@@ -166,16 +217,27 @@ export class PlainSteps {
 
   async #writeIn(store: StoresSteps, steps: readonly Checkpoint[]): Promise<void> {
     for (const step of steps) {
-      if (!(await this.#parts.checkpoints.writeIn(store.steps, step))) throw new Refused(step);
+      if (!(await this.#parts.attempt.checkpoints.writeIn(store.steps, step))) throw new Refused(step);
     }
   }
 
   #warnOfLateFlush(step: string): void {
     this.#parts.logger.warn(
-      { event: 'repeated_changes', ...attemptFields(this.#parts.run.attempt), step },
+      { event: 'repeated_changes', ...this.#parts.attempt.logFields, step },
       'a flush wrote the entity changes of a step that had thrown, so a retry of the step applies them again; ' +
         'change entities in `job.transactionalStep()`, and record a failure with `job.em.fork()`',
     );
+  }
+
+  #warnOfOutsideChange(name: string): void {
+    if (!this.#hasWarnedOfPage) {
+      this.#hasWarnedOfPage = true;
+      this.#parts.logger.warn(
+        { event: 'unflushed_work', ...this.#parts.attempt.logFields, steps: [name] },
+        'a page changed an entity that was loaded outside it, and committed without that change, which a retry would ' +
+          'lose; load the entities that a page changes in its callback',
+      );
+    }
   }
 
   #warnOfRepeat(steps: readonly Checkpoint[]): void {
@@ -188,15 +250,19 @@ export class PlainSteps {
   }
 
   #warn(steps: readonly Checkpoint[], message: string): void {
-    const { logger, run } = this.#parts;
+    const { logger, attempt } = this.#parts;
     logger.warn(
       {
         event: 'unflushed_work',
-        ...attemptFields(run.attempt),
+        ...attempt.logFields,
         steps: steps.map(({ name }) => name),
         ...this.#flushFailure,
       },
       `${message}; change entities in \`job.transactionalStep()\``,
     );
   }
+}
+
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof Refused)) throw error;
 }

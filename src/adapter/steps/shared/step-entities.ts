@@ -1,10 +1,10 @@
 import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventArgs } from '@mikro-orm/core';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
-import type { Logger } from '../../core/basics/logger.ts';
-import type { StepChanges, StepEntities, StepTransaction } from '../../core/contracts/step-environment.ts';
-import { listedName, StepError } from '../../core/job/steps.ts';
-import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../patches/entity-state.ts';
-import { HeldConnections } from '../patches/held-connections.ts';
+import { PermanentError } from '../../../core/basics/handler-errors.ts';
+import type { Logger } from '../../../core/basics/logger.ts';
+import type { StepTransaction, Transact } from '../../../core/contracts/step-environment.ts';
+import { listedName, StepError } from '../../../core/job/steps.ts';
+import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../../patches/entity-state.ts';
+import { HeldConnections } from '../../patches/held-connections.ts';
 import {
   collectionsOf,
   deletedBy,
@@ -15,15 +15,28 @@ import {
   reachableFrom,
   rowKeyOf,
   type Values,
-} from '../transactions/entity-graph.ts';
+} from '../../transactions/entity-graph.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { EntityWarnings } from './entity-warnings.ts';
-import { hasUnflushed, isRemoved, PendingChanges, removedIn } from './pending-changes.ts';
+import { hasUnflushed, isRemoved, PendingChanges, removedIn } from '../../handlers/pending-changes.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
-import { rawValues } from './settled-transaction.ts';
+import { rawValues } from '../../handlers/settled-transaction.ts';
 
-/** Opens a transaction on `from`, and calls `checkpoint` after its flush. */
-type Transact<Em> = <T>(from: Em, step: Pick<StepTransaction<Em, T>, 'work' | 'checkpoint' | 'signal'>) => Promise<T>;
+/**
+ * The unflushed changes of a handler's entities:
+ *
+ * - `earlier`: all of them were made before the running steps began.
+ * - `ready`: all of them were made by the running steps.
+ * - `unready`: the steps' changes are mixed with earlier ones, or include an incomplete entity.
+ * - `rolled_back`: they may be left over from a transaction or flush whose error the step has caught.
+ * - `discarded`: a parallel transactional step has dropped them with its own.
+ */
+type StepChanges = 'none' | 'earlier' | 'ready' | 'unready' | 'rolled_back' | 'discarded';
+
+interface SharedTransaction<Em, T> extends StepTransaction<Em, T> {
+  /** Called if a page commits although it may have changed an outside entity. */
+  readonly onOutsideChange: () => void;
+}
 
 /** Bounds the memory of a step that deletes and flushes in a loop. */
 const maxDeleted = 10_000;
@@ -58,7 +71,7 @@ interface Period {
  * - *attached*, if a step loaded it into a relation of the handler's. It stays managed, and each step reads it again.
  * - *detached*, if a step loaded it otherwise. It leaves the identity map, and `DetachedEntities` watches it.
  */
-export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntities<Em> {
+export class StepEntities<Em extends EntityManager> {
   readonly #em: Em;
   readonly #warnings: EntityWarnings;
   readonly #transact: Transact<Em>;
@@ -109,7 +122,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
       afterFlush: ({ em: flushed, uow }) => {
         if (flushed !== em && flushed !== em.getContext(false)) return;
 
-        this.#warnings.flushed(flushed);
+        this.#warnings.hookEntities.flushed(flushed);
         this.#reportLateFlush(uow);
         unschedule(em, deletedBy(uow));
         this.#deleted = this.#deleted.concat(deletedBy(uow));
@@ -120,7 +133,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
         if (isInPlainStep() && own !== em) atStart.set(own, new PendingChanges(em, []));
       },
       afterTransactionRollback: ({ em: own, transaction }) => {
-        this.#warnings.rolledBack(transaction as object);
+        this.#warnings.hookEntities.rolledBack(transaction as object);
         if (isInPlainStep()) {
           this.#period!.hasRolledBack ||= new PendingChanges(em, []).since(atStart.get(own)).length > 0;
         }
@@ -128,6 +141,11 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     });
   }
 
+  /**
+   * Runs a `job.step()`, including its checkpoint.
+   *
+   * @param onLateFlush called if the step throws, and a later flush writes the changes that it has left
+   */
   async duringStep<T>(name: string, step: () => Promise<T>, onLateFlush: () => void): Promise<T> {
     return this.#during(name, async period => {
       // Beside a transaction, which has read them already, the query could wait for its connection.
@@ -163,10 +181,11 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     return period.pending.entities.length > 0 || hasIncomplete ? 'unready' : 'ready';
   }
 
-  transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
+  transaction<T>(step: SharedTransaction<Em, T>): Promise<T> {
     return this.#during(step.name, period => (step.isPage ? this.#page(step, period) : this.#step(step, period)));
   }
 
+  /** Commits the unflushed changes with `checkpoint`. @returns the error, if a later flush can still write them */
   async flush(
     step: Pick<StepTransaction<Em, void>, 'checkpoint' | 'signal'>,
   ): Promise<{ readonly error: unknown } | null> {
@@ -191,6 +210,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     }
   }
 
+  /** Call in the transaction of `job.transactional()`, before its callback. */
   async beginCompleting(transaction: Em): Promise<void> {
     this.#enter(transaction, false);
     this.#recall();
@@ -201,6 +221,10 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
     return this.#connections.release();
   }
 
+  /**
+   * @returns whether an entity that has left the identity map has unflushed changes
+   * @throws PermanentError if a stored step or page has lost a change
+   */
   end(): boolean {
     this.#warnings.checkFlushes(undefined);
     this.#forgetDeleted();
@@ -235,7 +259,7 @@ export class MikroOrmStepEntities<Em extends EntityManager> implements StepEntit
   }
 
   /** Runs a page on an empty fork. It rolls back if it changes an outside entity, which its flush would miss. */
-  async #page<T>(step: StepTransaction<Em, T>, period: Period): Promise<T> {
+  async #page<T>(step: SharedTransaction<Em, T>, period: Period): Promise<T> {
     // A fork, because with the option `clear` MikroORM would still merge the transaction's entities into `job.em`.
     const from = this.#em.fork({ keepTransactionContext: true }) as Em;
     // The changes of a parallel step can't be told from the page's. That step writes them.

@@ -1,0 +1,80 @@
+import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
+import { addedDuringFlush, changedIn, isRemoved } from '../handlers/pending-changes.ts';
+import { watchSavepoint } from '../patches/savepoints.ts';
+import { deletedBy, isNew } from '../transactions/entity-graph.ts';
+import { isRolledBack, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
+
+/** The warnings about changes that MikroORM itself drops, in steps of either mode. */
+export const droppedChangeWarnings = {
+  droppedChanges: {
+    event: 'unflushed_work',
+    message:
+      'a many-to-many relation was loaded while one of its collections had unflushed changes, which MikroORM can ' +
+      'drop; load its collections before you change one, or flush before the load',
+  },
+  droppedEntity: {
+    event: 'unflushed_work',
+    message:
+      'an entity that was persisted or added to a collection during a flush, as by an `afterCreate` hook, was not ' +
+      'written; persist it in `beforeFlush`, or write it with `em.insert(entity)`',
+  },
+} as const;
+
+/** A new entity that a flush has left unwritten. */
+interface LeftOver {
+  readonly transaction: DriverTransaction | undefined;
+  /** Set if the entity wasn't persisted, but only added to this collection. */
+  readonly collection: Collection<object> | undefined;
+}
+
+/**
+ * Follows the entities that hooks create during a flush. MikroORM 6.6 to 7.2 drop one if it has no primary key yet, or if
+ * its nested transaction ends.
+ */
+export class HookEntities {
+  readonly #leftOver = new Map<object, LeftOver>();
+
+  /** Call from `afterFlush`. */
+  flushed(em: EntityManager): void {
+    const unitOfWork = em.getUnitOfWork(false);
+    const transaction = em.getTransactionContext<DriverTransaction>();
+    const deleted = new Set(deletedBy(unitOfWork));
+    if (this.#leftOver.size > 0) unitOfWork.getChangeSets().forEach(({ entity }) => this.#leftOver.delete(entity));
+
+    const persisted = unitOfWork.getPersistStack();
+    const added = addedDuringFlush(em, [...deleted]);
+    for (const entity of [...persisted, ...added.keys()]) {
+      if (!isNew(entity) || deleted.has(entity) || isRemoved(em, entity)) continue;
+
+      this.#leftOver.set(entity, { transaction, collection: persisted.has(entity) ? undefined : added.get(entity) });
+      if (transaction !== undefined) watchSavepoint(transaction);
+    }
+  }
+
+  rolledBack(root: object): void {
+    for (const [entity, { transaction }] of this.#leftOver) {
+      if (transaction !== undefined && rootOf(transaction) === root) this.#leftOver.delete(entity);
+    }
+  }
+
+  /**
+   * Returns an entity that a flush has dropped since the last call.
+   *
+   * @param flushedLater an EntityManager whose pending entities may still be written
+   */
+  takeDropped(flushedLater?: EntityManager): object | undefined {
+    const unwritten = [...this.#leftOver].filter(
+      ([entity, { transaction, collection }]) =>
+        isNew(entity) && !(transaction && isRolledBack(transaction)) && (collection?.contains(entity, false) ?? true),
+    );
+    this.#leftOver.clear();
+    const pending = new Set(unwritten.length > 0 && flushedLater ? changedIn(flushedLater) : []);
+
+    return unwritten.find(([entity]) => !pending.has(entity))?.[0];
+  }
+}
+
+/** Names a collection in a warning. */
+export function collectionFields({ owner, property }: Collection<object>): object {
+  return { entity: helper(owner).__meta.className, collection: property.name };
+}
