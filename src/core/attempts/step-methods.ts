@@ -78,6 +78,24 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Date }): Promise<BatchCounts>;
 }
 
+/** `parallel` isn't a member of `StepMethods`, because applications implement that interface in their tests. */
+export interface WorkflowMethods<
+  Em,
+  Step extends string = string,
+  Signals extends SignalOptions = SignalOptions,
+> extends StepMethods<Em, Step, Signals> {
+  /**
+   * Runs the branches at the same time, and returns their values when all have ended. A branch is a function that calls
+   * any number of steps. Unlike `Promise.all()`, it doesn't reject while a branch is running, so no step can follow its
+   * own compensation.
+   *
+   * @throws the error of the first failed branch in the array; a `StepFailedError` only if there is no other error
+   */
+  parallel<Branches extends ReadonlyArray<() => unknown> | []>(
+    branches: Branches,
+  ): Promise<{ -readonly [K in keyof Branches]: Branches[K] extends () => infer T ? Awaited<T> : never }>;
+}
+
 /** Gives a `job.step()` or `job.transactionalStep()` attempts of its own, and makes its final failure catchable. */
 export interface StepOptions {
   /** How often the step runs at most, from 1 to 1,000. Its failures use none of the job's attempts. */
@@ -96,13 +114,13 @@ export interface WaitOptions {
  * The step methods of a definition's jobs. `Pick` fixes the member names, so that code which is generic in `D` can
  * extend `JobOf<D>` and map over it.
  */
-export type StepMethodsOf<D, Em> = Pick<StepMembers<D, Em>, keyof StepMethods<Em>>;
+export type StepMethodsOf<D, Em> = Pick<StepMembers<D, Em>, keyof WorkflowMethods<Em>>;
 
 /**
  * Without steps, or if `D` is `any`, the members are optional and `unknown`: they can't be called, and a subtype may
  * use their names. An index, for the same reason as `Returned`.
  */
 type StepMembers<D, Em> = {
-  steps: D extends WithSteps<infer Step, infer Signals> ? StepMethods<Em, Step, Signals> : never;
-  none: Partial<Record<keyof StepMethods<Em>, unknown>>;
+  steps: D extends WithSteps<infer Step, infer Signals> ? WorkflowMethods<Em, Step, Signals> : never;
+  none: Partial<Record<keyof WorkflowMethods<Em>, unknown>>;
 }[D extends WithSteps ? (0 extends 1 & D ? 'none' : 'steps') : 'none'];

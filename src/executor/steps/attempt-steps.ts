@@ -1,5 +1,5 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
-import type { StepMethods } from '../../core/attempts/step-methods.ts';
+import type { WorkflowMethods } from '../../core/attempts/step-methods.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
@@ -9,6 +9,7 @@ import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { withFailedSteps } from '../../core/job/step-failures.ts';
 import type { Checkpoint, WithSteps } from '../../core/job/steps.ts';
+import { parallel } from './branches.ts';
 import { Checkpoints, RetryBudget } from './checkpoints.ts';
 import { checkCalledName, isMismatch, StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
@@ -118,7 +119,7 @@ export class AttemptSteps {
   methods(
     lazy: LazyEm<unknown>,
     transactional: Transactional,
-  ): StepMethods<unknown> & { transactional: Transactional } {
+  ): WorkflowMethods<unknown> & { transactional: Transactional } {
     const own = { sequence: this.#sequence, history: this.#history, checkpoints: this.#checkpoints };
     const mode = (this.#mode = this.#parts.environment.stepMode(lazy, this.#stepAttempt()));
     const parts = { ...this.#parts, ...own, run: this.#run, lazy, mode };
@@ -137,6 +138,7 @@ export class AttemptSteps {
         return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work, options));
       },
       iterate: (name, first, page) => call('iterate', 'transaction', name, () => steps.iterate(name, first, page)),
+      parallel: branches => parallel(branches) as never,
       sleep: (name, until) => call('sleep', 'wait', name, () => waits.sleep(name, until)),
       waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
       stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
