@@ -17,6 +17,7 @@ import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts
 import { Scheduler } from '../executor/maintenance/scheduler.ts';
 import { resolveAwaiting, sweepMerges } from '../executor/maintenance/sweeps.ts';
 import { drainResult, type DrainError, type DrainResult, type Ending } from './drain-result.ts';
+import { Replay } from './replay.ts';
 import { runAttempt } from './run-attempt.ts';
 
 /** The options of `drain()`. */
@@ -39,6 +40,12 @@ export interface DrainOptions<Em> {
    * @default false
    */
   readonly throwErrors?: boolean;
+  /**
+   * Whether to suspend a workflow after each step, page and wait, and run its handler again from the top, as a retry
+   * would. These runs belong to one attempt, so they count neither in the result nor towards `limit` or a rate limit.
+   * @default false
+   */
+  readonly replay?: boolean;
 }
 
 /** Runs due jobs one at a time, so that each claim sees the jobs that earlier attempts have staged. */
@@ -48,18 +55,20 @@ export class Drain<Em> {
   readonly #em: Em | undefined;
   readonly #limit: number;
   readonly #throwErrors: boolean;
+  readonly #replays: boolean;
   readonly #executorId = randomUUID();
   readonly #turns: TurnOrders = new Map();
   readonly #endings: Ending[] = [];
   readonly #errors: DrainError[] = [];
 
   constructor(bench: TestBench<Em>, options: DrainOptions<Em>) {
-    checkKnown(options, ['handlers', 'em', 'limit', 'throwErrors']);
+    checkKnown(options, ['handlers', 'em', 'limit', 'throwErrors', 'replay']);
     this.#bench = bench;
     this.#handlers = new HandlerList<unknown>(options.handlers);
     this.#em = options.em;
     this.#limit = checkedLimit(options.limit ?? 1000);
     this.#throwErrors = options.throwErrors ?? false;
+    this.#replays = checkedReplay(options.replay);
   }
 
   async run(): Promise<DrainResult> {
@@ -111,7 +120,8 @@ export class Drain<Em> {
         return nextDueAt;
       }
 
-      const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, stores);
+      const replay = this.#replays ? new Replay() : undefined;
+      const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, stores, replay);
       this.#endings.push(ending);
       if (error !== null) {
         this.#errors.push(error);
@@ -154,6 +164,14 @@ function checkedLimit(limit: number): number {
   }
 
   return limit;
+}
+
+function checkedReplay(replay: unknown = false): boolean {
+  if (typeof replay !== 'boolean') {
+    throw new InvalidOptionError('replay', 'be a boolean', replay);
+  }
+
+  return replay;
 }
 
 const pageSize = 1000;

@@ -8,6 +8,7 @@ import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';
 import type { HandlerList } from '../executor/attempts/handler-list.ts';
 import { RunningAttempts } from '../executor/attempts/running-attempt.ts';
 import type { DrainError, Ending } from './drain-result.ts';
+import type { Replay } from './replay.ts';
 
 interface AttemptEnd {
   readonly ending: Ending;
@@ -21,6 +22,7 @@ export async function runAttempt(
   handlers: HandlerList<unknown>,
   bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear' | 'stage'>,
   stores: TestStores,
+  replay?: Replay,
 ): Promise<AttemptEnd> {
   const { clock, logger } = bench;
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
@@ -34,6 +36,7 @@ export async function runAttempt(
     idempotency: stores.idempotency,
     stage: bench.stage,
     running,
+    replay,
     settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
     // Only a shutdown interrupts attempts, and a drain has none.
     interrupt: () => {},
@@ -57,6 +60,11 @@ export async function runAttempt(
   const isSettled = await runner.run(attempt).finally(unsubscribe);
   if (decided === undefined) {
     return { ending: isSettled ? 'succeeded' : 'lost', error: null };
+  }
+
+  const resumed = decided.settlement.outcome === 'snoozed' && replay?.resume();
+  if (resumed) {
+    return runAttempt(resumed, handlers, bench, stores, replay);
   }
 
   const ending = await settle(stores.store(), decided.settlement);

@@ -10,7 +10,7 @@ import { retryUntilAborted } from '../../core/loops/waiting.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { StepParts, SteppedAttempt } from './step-parts.ts';
 
-type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'events' | 'logger'>;
+type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'events' | 'logger' | 'replay'>;
 
 /** Reads and writes the steps of one attempt, and counts its progress. */
 export class Checkpoints implements CheckpointWriter {
@@ -93,6 +93,7 @@ export class Checkpoints implements CheckpointWriter {
     const now = clock.now();
     this.#budget.renewed(now);
     this.#run.stepped(now);
+    this.#parts.replay?.progressed(this.#budget.attempt);
 
     if (state === 'done' && !isFailure && events.isHeard) {
       events.emit({ event: 'step_done', ...eventAttempt(this.#run.attempt), step: name, kind });

@@ -24,6 +24,28 @@ export interface StepParts {
   readonly telemetry?: JobsTelemetry | undefined;
   /** Aborted when the executor begins to stop. */
   readonly stopping?: AbortSignal | undefined;
+  readonly replay?: StepReplay | undefined;
+}
+
+/** The hooks of `drain({ replay: true })`, which runs a handler several times in one attempt. */
+export interface StepReplay {
+  /** Whether the handler has run before in this attempt. */
+  readonly isResumed: boolean;
+  /** Call when a step, page or wait is stored, with the attempt's renewed retry budget. */
+  progressed(attempt: Attempt): void;
+  /** The digests of the cursors that an iteration has had in this attempt. */
+  cursorsOf(name: string): Set<string>;
+  /** Call before the handler receives the value of a step. Never settles if it has interrupted the handler. */
+  afterStep(steps: ReplayedSteps): Promise<void>;
+  /** Call before a step or page begins. May interrupt the handler. */
+  beforeWork(steps: ReplayedSteps): Promise<void>;
+}
+
+/** The members of `StepSequence` that a replay uses. */
+export interface ReplayedSteps {
+  readonly inFlight: ReadonlyMap<{ readonly is: string }, Promise<unknown>>;
+  readonly enclosing: { readonly is: string } | undefined;
+  interrupt(): boolean;
 }
 
 /** The members of `RunningAttempt` that steps use. */

@@ -123,7 +123,7 @@ export class Waits {
     const wasFinal =
       previous?.state === 'failed' &&
       (!this.#hasRetries || run.attempt.failureCount === 0 || finalReasons.includes(previous.failureReason));
-    if (!wasFinal) {
+    if (!wasFinal || this.#parts.replay?.isResumed) {
       return batches;
     }
 
