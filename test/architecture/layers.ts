@@ -85,10 +85,18 @@ export const layers: readonly Layer[] = [
   folder('adapter/handlers', ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'], ['@mikro-orm/core']),
   // The two step modes, neither of which imports the other.
   folder('adapter/steps', ofStepModes, ['@mikro-orm/core']),
+  folder('adapter/steps/isolated', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder('adapter/steps/shared', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder(
     'adapter/environments',
-    [...ofStepModes, 'adapter/sql', 'adapter/connection', 'adapter/store', 'adapter/steps/shared'],
+    [
+      ...ofStepModes,
+      'adapter/sql',
+      'adapter/connection',
+      'adapter/store',
+      'adapter/steps/isolated',
+      'adapter/steps/shared',
+    ],
     ['@mikro-orm/core'],
   ),
   file('adapter/mikro-orm-adapter.ts', ['core', 'control', 'adapter'], ['type @mikro-orm/core']),

@@ -24,6 +24,7 @@ import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
 import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
 
 type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & ResultStore & StoresSteps;
@@ -139,8 +140,14 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     (lazy as HandlerForks<Em>).hasOwnEvents = true;
     const transact: Transact<Em> = (from, step) => this.#transaction(from, step.work, step.checkpoint, step.signal);
     const parts = { em: lazy.em, attempt, transact, hasOneConnection: this.hasOneConnection, logger: this.#logger };
+    const inForks = <T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>) => {
+      const forks = new HandlerForks(em, others);
+      return forks.run(() => this.#runInContext(forks, work));
+    };
 
-    return new SharedSteps(parts);
+    return attempt.entities === 'isolated'
+      ? new IsolatedSteps({ ...parts, context: this.#context, inForks })
+      : new SharedSteps(parts);
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

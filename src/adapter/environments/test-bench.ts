@@ -29,8 +29,9 @@ import {
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
 import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
-import { withContext } from '../handlers/lazy-forks.ts';
+import { HandlerForks, withContext } from '../handlers/lazy-forks.ts';
 
 interface TestBenchDeps {
   /** The ORM's global EntityManager. */
@@ -146,6 +147,7 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
   readonly #context: readonly EntityManager[];
   /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the outcome, or a step has committed. */
   readonly #settled = new WeakSet<EntityManager>();
+  readonly #stepForks = new WeakSet<EntityManager>();
   /** The EntityManager of the latest handler. A drain runs one at a time. */
   #handlerEm: Em | undefined;
 
@@ -168,7 +170,8 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
 
   /** Throws inside a transaction that the handler opened. The test's transaction around the handler is allowed. */
   refuseTransaction(em: Em, operation: string, advice: string): void {
-    if (TransactionContext.getEntityManager(em.name) !== em) {
+    const current = TransactionContext.getEntityManager(em.name);
+    if (current !== em && !this.#stepForks.has(current!)) {
       throw new AmbientTransactionError(operation, advice);
     }
   }
@@ -225,7 +228,9 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     };
     const parts = { em, attempt, transact, hasOneConnection: true, logger: this.#logger };
 
-    return new SharedSteps(parts);
+    return attempt.entities === 'isolated'
+      ? new IsolatedSteps({ ...parts, context: this.#context, inForks: this.#inForks.bind(this) })
+      : new SharedSteps(parts);
   }
 
   keepWrites(): Promise<void> {
@@ -234,6 +239,17 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
 
   resolvesTo(given: Em, transaction: Em): boolean {
     return given?.getContext?.(false) === transaction;
+  }
+
+  /** Runs an isolated step on forks that stay in the test's transaction. */
+  #inForks<T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>): Promise<T> {
+    const forks = new HandlerForks(em, others);
+    for (const parent of [em, ...others]) {
+      forks.set(parent.name, parent.fork({ useContext: true, keepTransactionContext: true }));
+    }
+    this.#stepForks.add(forks.em);
+
+    return forks.run(() => TransactionContext.create(forks.em, work)).finally(() => (forks.isRunning = false));
   }
 
   #watched<T>(work: (em: Em) => Promise<T>): typeof work {

@@ -31,7 +31,7 @@ class LazyForks extends Map<string, EntityManager> {
   readonly #subscriber: EventSubscriber | undefined;
 
   /**
-   * @param origins the global EntityManagers of the ORMs
+   * @param origins the EntityManagers to fork, one of each ORM
    * @param subscriber receives events only from these forks and their descendants
    */
   constructor(origins: readonly EntityManager[], subscriber?: EventSubscriber) {
@@ -95,7 +95,7 @@ class LazyForks extends Map<string, EntityManager> {
   }
 }
 
-/** The EntityManager forks of one job handler run. `run()` leaves any inherited `TransactionContext`. */
+/** The EntityManager forks of one job handler run, or of one isolated step. `run()` leaves any inherited `TransactionContext`. */
 export class HandlerForks<Em extends EntityManager> extends LazyForks implements LazyEm<Em> {
   handlerEnded?: () => void;
   /** False once the handler has ended. Async work that it started still has this context afterwards. */

@@ -1,0 +1,64 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { PendingChanges } from '../../handlers/pending-changes.ts';
+import { entitiesOf, snapshotOf } from '../../transactions/entity-graph.ts';
+
+interface Affected {
+  /** A refresh or a flush replaces it, after which the entity matches its row again. */
+  readonly snapshot: object | undefined;
+  /** Whether it had changes from before the transaction, which the step still expects to be written. */
+  readonly wasPending: boolean;
+}
+
+/**
+ * Follows the flushes and transactions of a plain step that roll back. MikroORM leaves their changes in the entities, so
+ * if the step catches the error, the commit with which it ends would write them after all.
+ */
+export class CaughtRollbacks {
+  readonly #em: EntityManager;
+  readonly #atStart = new WeakMap<EntityManager, PendingChanges>();
+  readonly #affected = new Map<object, Affected>();
+  #atRollback: PendingChanges | undefined;
+
+  /** @param em the step's */
+  constructor(em: EntityManager) {
+    this.#em = em;
+  }
+
+  /** A flush of the step's own EntityManager includes all its changes, so none counts as an earlier one. */
+  started(transaction: EntityManager): void {
+    if (transaction !== this.#em) this.#atStart.set(transaction, new PendingChanges(this.#em, []));
+  }
+
+  rolledBack(transaction: EntityManager): void {
+    const [before, now] = [this.#atStart.get(transaction), new PendingChanges(this.#em, [])];
+    const [earlier, pending] = [new Set(before?.entities), new Set(now.entities)];
+    // MikroORM marks an entity as written with its statement, and a rollback doesn't undo that.
+    const lost = entitiesOf(transaction).filter(entity => earlier.has(entity) && !pending.has(entity));
+
+    for (const entity of [...now.since(before), ...lost]) {
+      const wasPending = this.#affected.get(entity)?.wasPending ?? earlier.has(entity);
+      this.#affected.set(entity, { snapshot: snapshotOf(entity), wasPending });
+      this.#atRollback = now;
+    }
+  }
+
+  /** Returns an entity that a rollback has left different from its row, and whether the step has other changes too. */
+  leftOver(): { readonly entity: object; readonly isMixed: boolean } | undefined {
+    if (this.#affected.size === 0) {
+      return undefined;
+    }
+
+    const now = new PendingChanges(this.#em, []);
+    const pending = new Set(now.entities);
+    const held = new Set([...entitiesOf(this.#em), ...this.#em.getUnitOfWork(false).getPersistStack()]);
+    const remaining = [...this.#affected].filter(([entity, { snapshot, wasPending }]) => {
+      return snapshotOf(entity) === snapshot && (pending.has(entity) || (wasPending && held.has(entity)));
+    });
+    const isMixed =
+      remaining.length !== pending.size ||
+      remaining.some(([, { wasPending }]) => wasPending) ||
+      now.since(this.#atRollback).length > 0;
+
+    return remaining[0] && { entity: remaining[0][0], isMixed };
+  }
+}

@@ -1,0 +1,306 @@
+import { helper, type EntityManager, type EntityProperty, type EventSubscriber } from '@mikro-orm/core';
+import {
+  CommitFailed,
+  Refused,
+  type PlainStep,
+  type StepMode,
+  type StepTransaction,
+  type Transactional,
+} from '../../../core/contracts/step-environment.ts';
+import { isPermanentStepError, StepError, type Checkpoint } from '../../../core/job/steps.ts';
+import { AsyncVariable } from '../../../core/loops/async-context.ts';
+import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../../handlers/pending-changes.ts';
+import { rawValues } from '../../handlers/settled-transaction.ts';
+import { HeldConnections } from '../../patches/held-connections.ts';
+import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
+import { entitiesOf } from '../../transactions/entity-graph.ts';
+import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
+import type { ModeParts } from '../mode-parts.ts';
+import { CaughtRollbacks } from './caught-rollbacks.ts';
+import { ConnectionTurns } from './connection-turns.ts';
+import { EntityOwners } from './entity-owners.ts';
+import * as refusals from './refusals.ts';
+import { StepScope, watchTransactions } from './step-scope.ts';
+
+interface IsolatedParts<Em> extends ModeParts<Em> {
+  /** The global EntityManagers of the other ORMs that handlers may use. */
+  readonly context: readonly EntityManager[];
+  /** Runs `work` in a new request context, with an empty fork of each of these. */
+  readonly inForks: <T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>) => Promise<T>;
+}
+
+const warnings = {
+  ...droppedChangeWarnings,
+  rolledBack: {
+    event: 'unflushed_work',
+    message:
+      'a step caught the error of a flush or transaction, so the entity changes that were rolled back stay unwritten; ' +
+      'if that is intended, call `job.em.clear()` after the error',
+  },
+  otherFork: {
+    event: 'unflushed_work',
+    message:
+      "a step ended with unflushed changes in an EntityManager that isn't its own, so they did not commit with its " +
+      'checkpoint; use `job.em` or the global EntityManager, or flush that fork',
+  },
+} as const;
+
+/** Bounds the memory of a step that forks in a loop. */
+const maxOtherForks = 4;
+
+/**
+ * The mode of `defineWorkflow()`. Each step, page and final transaction runs in its own fork and request context, so it
+ * finds the same empty identity map whether or not the attempt was resumed.
+ */
+export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
+  readonly #parts: IsolatedParts<Em>;
+  readonly #scope = new AsyncVariable<StepScope>();
+  readonly #owners: EntityOwners;
+  readonly #turns: ConnectionTurns;
+  readonly #connections: HeldConnections;
+  readonly #hasOpenTransaction: () => boolean;
+  readonly #warned = new Set<keyof typeof warnings>();
+
+  readonly #subscriber: EventSubscriber = {
+    onInit: ({ em, entity }) => this.#created(em, entity as object),
+    beforeFlush: flush => this.#scope.get()?.beforeFlush(flush),
+    onFlush: ({ uow }) => this.#refuse(this.#owners.checkFlush(this.#scope.get()?.owner ?? this.#owners.outside, uow)),
+    afterFlush: flush => this.#scope.get()?.afterFlush(flush),
+    beforeTransactionStart: ({ em }) => this.#scope.get()?.rollbacks?.started(em),
+    afterTransactionRollback: ({ em, transaction }) => {
+      this.#scope.get()?.hookEntities.rolledBack(transaction as object);
+      this.#scope.get()?.rollbacks?.rolledBack(em);
+    },
+  };
+
+  /** Call in the handler's request context. */
+  constructor(parts: IsolatedParts<Em>) {
+    this.#parts = parts;
+    this.#owners = new EntityOwners(parts.em);
+    this.#turns = new ConnectionTurns(parts.hasOneConnection ? null : parts.em.getDriver());
+    this.#connections = new HeldConnections(parts.em);
+    this.#hasOpenTransaction = watchTransactions([parts.em]);
+    this.#subscribe(parts.em);
+  }
+
+  /** Even an entity that is only read would be outdated after a step has changed its row, but current after a retry. */
+  beforeCall(name: string): void {
+    for (const em of [this.#parts.em, ...this.#current()]) {
+      const unitOfWork = em.getUnitOfWork(false);
+      const [entity] = [...unitOfWork.getPersistStack(), ...unitOfWork.getRemoveStack(), ...entitiesOf(em)];
+      this.#refuse(entity && refusals.heldOutsideSteps(name, entity));
+    }
+  }
+
+  step({ name, work }: PlainStep): Promise<Checkpoint> {
+    return this.#isolated(name, async (scope, check) => {
+      const rollbacks = (scope.rollbacks = new CaughtRollbacks(scope.em));
+      const step = await work().catch((error: unknown) => {
+        // The executor's error for an open transaction would be retried, and repeat the callback's effect each time.
+        if (error instanceof StepError && scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
+        throw error;
+      });
+      scope.rollbacks = undefined;
+      if (scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
+      scope.forgetDeleted();
+
+      if (this.#hasChanges(scope, rollbacks)) {
+        await this.#commit(scope.em, step, check);
+      } else {
+        check();
+        await this.#store(step);
+      }
+      return step;
+    });
+  }
+
+  transaction<T>({ name, signal, work, checkpoint }: StepTransaction<Em, T>): Promise<T> {
+    return this.#isolated(name, ({ em }, check) =>
+      this.#turns.transaction(() =>
+        this.#parts.transact(em, { signal, work, checkpoint: (store, result) => (check(), checkpoint(store, result)) }),
+      ),
+    );
+  }
+
+  async complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T> {
+    // This throws. A new context would hide the handler's transaction from it.
+    if (this.#hasOpenTransaction()) return transactional(em => work(em as Em));
+
+    this.beforeCall(refusals.finalTransaction);
+    return this.#isolated(refusals.finalTransaction, (_, check) =>
+      transactional(
+        em => work(em as Em),
+        async () => check(),
+      ),
+    );
+  }
+
+  releaseConnections(): Promise<boolean> {
+    return this.#connections.release();
+  }
+
+  async end(): Promise<void> {
+    this.#refuse(this.#owners.checkEnded());
+    if (this.#parts.attempt.isInterrupted()) return;
+    if (this.#hasOpenTransaction()) this.#refuse(refusals.leftOpen(undefined));
+
+    for (const em of this.#current()) {
+      const entity = firstUnflushed(em);
+      this.#refuse(entity && refusals.unflushedOutsideSteps(entity));
+    }
+  }
+
+  /** @param work calls `check` after its last flush, and before its checkpoint */
+  #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
+    const [parent, ...otherParents] = this.#current().map(em => this.#observed(em));
+
+    return this.#parts.inForks(parent as Em, otherParents, async () => {
+      const [em, ...others] = this.#current();
+      const scope = new StepScope(name, em as Em, others);
+      const checkForeign = this.#owners.watchDuring(name);
+      const check = () => this.#refuse(scope.refusal ?? checkForeign() ?? this.#checkUnwritten(scope));
+      beforeManyToManyLoad(scope.em, relation => this.#warnOfManyToMany(scope, relation));
+
+      try {
+        return await this.#scope.run(scope, () => work(scope, check));
+      } finally {
+        this.#owners.ended(scope.owner, [scope.em, ...others]);
+      }
+    });
+  }
+
+  /** The current EntityManager of each ORM. Middleware may have entered a context with other filters or another schema. */
+  #current(): EntityManager[] {
+    return [this.#parts.em, ...this.#parts.context].map(em => em.getContext(false));
+  }
+
+  /** Any event manager but the handler's may be the application's, so the subscriber goes onto a copy. */
+  #observed(em: EntityManager): EntityManager {
+    return em.getEventManager() === this.#parts.em.getEventManager()
+      ? em
+      : this.#subscribe(em.fork({ cloneEventManager: true, keepTransactionContext: true }));
+  }
+
+  #subscribe(em: EntityManager): EntityManager {
+    em.getEventManager().registerSubscriber(rawValues);
+    em.getEventManager().registerSubscriber(this.#subscriber);
+
+    return em;
+  }
+
+  #hasChanges({ name, em }: StepScope, rollbacks: CaughtRollbacks): boolean {
+    const leftOver = rollbacks.leftOver();
+    if (leftOver === undefined) {
+      return hasUnflushed(em);
+    }
+
+    if (leftOver.isMixed) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
+    this.#warn('rolledBack', { step: name, entity: classOf(leftOver.entity) });
+    return false;
+  }
+
+  async #store(step: Checkpoint): Promise<void> {
+    const { attempt, hasOneConnection } = this.#parts;
+    const write = () => attempt.checkpoints.write(step);
+
+    // In a test's transaction, the rollback of a parallel step's savepoint would include this write.
+    const isStored = await (hasOneConnection ? this.#turns.commit(write) : write());
+    if (!isStored) throw await attempt.checkpoints.refusalOf(step);
+  }
+
+  /** Commits the unflushed changes of a plain step with its checkpoint. */
+  async #commit(em: Em, step: Checkpoint, check: () => void): Promise<void> {
+    const { attempt, transact } = this.#parts;
+    const { checkpoints } = attempt;
+    const signal = attempt.beginTransaction();
+    let hasBegun = false;
+
+    const commit = () =>
+      transact<void>(em, {
+        signal,
+        work: async transaction => {
+          hasBegun = true;
+          // A transaction takes over what its parent was to insert and update, but not its removals.
+          transaction.remove([...em.getUnitOfWork(false).getRemoveStack()]);
+        },
+        checkpoint: async ({ steps }) => {
+          signal.throwIfAborted();
+          check();
+          if (!(await checkpoints.writeIn(steps, step))) throw new Refused(step);
+        },
+      });
+    // An outage is waited out, so that the callback needn't run again. A flush can't be repeated: it alters the entities.
+    const keepIfBegun = (error: unknown) => {
+      if (!hasBegun) throw error;
+      return { error };
+    };
+
+    const failure = await this.#turns.commit(() => checkpoints.persistently(() => commit().catch(keepIfBegun)));
+    if (!failure) {
+      return checkpoints.progressed(step);
+    }
+
+    const { error } = failure;
+    if (error instanceof Refused) throw await checkpoints.refusalOf(step);
+    if (isPermanentStepError(error)) throw error;
+    // After an abort, the error of the cancelled statement is only a symptom.
+    signal.throwIfAborted();
+    throw new CommitFailed('The commit of a step failed.', { cause: error });
+  }
+
+  #checkUnwritten({ name, others, otherForks, hookEntities }: StepScope): StepError | undefined {
+    const dropped = hookEntities.takeDropped();
+    if (dropped !== undefined) {
+      this.#warn('droppedEntity', { step: name, entity: classOf(dropped) });
+      return refusals.droppedByHook(name, dropped);
+    }
+
+    // Only a warning, because work that outlives the step may still flush that fork.
+    const ofOtherFork = otherForks.map(firstUnflushed).find(Boolean);
+    if (ofOtherFork !== undefined) this.#warn('otherFork', { step: name, entity: classOf(ofOtherFork) });
+
+    const ofOtherOrm = others.map(firstUnflushed).find(Boolean);
+    return ofOtherOrm && refusals.unflushedInOtherOrm(name, ofOtherOrm);
+  }
+
+  #created(em: EntityManager, entity: object): void {
+    const scope = this.#scope.get();
+    this.#owners.claim(scope?.owner ?? this.#owners.outside, entity);
+    if (scope === undefined || em === scope.em || em.isInTransaction() || scope.others.includes(em)) return;
+
+    if (!scope.otherForks.includes(em) && scope.otherForks.push(em) > maxOtherForks) scope.otherForks.shift();
+  }
+
+  #warnOfManyToMany({ name, em }: StepScope, relation: EntityProperty): void {
+    const collection = this.#warned.has('droppedChanges')
+      ? undefined
+      : collectionAtRisk(em.getContext(false), relation);
+    if (collection !== undefined) this.#warn('droppedChanges', { step: name, ...collectionFields(collection) });
+  }
+
+  /** Logs each kind once per attempt. */
+  #warn(kind: keyof typeof warnings, fields: object): void {
+    if (!this.#warned.has(kind)) {
+      const { event, message } = warnings[kind];
+      this.#warned.add(kind);
+      this.#parts.logger.warn({ event, ...this.#parts.attempt.logFields, ...fields }, message);
+    }
+  }
+
+  /** Fails the job even if the step catches the error. */
+  #refuse(error: StepError | undefined): void {
+    if (error === undefined) return;
+
+    const scope = this.#scope.get();
+    if (scope !== undefined) scope.refusal ??= error;
+    throw this.#parts.attempt.fail(error);
+  }
+}
+
+function firstUnflushed(em: EntityManager): object | undefined {
+  return removedIn(em)[0] ?? changedIn(em)[0];
+}
+
+function classOf(entity: object): string {
+  return helper(entity).__meta.className;
+}
