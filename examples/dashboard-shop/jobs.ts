@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
-import { defineJob, PermanentError, type Jobs } from '../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError, type Jobs } from '../../src/index.ts';
 
 export const chargeCard = defineJob({
   name: 'card.charge',
@@ -28,14 +28,14 @@ export const importCatalog = defineJob<{ supplier: string }>()({
   queue: 'stock',
   limit: { key: ({ supplier }) => `supplier:${supplier}`, concurrency: 1, rate: { max: 2, per: '1h' } },
 });
-export const refundOrder = defineJob<{ orderId: string }>()({
+export const refundOrder = defineWorkflow<{ orderId: string }>()({
   name: 'order.refund',
   queue: 'billing',
   steps: ['quote', 'refund'],
   signals: { approved: z.object({ by: z.string() }) },
 });
 export const packParcel = defineJob<{ parcel: number }>()({ name: 'parcel.pack' });
-export const fulfilOrder = defineJob<{ orderId: string }>()({
+export const fulfilOrder = defineWorkflow<{ orderId: string }>()({
   name: 'order.fulfil',
   maxAttempts: 3,
   retry: { base: '10ms', factor: 1 },

@@ -1,11 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { defineJob, type JobHandler } from '../../src/index.ts';
+import { defineWorkflow, type JobHandler } from '../../src/index.ts';
 import { readLines } from './catalog.ts';
 import { Product } from './product.ts';
 
 const pageSize = 500;
 
-export const importCatalog = defineJob<{ file: string }, { rows: number }>()({
+export const importCatalog = defineWorkflow<{ file: string }, { rows: number }>()({
   name: 'catalog.import',
   steps: ['clear', 'rows'],
   result: true,

@@ -1,9 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
-import { defineJob, type Jobs, type Transport } from '../../src/index.ts';
+import { defineWorkflow, type Jobs, type Transport } from '../../src/index.ts';
 import { LedgerEntry } from './database.ts';
 
-const checkOut = defineJob<{ orderId: string }>()({ name: 'order.check-out', steps: ['charge', 'hand-over'] });
+const checkOut = defineWorkflow<{ orderId: string }>()({ name: 'order.check-out', steps: ['charge', 'hand-over'] });
 
 export async function placeOrder(em: EntityManager, jobs: Jobs): Promise<void> {
   const orderId = randomUUID();

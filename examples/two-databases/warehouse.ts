@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { defineJob, type Jobs } from '../../src/index.ts';
+import { defineWorkflow, type Jobs } from '../../src/index.ts';
 import type { nats } from '../../src/transports/nats/index.ts';
 import { LedgerEntry } from './database.ts';
 
-const fulfil = defineJob({
+const fulfil = defineWorkflow({
   name: 'order.fulfil',
   schema: z.object({ orderId: z.string() }),
   steps: ['reserve', 'ship'],
