@@ -22,13 +22,16 @@ const orders = ['a', 'b', 'c'];
  * @param library the installed package, or the source
  * @param orm has the tables of `jobEntities` and `bookingSchema`
  */
-export async function runScenario({ defineJob, Jobs }: typeof Library, orm: Pick<MikroORM, 'em'>): Promise<void> {
+export async function runScenario(library: typeof Library, orm: Pick<MikroORM, 'em'>): Promise<void> {
+  const { defineJob, defineWorkflow, Jobs } = library;
   const problems: object[] = [];
   const log = (fields: { event: string }) => void (fields.event === 'attempt_settled' || problems.push(fields));
   const jobs = new Jobs({ orm, logger: { info: () => {}, warn: log, error: log } });
   const options = { maxAttempts: 2, retry: { base: 1 } };
   const charge = defineJob<string>()({ ...options, name: 'charge', limit: { concurrency: 1 } });
-  const ship = defineJob<string>()({ ...options, name: 'ship', queue: 'shipping', steps: ['pack', 'label'] });
+  const shipping = { ...options, name: 'ship', queue: 'shipping', steps: ['pack', 'label'] } as const;
+  const shipShared = defineJob<string>()(shipping);
+  const ship = defineWorkflow<string>()({ ...shipping, version: '2' });
   const seen = { charging: 0, mostCharging: 0, packed: [] as string[], published: [] as string[] };
 
   const handleCharge = jobs.handler(charge, async job => {
@@ -40,13 +43,14 @@ export async function runScenario({ defineJob, Jobs }: typeof Library, orm: Pick
       assert.equal(job.attempt, 2, 'the first attempt rolls back');
     });
   });
-  const handleShip = jobs.handler(ship, async job => {
+  const handleShip = async (job: Library.JobOf<typeof ship, EntityManager>) => {
     const packed = job.step('pack', () => nextTurn(seen.packed.push(job.payload)));
     // With one connection, this transaction must not begin before the step that it awaits has stored its checkpoint.
     await job.transactionalStep('label', em => packed.then(() => book(em, `${job.payload}:labelled`)));
     assert.equal(job.attempt, 2, 'the second attempt skips both steps');
-  });
-  const executor = jobs.executor({ handlers: [handleCharge, handleShip], concurrency: 4 });
+  };
+  const handlers = [handleCharge, jobs.handler(ship, handleShip), jobs.handler(shipShared, handleShip)];
+  const executor = jobs.executor({ handlers, concurrency: 4 });
   const relay = jobs.relay({
     transport: { publish: async messages => void seen.published.push(...messages.map(({ id }) => id)) },
   });
@@ -59,7 +63,7 @@ export async function runScenario({ defineJob, Jobs }: typeof Library, orm: Pick
       async unit => {
         await book(unit.em, `${id}:placed`);
         await unit.stage(charge.create(id, { id: `charge:${id}` }));
-        await unit.stage(ship.create(id, { id: `ship:${id}` }));
+        await unit.stage((id === 'a' ? shipShared : ship).create(id, { id: `ship:${id}` }));
       },
     );
     assert.equal(reply, 'ack');

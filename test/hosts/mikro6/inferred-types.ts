@@ -1,6 +1,6 @@
 // With `declaration`, which NestJS projects have by default, the package must export every name in an inferred type.
 import type { EntityManager } from '@mikro-orm/core';
-import { defineJob, type AnyDefinition, type JobOf, type Jobs, type RunningJob } from 'mikro-orm-jobs';
+import { defineJob, defineWorkflow, type AnyDefinition, type JobOf, type Jobs, type RunningJob } from 'mikro-orm-jobs';
 import type { DrainResult } from 'mikro-orm-jobs/testing';
 import type { sendReceipt } from './jobs';
 
@@ -25,3 +25,10 @@ export const overview = async () => ({ ...(await jobs.admin.overview()) });
 export const limits = async () => (await jobs.limits.list()).map(status => ({ ...status }));
 export const steps = async (id: string) => (await jobs.steps(id)).map(step => ({ ...step }));
 export const schedules = (em: EntityManager) => jobs.in(em).recurring;
+
+export const workflow = defineWorkflow.withDefaults({ queue: 'orders' });
+export const ship = workflow<null, Date>()({ name: 'ship', result: true, steps: ['pack'], signals: { go: true } });
+export const refund = defineWorkflow<null>()({ name: 'refund', steps: ['pay'], onFailure: ship });
+export const copiedWorkflow = { ...refund };
+export const shipment = (id: string) => jobs.get(ship, id);
+export const packed = (job: JobOf<typeof ship>) => job.parallel([() => job.step('pack', () => new Date())]);
