@@ -12,6 +12,7 @@ import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
 import { markOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { assertNoSavepointConflict, recordFinalWrites, trackedCalls } from '../transactions/pending-calls.ts';
+import { followRemovals, removalsCommitted } from './inherited-removals.ts';
 import { addedDuringFlush, changedIn } from './pending-changes.ts';
 
 type TransactionOptions = NonNullable<Parameters<EntityManager['transactional']>[1]>;
@@ -36,7 +37,8 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
   const { signal, inflightQueryAbortStrategy: _, ...uncancellable } = options as Record<string, unknown>;
   const supported = signal === undefined || (await canCancel(em)) ? options : uncancellable;
 
-  return em.transactional(async transaction => {
+  const committed = await em.transactional(async transaction => {
+    followRemovals(em, transaction);
     await handleCancelClientErrors(transaction);
     transaction.getEventManager().registerSubscriber(rawValues);
     const result = await new OwnTransaction(transaction).work(() => work(transaction as Em));
@@ -45,8 +47,11 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       .getEventManager()
       .registerSubscriber(new FinalFlush(transaction, em, () => settle(storeIn(transaction), result)));
 
-    return result;
+    return { transaction, result };
   }, supported);
+  removalsCommitted(committed.transaction);
+
+  return committed.result;
 }
 
 export const rawValues: EventSubscriber = { afterFlush: reloadRawValues };

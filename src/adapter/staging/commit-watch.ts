@@ -1,6 +1,7 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import type { NotifiedLane } from '../../core/contracts/claims.ts';
 import { mergedLanes } from '../../core/stores/claim-rules.ts';
+import { followHandlerOrphans, removalsCommitted } from '../handlers/inherited-removals.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { logSavepoints, watchSavepoint } from '../patches/savepoints.ts';
 import type { Tables } from '../sql/tables.ts';
@@ -95,6 +96,8 @@ class TransactionSubscriber implements EventSubscriber {
     if (transaction) {
       parents.set(em, transaction as DriverTransaction);
       logSavepoints(transaction as DriverTransaction);
+    } else {
+      followHandlerOrphans(em);
     }
   }
 
@@ -110,11 +113,12 @@ class TransactionSubscriber implements EventSubscriber {
     await orderStatements(transaction as DriverTransaction);
   }
 
-  async afterTransactionCommit({ transaction }: TransactionEventArgs): Promise<void> {
+  async afterTransactionCommit({ em, transaction }: TransactionEventArgs): Promise<void> {
     if (isSavepoint(transaction)) {
       return markEnded(transaction);
     }
 
+    removalsCommitted(em);
     for (const { transaction: addedIn, callback } of take(callbacksOf, transaction) ?? []) {
       if (!isRolledBack(addedIn)) {
         callback();

@@ -3,6 +3,7 @@ import { PermanentError } from '../../../core/basics/handler-errors.ts';
 import type { Logger } from '../../../core/basics/logger.ts';
 import type { StepTransaction, Transact } from '../../../core/contracts/step-environment.ts';
 import { listedName, StepError } from '../../../core/job/steps.ts';
+import { takeOverRemovals } from '../../handlers/inherited-removals.ts';
 import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../../patches/entity-state.ts';
 import { HeldConnections } from '../../patches/held-connections.ts';
 import {
@@ -421,8 +422,7 @@ export class StepEntities<Em extends EntityManager> {
 
   #enter(em: Em, isPage: boolean): void {
     this.#transaction = { em, isPage };
-    // A transaction takes over what `job.em` was to insert and update, but not its removals.
-    if (!isPage) em.remove([...this.#em.getUnitOfWork(false).getRemoveStack()]);
+    if (!isPage) takeOverRemovals(this.#em, em);
   }
 
   /** Adds the changed entities of earlier steps to a flush of `job.em` or of its transaction. */
