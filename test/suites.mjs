@@ -146,6 +146,7 @@ const ofMajor = [
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
   'test/steps/{control-in-transaction,entities,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
+  'test/steps/isolated/',
   'test/testing/{drain,rolled-back}.test.ts',
   'test/unit-of-work/!(crash).test.ts',
 ];
@@ -160,6 +161,7 @@ const aboveTheDriver = [
   'test/dedupe/rules.',
   'test/limits/concurrency.',
   'test/steps/entities.',
+  'test/steps/isolated/refusals.',
   'test/steps/random-entities.',
   'test/steps/random-handlers.',
   'test/steps/replay.',
@@ -170,6 +172,7 @@ const aboveTheDriver = [
 
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
+  'test/steps/isolated/',
   'test/adapter/{handler-context,patches}.test.ts',
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',

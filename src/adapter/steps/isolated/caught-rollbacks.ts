@@ -1,13 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { PendingChanges } from '../../handlers/pending-changes.ts';
-import { entitiesOf, snapshotOf } from '../../transactions/entity-graph.ts';
-
-interface Affected {
-  /** A refresh or a flush replaces it, after which the entity matches its row again. */
-  readonly snapshot: object | undefined;
-  /** Whether it had changes from before the transaction, which the step still expects to be written. */
-  readonly wasPending: boolean;
-}
+import { entitiesOf } from '../../transactions/entity-graph.ts';
 
 /**
  * Follows the flushes and transactions of a plain step that roll back. MikroORM leaves their changes in the entities, so
@@ -16,7 +9,8 @@ interface Affected {
 export class CaughtRollbacks {
   readonly #em: EntityManager;
   readonly #atStart = new WeakMap<EntityManager, PendingChanges>();
-  readonly #affected = new Map<object, Affected>();
+  /** With whether each had changes from before the transaction, which the step still expects to be written. */
+  readonly #affected = new Map<object, boolean>();
   #atRollback: PendingChanges | undefined;
 
   /** @param em the step's */
@@ -36,10 +30,14 @@ export class CaughtRollbacks {
     const lost = entitiesOf(transaction).filter(entity => earlier.has(entity) && !pending.has(entity));
 
     for (const entity of [...now.since(before), ...lost]) {
-      const wasPending = this.#affected.get(entity)?.wasPending ?? earlier.has(entity);
-      this.#affected.set(entity, { snapshot: snapshotOf(entity), wasPending });
+      if (!this.#affected.has(entity)) this.#affected.set(entity, earlier.has(entity));
       this.#atRollback = now;
     }
+  }
+
+  /** A step that flushes after a rollback has decided itself what to write. */
+  flushed(): void {
+    this.#affected.clear();
   }
 
   /** Returns an entity that a rollback has left different from its row, and whether the step has other changes too. */
@@ -51,12 +49,12 @@ export class CaughtRollbacks {
     const now = new PendingChanges(this.#em, []);
     const pending = new Set(now.entities);
     const held = new Set([...entitiesOf(this.#em), ...this.#em.getUnitOfWork(false).getPersistStack()]);
-    const remaining = [...this.#affected].filter(([entity, { snapshot, wasPending }]) => {
-      return snapshotOf(entity) === snapshot && (pending.has(entity) || (wasPending && held.has(entity)));
+    const remaining = [...this.#affected].filter(([entity, wasPending]) => {
+      return pending.has(entity) || (wasPending && held.has(entity));
     });
     const isMixed =
       remaining.length !== pending.size ||
-      remaining.some(([, { wasPending }]) => wasPending) ||
+      remaining.some(([, wasPending]) => wasPending) ||
       now.since(this.#atRollback).length > 0;
 
     return remaining[0] && { entity: remaining[0][0], isMixed };

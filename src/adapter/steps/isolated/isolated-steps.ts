@@ -60,6 +60,8 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #connections: HeldConnections;
   readonly #hasOpenTransaction: () => boolean;
   readonly #warned = new Set<keyof typeof warnings>();
+  /** Only the first is reported: later checks find the same change again, and know less about it. */
+  #refusal: StepError | undefined;
 
   readonly #subscriber: EventSubscriber = {
     onInit: ({ em, entity }) => this.#created(em, entity as object),
@@ -163,6 +165,10 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
 
       try {
         return await this.#scope.run(scope, () => work(scope, check));
+      } catch (error) {
+        // Before the error is stored as the step's own failure, for which a saga would compensate.
+        this.#refuse(this.#owners.checkEnded(name));
+        throw error;
       } finally {
         this.#owners.ended(scope.owner, [scope.em, ...others]);
       }
@@ -293,7 +299,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
 
     const scope = this.#scope.get();
     if (scope !== undefined) scope.refusal ??= error;
-    throw this.#parts.attempt.fail(error);
+    throw this.#parts.attempt.fail((this.#refusal ??= error));
   }
 }
 

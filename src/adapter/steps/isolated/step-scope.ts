@@ -44,6 +44,7 @@ export class StepScope<Em extends EntityManager = EntityManager> {
 
     const deleted = deletedBy(uow);
     this.hookEntities.flushed(em);
+    if (em === this.em) this.rollbacks?.flushed();
     unschedule(this.em, deleted);
     this.#deleted = this.#deleted.concat(deleted);
     if (this.#deleted.length > maxDeleted) this.forgetDeleted(em);
