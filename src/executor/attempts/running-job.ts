@@ -74,7 +74,10 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
     progress: progressOf(run, logger),
     transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
-    once: (key, options, work) => once().once(key, options, work),
+    once: (key, options, work) => {
+      steps?.onceCalled();
+      return once().once(key, options, work);
+    },
     resultOf,
   };
   if (steps !== null) {

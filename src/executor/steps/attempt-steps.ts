@@ -1,4 +1,5 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
+import { settlementFor } from '../../core/attempts/settlement.ts';
 import type { WorkflowMethods } from '../../core/attempts/step-methods.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
@@ -7,14 +8,17 @@ import type { StepAttempt, StepMode, Transactional } from '../../core/contracts/
 import type { ArmedSnooze } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
+import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { withFailedSteps } from '../../core/job/step-failures.ts';
-import type { Checkpoint, WithSteps } from '../../core/job/steps.ts';
-import { parallel } from './branches.ts';
+import type { Checkpoint, StoredStep, WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, RetryBudget } from './checkpoints.ts';
+import { reopenFailedSteps } from './reopened-steps.ts';
+import type { StepCall } from './step-calls.ts';
 import { checkCalledName, isMismatch, StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
+import { Observers } from './step-promise.ts';
 import { StepRetries } from './step-retries.ts';
-import { noteSuspension, StepSequence, Suspension, type StepCall } from './step-sequence.ts';
+import { noteSuspension, StepSequence, Suspension } from './step-sequence.ts';
 import { StepTransactions } from './step-transactions.ts';
 import { Waits } from './waits.ts';
 import { WorkSteps } from './work-steps.ts';
@@ -28,6 +32,8 @@ export class AttemptSteps {
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
   readonly #checkpoints: Checkpoints;
+  readonly #policy: ResolvedRetryPolicy | false;
+  readonly #called = new Set<string>();
   #mode: StepMode<unknown> | undefined;
   #retries: StepRetries | undefined;
 
@@ -35,9 +41,10 @@ export class AttemptSteps {
     this.#run = run;
     this.#definition = definition;
     this.#parts = parts;
-    this.#sequence = new StepSequence(run, parts);
+    this.#sequence = new StepSequence(run, parts, definition.entities === 'isolated');
+    this.#policy = run.attempt.retryPolicy ?? definition.retryPolicy;
     this.#history = new StepHistory(definition);
-    this.#budget = new RetryBudget(run.attempt, run.attempt.retryPolicy ?? definition.retryPolicy);
+    this.#budget = new RetryBudget(run.attempt, this.#policy);
     this.#checkpoints = new Checkpoints(run, this.#history, this.#budget, parts);
   }
 
@@ -65,7 +72,7 @@ export class AttemptSteps {
     throughMiddleware: (next: () => Promise<T>) => unknown,
   ): Promise<unknown> {
     // Before the middleware, whose transaction could hold the only connection.
-    if (this.#run.attempt.attempt > 1) {
+    if (this.#run.attempt.attempt > 1 || this.#parts.replay?.isResumed) {
       await this.#checkpoints.load();
       await this.#waitingOnMismatch(async () => this.#history.refuseUnlisted());
       this.#sequence.throwUnlessComplete();
@@ -77,7 +84,7 @@ export class AttemptSteps {
 
       return value;
     } catch (error) {
-      await this.#retries?.reopenUnhandled(error);
+      await this.#reopenIfJobFails(error);
       throw this.#sequence.permanentError ?? error;
     } finally {
       if (this.isSuspended) await this.#releaseConnections();
@@ -97,8 +104,14 @@ export class AttemptSteps {
     this.#sequence.throwUnlessComplete();
   }
 
+  /** A handler may compensate in `job.once()` too. */
+  onceCalled(): void {
+    this.#sequence.finalFailures.follow();
+  }
+
   /** Names the steps in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
-  adjusted(settlement: Settlement): Settlement | ArmedSnooze {
+  adjusted(decided: Settlement): Settlement | ArmedSnooze {
+    const settlement = this.#afterStepBackoffs(decided);
     const { suspension, failedCall, laterFailures } = this.#sequence;
     if (failedCall !== undefined && (settlement.outcome === 'failed' || settlement.outcome === 'rescheduled')) {
       const later = laterFailures.map(([error, call]) => ({ ...withShownName(call), error: errorText(error) }));
@@ -124,12 +137,12 @@ export class AttemptSteps {
     const mode = (this.#mode = this.#parts.environment.stepMode(lazy, this.#stepAttempt()));
     const parts = { ...this.#parts, ...own, run: this.#run, lazy, mode };
     const transactions = new StepTransactions(parts);
-    const policy = this.#run.attempt.retryPolicy ?? this.#definition.retryPolicy;
-    this.#retries = new StepRetries(parts, policy);
+    this.#retries = new StepRetries(parts, this.#policy);
     const steps = new WorkSteps(parts, transactions, this.#retries);
-    const waits = new Waits(parts, policy !== false);
+    const waits = new Waits(parts, this.#policy !== false);
     const call = (method: string, is: StepCall['is'], name: string, step: () => Promise<Checkpoint | Suspension>) => {
-      return this.#call({ method, is, name, startedAt: this.#parts.store.steps.nextTime() }, lazy, step);
+      const startedAt = this.#parts.store.steps.nextTime();
+      return this.#call({ method, is, name, startedAt, observers: new Observers() }, lazy, step);
     };
 
     return {
@@ -138,13 +151,31 @@ export class AttemptSteps {
         return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work, options));
       },
       iterate: (name, first, page) => call('iterate', 'transaction', name, () => steps.iterate(name, first, page)),
-      parallel: branches => parallel(branches) as never,
+      parallel: branches => this.#sequence.parallel(branches) as never,
       sleep: (name, until) => call('sleep', 'wait', name, () => waits.sleep(name, until)),
       waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
       stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
       waitForBatch: (name, options) => call('waitForBatch', 'wait', name, () => waits.forBatch(name, options)),
       transactional: work => this.#complete(transactional, work),
     };
+  }
+
+  async #reopenIfJobFails(error: unknown): Promise<void> {
+    const [run, sequence, checkpoints] = [this.#run, this.#sequence, this.#checkpoints];
+    if (sequence.finalFailures.uncompensated.length === 0 || run.isOver || run.signal.aborted) return;
+
+    // Assumes the shortest backoff, so that no automatic retry can follow.
+    const context = { policy: this.#policy, progress: null, now: this.#parts.clock.now(), random: 0 };
+    if (settlementFor(this.attempt, { kind: 'threw', error }, context).outcome === 'failed') {
+      await reopenFailedSteps(error, this.#called, { run, sequence, checkpoints });
+    }
+  }
+
+  /** The job's retry for one step's error also retries the steps beside it. */
+  #afterStepBackoffs(settlement: Settlement): Settlement {
+    return settlement.outcome === 'rescheduled' || settlement.outcome === 'snoozed'
+      ? { ...settlement, nextRunAt: Math.max(settlement.nextRunAt, this.#retries?.notBefore ?? 0) }
+      : settlement;
   }
 
   #stepAttempt(): StepAttempt {
@@ -173,7 +204,7 @@ export class AttemptSteps {
   }
 
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {
-    this.#retries!.stepCalled();
+    this.#called.add(call.name);
 
     return this.#sequence.call<never>(call, () =>
       this.#waitingOnMismatch(async () => {
@@ -186,7 +217,8 @@ export class AttemptSteps {
           return step;
         }
 
-        return step.isFailure ? this.#retries!.finalFailureOf(step) : { value: this.#valueOf(step) as never };
+        // An earlier attempt has stored the failure, because each one ends its attempt.
+        return step.isFailure ? { failed: step as StoredStep } : { value: this.#valueOf(step) as never };
       }),
     );
   }

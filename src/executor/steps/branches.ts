@@ -1,11 +1,21 @@
-import { StepFailedError } from '../../core/job/step-failures.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 
-/** Implements `job.parallel()`. */
-export async function parallel(branches: ReadonlyArray<() => unknown>): Promise<unknown[]> {
-  const results = branches.map(async branch => branch());
-  const errors = (await Promise.allSettled(results)).filter(result => result.status === 'rejected');
-  const first = errors.find(({ reason }) => !(reason instanceof StepFailedError)) ?? errors[0];
-  if (first !== undefined) throw first.reason;
+/** One function of a `job.parallel()` call, with the async work that it starts. */
+export interface Branch {
+  readonly parent: Branch | undefined;
+  /** The same object for all branches of one call. */
+  readonly group: object;
+  /** Whether one of its steps has failed for good. */
+  hasFinalFailure: boolean;
+}
 
-  return Promise.all(results);
+export const currentBranch = new AsyncVariable<Branch>();
+
+/** Whether the two are, or are nested in, different branches of one call, so that neither continues the other. */
+export function areSiblings(a: Branch | undefined, b: Branch | undefined): boolean {
+  return withParents(a).some(x => withParents(b).some(y => x !== y && x.group === y.group));
+}
+
+export function withParents(branch: Branch | undefined): Branch[] {
+  return branch === undefined ? [] : [branch, ...withParents(branch.parent)];
 }

@@ -1,13 +1,4 @@
-import type { Micros } from '../../core/basics/clock.ts';
-
-/** The stored final failure of a step with its own attempts. */
-export interface FinalFailure {
-  readonly name: string;
-  /** When the step was first called. The order of the calls can differ between attempts, but this is stored. */
-  readonly createdAt: Micros;
-  /** Returns the error, and records that the handler has it. */
-  deliver(): Error;
-}
+import type { StoredStep } from '../../core/job/steps.ts';
 
 /**
  * Holds back final failures until no step is in flight, and releases them one at a time, oldest step first. So which
@@ -15,21 +6,31 @@ export interface FinalFailure {
  */
 export class HeldFailures {
   readonly #untilIdle: () => Promise<void>;
-  readonly #held: Array<FinalFailure & { readonly release: () => void }> = [];
+  readonly #held: Array<{ readonly step: StoredStep; readonly release: () => void }> = [];
   #lastTurn: Promise<void> = Promise.resolve();
 
   constructor(untilIdle: () => Promise<void>) {
     this.#untilIdle = untilIdle;
   }
 
-  /** Resolves when it is this failure's turn. */
-  hold(failure: FinalFailure): Promise<void> {
-    this.#lastTurn = this.#lastTurn.then(this.#untilIdle).then(() => this.#releaseOldest());
-    return new Promise(release => this.#held.push({ ...failure, release }));
+  get isHolding(): boolean {
+    return this.#held.length > 0;
   }
 
+  /** Resolves when the failures that are held now have been released. */
+  get released(): Promise<void> {
+    return this.#lastTurn;
+  }
+
+  /** Resolves when it is this failure's turn. */
+  hold(step: StoredStep): Promise<void> {
+    this.#lastTurn = this.#lastTurn.then(this.#untilIdle).then(() => this.#releaseOldest());
+    return new Promise(release => this.#held.push({ step, release }));
+  }
+
+  /** The order of the calls can differ between attempts, but `createdAt` is stored. */
   #releaseOldest(): void {
-    this.#held.sort((a, b) => a.createdAt - b.createdAt || (a.name < b.name ? -1 : 1));
+    this.#held.sort(({ step: a }, { step: b }) => a.createdAt - b.createdAt || (a.name < b.name ? -1 : 1));
     this.#held.shift()!.release();
   }
 }

@@ -1,17 +1,16 @@
 import { classify, throttledUntil } from '../../core/attempts/settlement.ts';
 import type { StepOptions } from '../../core/attempts/step-methods.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
-import { errorText, loggableError, withCauses } from '../../core/basics/error-text.ts';
+import { errorText, loggableError } from '../../core/basics/error-text.ts';
 import { isJobsError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { cutToBytes, shortened, storable } from '../../core/basics/text.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import { failureOf, stepFailedError, type StepFailure } from '../../core/job/step-failures.ts';
-import { listedName, permanentStepError, type Checkpoint, type StoredStep } from '../../core/job/steps.ts';
+import { failureOf, type StepFailure } from '../../core/job/step-failures.ts';
+import { listedName, permanentStepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
-import type { FinalFailure } from './held-failures.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
@@ -34,14 +33,16 @@ const attemptErrors = ['STEP', 'ATTEMPT_ABORTED', 'ATTEMPT_SETTLED'];
 export class StepRetries {
   readonly #parts: AttemptParts;
   readonly #jobPolicy: ResolvedRetryPolicy | false;
-  /** The final failures that no step can have compensated for, including those that are held back. */
-  readonly #unhandled = new Map<unknown, Checkpoint>();
-  /** Whether the handler has received a failure since it last called a step. */
-  #hasDelivered = false;
+  #notBefore: Micros = 0;
 
   constructor(parts: AttemptParts, jobPolicy: ResolvedRetryPolicy | false) {
     this.#parts = parts;
     this.#jobPolicy = jobPolicy;
+  }
+
+  /** The end of the longest backoff that has begun in this attempt. */
+  get notBefore(): Micros {
+    return this.#notBefore;
   }
 
   /** @throws InvalidOptionError */
@@ -62,7 +63,7 @@ export class StepRetries {
     const { run, sequence, checkpoints, clock, logger, environment, lazy } = this.#parts;
     const asked = classify(error, clock.now());
     const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
-    const isAborted = run.signal.aborted || sequence.hasFailed || environment.hasOpenTransaction?.(lazy.em);
+    const isAborted = run.signal.aborted || sequence.isSymptom(error) || environment.hasOpenTransaction?.(lazy.em);
     if (
       sequence.permanentError ||
       isAborted ||
@@ -86,6 +87,8 @@ export class StepRetries {
       deadline,
     };
     if (!(await checkpoints.write(step))) throw await checkpoints.refusalOf(step);
+    if (deadline === null) sequence.finalFailures.add(step, sequence.enclosing!.observers);
+    else this.#notBefore = Math.max(this.#notBefore, deadline);
 
     logger.warn(
       {
@@ -125,40 +128,6 @@ export class StepRetries {
         'Retrying the job runs it again. To retry only the write, move it into a `job.transactionalStep()`.',
       { cause: error },
     );
-  }
-
-  /** @param step was stored by an earlier attempt, because each failure suspends the job */
-  finalFailureOf(step: Checkpoint): FinalFailure {
-    const error = stepFailedError(step);
-    this.#unhandled.set(error, step);
-    const deliver = () => {
-      this.#hasDelivered = true;
-      return error;
-    };
-
-    return { name: step.name, createdAt: (step as StoredStep).createdAt, deliver };
-  }
-
-  /** A step that follows a failure may compensate for it and its siblings, so they must all stay final. */
-  stepCalled(): void {
-    if (this.#hasDelivered) this.#unhandled.clear();
-    this.#hasDelivered = false;
-  }
-
-  /** If final failures are failing the job, gives their steps new attempts for an operator's retry. */
-  async reopenUnhandled(error: unknown): Promise<void> {
-    const { run, checkpoints, clock } = this.#parts;
-    const isUnhandled = withCauses(error).some(each => this.#unhandled.has(each));
-    if (!isUnhandled || run.isOver || run.signal.aborted || classify(error, clock.now()).kind !== 'permanent') {
-      return;
-    }
-
-    for (const step of this.#unhandled.values()) {
-      await checkpoints.write(
-        { ...step, state: 'open', value: JSON.stringify({ ...failureOf(step), used: 0 }) },
-        'done',
-      );
-    }
   }
 
   #retryAt({ backoff }: StepPolicy, used: number, asked: ReturnType<typeof classify>): Micros {

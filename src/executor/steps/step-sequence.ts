@@ -1,18 +1,29 @@
-import { AmbientTransactionError, AttemptSettledError } from '../../core/basics/errors.ts';
+import { withCauses } from '../../core/basics/error-text.ts';
 import { ResultInvalidError, SnoozeError } from '../../core/basics/handler-errors.ts';
 import { dateOf, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { shortened, storable } from '../../core/basics/text.ts';
-import { isPermanentStepError, StepError } from '../../core/job/steps.ts';
+import { attemptFields } from '../../core/events/events.ts';
+import { isPermanentStepError, type StepError, type StoredStep } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import type { FailedStep } from '../../core/job/step-failures.ts';
-import { HeldFailures, type FinalFailure } from './held-failures.ts';
+import { BlockedSteps } from './blocked-steps.ts';
+import { FinalFailures, type FinalFailure } from './final-failures.ts';
+import { HeldFailures } from './held-failures.ts';
+import { checkBranches, ParallelCalls } from './parallel-calls.ts';
+import {
+  completion,
+  explainRefusal,
+  lateCallError,
+  parallel,
+  refuseDuringParallel,
+  refuseEnded,
+  refuseNesting,
+  refuseOverlap,
+  type Call,
+  type StepCall,
+} from './step-calls.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
-
-/** One call of a step method. */
-export interface StepCall extends FailedStep {
-  readonly is: 'work' | 'transaction' | 'wait';
-}
+import { Observers, stepPromise } from './step-promise.ts';
 
 /** What a step returns in place of a value to end the attempt with a snooze. */
 export class Suspension {
@@ -29,7 +40,13 @@ export class Suspension {
   }
 }
 
-type StepOutcome<T> = { readonly value: T } | FinalFailure | Suspension;
+type StepOutcome<T> = { readonly value: T } | { readonly failed: StoredStep } | Suspension;
+type CallEnding<T> = { readonly value: T } | HeldFailure | Suspension;
+
+interface HeldFailure {
+  readonly failure: FinalFailure;
+  readonly turn: Promise<void>;
+}
 
 /** Tells operators why the job waits. A snooze has no error, so this becomes the attempt's progress message. */
 export function noteSuspension(run: SteppedAttempt, summary: string, error: unknown): void {
@@ -46,14 +63,26 @@ const enclosingCall = new AsyncVariable<StepCall>();
 
 /** Decides which step calls of an attempt may begin, and ends the attempt after those in flight. */
 export class StepSequence {
+  readonly finalFailures: FinalFailures;
   readonly #run: SteppedAttempt;
-  readonly #parts: Pick<StepParts, 'stopping'>;
+  readonly #parts: StepParts;
+  readonly #blocked: BlockedSteps;
   readonly #inFlight = new Map<StepCall, Promise<unknown>>();
   #phase: 'handling' | 'ending' | 'ended' = 'handling';
   #failure: { readonly error: unknown } | null = null;
+  /** All errors that have failed the attempt. */
+  readonly #errors = new Set<unknown>();
+  /** The steps that each call's callback has awaited. */
+  readonly #awaitedBy = new Map<StepCall | undefined, Set<StepCall>>();
   /** The calls whose callback has awaited a step that suspended the job. */
   readonly #cutShort = new Set<StepCall | undefined>();
   readonly #heldFailures = new HeldFailures(() => this.#untilIdle());
+  readonly #parallelCalls = new ParallelCalls({
+    hasFailed: () => this.hasFailed,
+    branchEnded: () => this.#blocked.restart(),
+  });
+  /** Resolves when a `job.transactional()` that waits for held failures may begin. */
+  #completionTurn: Promise<void> | undefined;
   /** By error, because the calls that a failure refuses reject with the same one. */
   readonly #failedCalls = new Map<unknown, StepCall>();
   #suspension: Suspension | null = null;
@@ -61,9 +90,11 @@ export class StepSequence {
   #leaveHandler: () => void = () => {};
   #yieldedAt = uptime.now();
 
-  constructor(run: SteppedAttempt, parts: Pick<StepParts, 'stopping'>) {
+  constructor(run: SteppedAttempt, parts: StepParts, isIsolated: boolean) {
+    this.finalFailures = new FinalFailures(isIsolated);
     this.#run = run;
     this.#parts = parts;
+    this.#blocked = new BlockedSteps(run, parts.logger, () => this.#blockingSteps());
   }
 
   /** Null also if a step or the handler has failed, which takes precedence. */
@@ -75,6 +106,10 @@ export class StepSequence {
   get enclosing(): StepCall | undefined {
     const call = enclosingCall.get();
     return call !== undefined && this.#inFlight.has(call) ? call : undefined;
+  }
+
+  get inFlight(): ReadonlyMap<StepCall, Promise<unknown>> {
+    return this.#inFlight;
   }
 
   /** The calls in flight that were made before the enclosing one. */
@@ -114,6 +149,7 @@ export class StepSequence {
         Promise.resolve(handler()).then(resolve, reject);
       });
     } catch (error) {
+      this.#errors.add(error);
       // The handler may translate a step's error, unless a retry would repeat a step whose value can't be stored.
       if (!(this.#failure?.error instanceof ResultInvalidError) && this.permanentError === undefined) {
         this.#failure = { error };
@@ -122,6 +158,9 @@ export class StepSequence {
 
     await this.#end();
     this.throwUnlessComplete();
+    this.#failingOnError(() => this.#throwIfUnawaited());
+    this.#warnOfIgnored();
+
     return value as T;
   }
 
@@ -144,24 +183,44 @@ export class StepSequence {
   fail(error: unknown): unknown {
     if (isPermanentStepError(error) && this.permanentError === undefined) this.#failure = { error };
     this.#failure ??= { error };
+    this.#errors.add(error);
     return error;
+  }
+
+  /** Whether the enclosing step has only passed on an error that has failed the attempt. */
+  isSymptom(error: unknown): boolean {
+    const awaited = this.#awaitedBy.get(this.enclosing);
+    return (
+      withCauses(error).some(each => this.#errors.has(each)) ||
+      [...this.#failedCalls.values()].some(call => awaited?.has(call))
+    );
   }
 
   /** Ends the attempt after the calls in flight. Of parallel steps' retries the latest counts, so that none is early. */
   suspend(suspension: Suspension): Suspension {
     if (this.#suspension === null || suspension.until > this.#suspension.until) this.#suspension = suspension;
-    this.#leaveHandler();
+    if (!this.hasFailed) this.#leaveHandler();
 
     return suspension;
+  }
+
+  /** Suspends the job as a shutdown does. @returns false if the attempt is ending anyway */
+  interrupt(): boolean {
+    const isRunning = this.#phase === 'handling' && !this.#run.signal.aborted && !this.#run.isCompleting;
+    if (!isRunning || this.#failure !== null || this.#suspension !== null) return false;
+
+    this.suspend(this.#interruption());
+    return true;
   }
 
   /**
    * Runs a step. The promise never settles if the attempt is suspended, and its rejection counts as handled.
    *
-   * @param step fails the attempt if it throws. The handler may catch a `FinalFailure` that it returns
+   * @param step fails the attempt if it throws. The handler may catch a final failure that it returns
    */
   call<T>(call: StepCall, step: () => Promise<StepOutcome<T>>): Promise<T> {
-    let outcome: Promise<StepOutcome<T>> | undefined;
+    this.finalFailures.stepCalled();
+    let outcome: Promise<CallEnding<T>> | undefined;
     const result = this.#admitted(call, () => {
       outcome = enclosingCall.run(call, async () => {
         // The callback must find this call among those in flight.
@@ -169,32 +228,39 @@ export class StepSequence {
         return this.#track(call, step);
       });
       this.#inFlight.set(call, outcome);
+      this.#blocked.restart();
 
-      return outcome.then(ended => {
-        if (ended instanceof Suspension) return never<T>();
-        return 'value' in ended ? ended.value : this.#rejectInTurn(ended);
-      });
+      return outcome.then(ended => this.#forHandler(ended));
     });
 
-    // Another step that awaits this one would keep the attempt from ending, and a held failure from being released.
-    return new StepPromise(result, () => {
-      const { enclosing } = this;
-      return (
-        enclosing &&
-        outcome?.then(value => {
-          if ('deliver' in value) throw value.deliver();
-          if (!(value instanceof Suspension)) return result;
-          this.#cutShort.add(enclosing);
-          throw new CutShort();
-        })
-      );
+    return stepPromise(result, call.observers, {
+      applies: () => outcome !== undefined && this.enclosing !== undefined,
+      promise: () => this.#forCallback(this.enclosing!, call, outcome!),
     });
+  }
+
+  parallel(branches: ReadonlyArray<() => unknown>): Promise<unknown[]> {
+    const observers = new Observers();
+    const result = this.#admitted(parallel, () => {
+      this.#failingOnError(() => checkBranches(branches));
+      return this.#parallelCalls.run(branches, observers);
+    });
+
+    return stepPromise(result, observers);
   }
 
   /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
+    const begin = (): Promise<T> => {
+      this.#failingOnError(() => this.#throwIfUnawaited());
+      if (!this.#heldFailures.isHolding || this.finalFailures.doubtful.length === 0) return transactional();
+
+      // The caller may be one branch of a `Promise.all()` that a held failure is about to reject.
+      this.#completionTurn = this.#heldFailures.released.then(() => nextTurn());
+      return this.#completionTurn.then(() => this.#admitted(completion, begin));
+    };
     const isLate = this.#phase === 'ended' || this.#run.isOver || this.#run.isCompleting;
-    const result = isLate && this.suspension === null ? transactional() : this.#admitted(null, transactional);
+    const result = isLate && this.suspension === null ? transactional() : this.#admitted(completion, begin);
     result.catch(() => {});
 
     return result;
@@ -207,11 +273,13 @@ export class StepSequence {
    * @throws the error of a failed step, or the reason for which the attempt was aborted
    */
   async beforeWork(): Promise<Suspension | null> {
+    this.#blocked.restart();
     if (msBetween(this.#yieldedAt, uptime.now()) >= maxBlockingMs) {
       await nextTurn();
       this.#yieldedAt = uptime.now();
     }
 
+    if (this.#parts.replay) await this.#parts.replay.beforeWork(this);
     this.throwIfAborted();
     return this.#suspension ?? (this.#parts.stopping?.aborted ? this.#interruption() : null);
   }
@@ -247,127 +315,124 @@ export class StepSequence {
     }
   }
 
-  /** @param call null for `job.transactional()` */
-  #admitted<T>(call: StepCall | null, begin: () => Promise<T>): Promise<T> {
-    const admit = async () => {
-      try {
-        if (!this.#mayBegin(call)) return never<T>();
-      } catch (error) {
-        throw this.fail(error);
-      }
-      return begin();
-    };
+  #admitted<T>(call: Call, begin: () => Promise<T>): Promise<T> {
+    const admit = async () => (this.#failingOnError(() => this.#mayBegin(call)) ? begin() : never<T>());
     const result = admit();
     result.catch(() => {});
 
     return result;
   }
 
+  #failingOnError<T>(check: () => T): T {
+    try {
+      return check();
+    } catch (error) {
+      throw this.fail(error);
+    }
+  }
+
   /** @returns false if the call must never settle, because the attempt is ending and nothing may await it */
-  #mayBegin(call: StepCall | null): boolean {
-    const operation = `job.${call?.method ?? 'transactional'}()`;
+  #mayBegin(call: Call): boolean {
     // First: a call that never settles would keep the enclosing step in flight forever.
-    this.#refuseNesting(call, operation);
+    refuseNesting(call, this.enclosing, this.#run);
     if (this.suspension !== null) {
       return false;
     }
 
-    if (call !== null) this.#explainRefusal(call);
+    if (this.#failure && !this.#run.signal.aborted) explainRefusal(call, this.#failedCall, this.#failure.error);
     this.throwIfFailed();
-    this.#refuseEnded(operation);
+    refuseEnded(call, this.#phase === 'ended', this.#run);
     if (this.#phase === 'ending') {
-      const message = `\`${operation}\` was called after the handler had returned. Await every step in the handler.`;
-      this.fail(new StepError(String(call?.name ?? ''), message));
+      this.fail(lateCallError(call));
       return false;
     }
 
-    this.#refuseOverlap(call);
+    if (this.#parallelCalls.isRunning) refuseDuringParallel(call);
+    refuseOverlap(call, this.#inFlight.keys().next().value);
     return true;
   }
 
-  /** Adds a line to the error, which keeps its class and first line: handlers and dead-letter groups depend on those. */
-  #explainRefusal({ name }: StepCall): void {
-    const error = this.#failure?.error as Partial<Error> | undefined;
-    const advice = 'To catch its failure and continue, give that step the option `maxAttempts`.';
-    const isCatchable = this.#failedCall?.method === 'step' || this.#failedCall?.method === 'transactionalStep';
-    if (
-      isCatchable &&
-      !this.#run.signal.aborted &&
-      typeof error?.message === 'string' &&
-      !error.message.endsWith(advice)
-    ) {
-      const reason = `The step "${name}" did not run, because this error of "${this.#failedCall!.name}" fails the attempt.`;
-      Reflect.set(error, 'message', `${error.message}\n${reason} ${advice}`);
-    }
-  }
-
-  #refuseNesting(call: StepCall | null, operation: string): void {
-    const { enclosing } = this;
-    if (this.#run.isCompleting || (enclosing?.is === 'transaction' && call?.is !== 'wait')) {
-      throw new AmbientTransactionError(operation, 'Call it before or after the transaction.');
-    }
-    if (enclosing !== undefined) {
-      throw new StepError(
-        call?.name ?? enclosing.name,
-        `\`${operation}\` was called inside the step "${enclosing.name}". Steps can't be nested: call it before or after.`,
-      );
-    }
-  }
-
-  #refuseEnded(operation: string): void {
-    if (this.#run.wasAborted('lost')) {
-      throw this.#run.lose();
-    }
-    if (this.#run.isOver || this.#phase === 'ended') {
-      const { scope, id, attempt } = this.#run.attempt;
-      const why = this.#run.isAbandoned ? 'was abandoned after its timeout' : 'had ended';
-      throw new AttemptSettledError({ scope, id }, attempt, `\`${operation}\``, why);
-    }
-  }
-
-  #refuseOverlap(call: StepCall | null): void {
-    // A wait is alone, so it is the first call in flight if there is one.
-    const [other] = this.#inFlight.keys();
-    if (other === undefined) {
-      return;
-    }
-
-    if (call === null) {
-      const message = `\`job.transactional()\` was called while the step "${other.name}" was running. Await it first.`;
-      throw new StepError(other.name, message);
-    }
-    if (call.is === 'wait' || other.is === 'wait') {
-      throw new StepError(
-        call.name,
-        `"${call.name}" began while "${other.name}" was running, but a wait can't run beside a step or another wait. ` +
-          'Await one after the other; to wait for one of several outcomes, send one signal with different values.',
-      );
-    }
-  }
-
-  async #track<T>(call: StepCall, step: () => Promise<T | Suspension>): Promise<T | Suspension> {
+  async #track<T>(call: StepCall, step: () => Promise<StepOutcome<T>>): Promise<CallEnding<T>> {
     try {
-      const value = await step();
-      if (value instanceof Suspension) {
-        this.suspend(value);
+      const outcome = await step();
+      if (outcome instanceof Suspension) {
+        return this.suspend(outcome);
       }
-      return value;
+      if ('failed' in outcome) {
+        const { failed } = outcome;
+        return { failure: this.finalFailures.add(failed, call.observers), turn: this.#heldFailures.hold(failed) };
+      }
+
+      const isOtherPending = this.#inFlight.size > 1 || this.#heldFailures.isHolding;
+      if (isOtherPending && this.#phase === 'handling') this.finalFailures.stepOvertook();
+      return outcome;
     } catch (error) {
       const isRepeated = this.#failedCalls.has(error) || error === this.#failure?.error;
       if (this.#failedCalls.size === 0 || !isRepeated) this.#failedCalls.set(error, call);
       throw this.fail(error);
     } finally {
       this.#inFlight.delete(call);
+      this.#blocked.restart();
     }
   }
 
-  /** If a sibling has suspended or failed the attempt, it will run again, so a later attempt delivers the failure. */
-  async #rejectInTurn(failure: FinalFailure): Promise<never> {
-    await this.#heldFailures.hold(failure);
+  /** If a sibling has suspended or failed the attempt, it will run again, so a later attempt delivers a final failure. */
+  async #forHandler<T>(ended: CallEnding<T>): Promise<T> {
+    if ('value' in ended) {
+      if (this.#parts.replay) await this.#parts.replay.afterStep(this);
+      return ended.value;
+    }
+    if (ended instanceof Suspension) {
+      this.throwIfFailed();
+      return never();
+    }
+
+    await ended.turn;
     if (this.#phase !== 'handling') return never();
 
     this.throwIfFailed();
-    throw failure.deliver();
+    throw this.finalFailures.deliver(ended.failure);
+  }
+
+  /** A callback that waited as the handler does would keep the attempt from ending, and a failure from being released. */
+  async #forCallback<T>(enclosing: StepCall, call: StepCall, outcome: Promise<CallEnding<T>>): Promise<T> {
+    this.#awaitedBy.set(enclosing, (this.#awaitedBy.get(enclosing) ?? new Set<StepCall>()).add(call));
+    this.#blocked.restart();
+
+    const ended = await outcome;
+    if ('value' in ended) return ended.value;
+    if ('failure' in ended) throw this.finalFailures.deliver(ended.failure);
+
+    this.#cutShort.add(enclosing);
+    throw new CutShort();
+  }
+
+  /** A transaction keeps other steps from their turn, and its locks or connection can keep them from their commit. */
+  #blockingSteps(): string[] | null {
+    const calls = [...this.#inFlight.keys()];
+    const awaitsStep = (call: StepCall) => [...(this.#awaitedBy.get(call) ?? [])].some(x => this.#inFlight.has(x));
+    const isBlocking =
+      this.#parallelCalls.isHolding ||
+      (calls.length > 1 && calls.some(({ is }) => is === 'transaction')) ||
+      (calls.length > 0 && (this.#suspension !== null || this.#heldFailures.isHolding || calls.every(awaitsStep)));
+
+    return isBlocking ? calls.map(({ name }) => name) : null;
+  }
+
+  #throwIfUnawaited(): void {
+    this.finalFailures.throwIfUnawaited();
+    this.#parallelCalls.throwIfUnawaited();
+  }
+
+  #warnOfIgnored(): void {
+    const steps = this.finalFailures.doubtful.map(({ step }) => step.name);
+    if (steps.length > 0) {
+      this.#parts.logger.warn(
+        { event: 'step_failure_ignored', ...attemptFields(this.#run.attempt), steps },
+        'a handler returned without waiting for steps that have failed for good, so no `catch` has run for them, and ' +
+          'the job succeeds; await each step, or use `job.parallel()`',
+      );
+    }
   }
 
   async #untilIdle(): Promise<void> {
@@ -380,34 +445,13 @@ export class StepSequence {
 
   async #end(): Promise<void> {
     this.#phase = 'ending';
-    if (this.#inFlight.size > 0) {
-      await Promise.allSettled(this.#inFlight.values());
+    if (this.#inFlight.size > 0 || this.#parallelCalls.isRunning || this.#completionTurn !== undefined) {
+      await Promise.allSettled([...this.#inFlight.values(), this.#completionTurn]);
       // Code that follows a step which the handler didn't await gets a turn, so that its next step is noticed.
       await nextTurn();
     }
     this.#phase = 'ended';
-  }
-}
-
-/** Settles as `result`, except for code to which `substitute` gives another promise. `await` calls a subclass's `then`. */
-class StepPromise<T> extends Promise<T> {
-  readonly #substitute: () => Promise<T> | undefined;
-
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  constructor(result: Promise<T>, substitute: () => Promise<T> | undefined) {
-    super(resolve => resolve(result));
-    this.#substitute = substitute;
-    void super.then(undefined, () => {});
-  }
-
-  override then<A = T, B = never>(
-    onValue?: ((value: T) => A | PromiseLike<A>) | null,
-    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    return this.#substitute()?.then(onValue, onError) ?? super.then(onValue, onError);
+    this.#blocked.stop();
   }
 }
 

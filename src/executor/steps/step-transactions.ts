@@ -5,9 +5,10 @@ import type { Checkpoint } from '../../core/job/steps.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { Checkpoints } from './checkpoints.ts';
 import { outsideStepError, StagedMembers } from './staged-members.ts';
+import type { StepCall } from './step-calls.ts';
 import { checkCalledName, type StepHistory } from './step-history.ts';
 import type { SteppedAttempt, StepParts } from './step-parts.ts';
-import type { StepCall, StepSequence, Suspension } from './step-sequence.ts';
+import type { StepSequence, Suspension } from './step-sequence.ts';
 
 /** What the steps of one attempt share. */
 export interface AttemptParts extends StepParts {

@@ -100,8 +100,7 @@ export class WorkSteps {
   }
 
   async #pages(from: Checkpoint, page: Page): Promise<Checkpoint | Suspension> {
-    const visited = new VisitedCursors();
-    visited.visit(from);
+    const visited = new VisitedCursors(from, this.#parts.replay?.cursorsOf(from.name));
 
     let step: Checkpoint | Suspension = from;
     while (!(step instanceof Suspension) && step.state !== 'done') {
@@ -153,7 +152,7 @@ export class WorkSteps {
     if (environment.hasOpenTransaction?.(lazy.em)) {
       throw new StepError(
         name,
-        `The step "${name}" ended while \`job.em\` had an open transaction. Commit it in the step, or use ` +
+        `The step "${listedName(name)}" ended while \`job.em\` had an open transaction. Commit it in the step, or use ` +
           '`job.transactionalStep()`.',
       );
     }
@@ -175,7 +174,7 @@ function afterPage(last: Checkpoint, next: unknown, visited: VisitedCursors): Ch
   if (value === last.value) {
     throw new StepError(
       name,
-      `A page of "${name}" returned the cursor that it received, so it would repeat forever. Return the next cursor, or ` +
+      `A page of "${listedName(name)}" returned the cursor that it received, so it would repeat forever. Return the next cursor, or ` +
         'undefined after the last page.',
     );
   }
@@ -199,7 +198,7 @@ function stepValueText(name: string, value: unknown, extraBytes = 0): string | n
   } catch (error) {
     const rule = error instanceof InvalidSubmissionError ? error.rule : 'be JSON-serializable';
     throw new ResultInvalidError(
-      `The value of the step "${name}" must ${rule.replace('; the payload is', '; it is')}.`,
+      `The value of the step "${listedName(name)}" must ${rule.replace('; the payload is', '; it is')}.`,
       {
         cause: (error as Error).cause,
       },
@@ -212,7 +211,7 @@ function cursorText(name: string, cursor: unknown): string | null {
   const text = stepValueText(name, cursor);
   if (hasDate(cursor)) {
     throw new ResultInvalidError(
-      `The cursor of "${name}" must not contain a Date, which loses the microseconds of a timestamp column. Use an id, ` +
+      `The cursor of "${listedName(name)}" must not contain a Date, which loses the microseconds of a timestamp column. Use an id, ` +
         'or select the timestamp as a string.',
     );
   }
@@ -235,14 +234,19 @@ const maxCursors = 100_000;
 
 /** Detects a cycle in the cursors of an iteration. */
 class VisitedCursors {
-  readonly #digests = new Set<string>();
+  readonly #digests: Set<string>;
+
+  constructor(first: Checkpoint, digests: Set<string> = new Set()) {
+    this.#digests = digests;
+    if (digests.size === 0) this.visit(first);
+  }
 
   /** @throws PermanentError, because each retry would commit pages again, and so renew the job's attempts forever */
   visit({ name, value }: Checkpoint): void {
     const digest = createHash('sha256').update(String(value)).digest('binary');
     if (this.#digests.has(digest)) {
       throw new PermanentError(
-        `A page of "${name}" returned the cursor of an earlier page, so the iteration would never end. Return a new ` +
+        `A page of "${listedName(name)}" returned the cursor of an earlier page, so the iteration would never end. Return a new ` +
           'cursor each time, and undefined after the last page.',
       );
     }

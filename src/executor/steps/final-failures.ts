@@ -1,0 +1,112 @@
+import { withCauses } from '../../core/basics/error-text.ts';
+import { stepFailedError, type StepFailedError } from '../../core/job/step-failures.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
+import { areSiblings, currentBranch, withParents, type Branch } from './branches.ts';
+import type { Observers } from './step-promise.ts';
+
+/** The stored failure of a step that has used its own attempts. */
+export interface FinalFailure {
+  readonly step: Checkpoint;
+  readonly error: StepFailedError;
+  readonly branch: Branch | undefined;
+  readonly observers: Observers;
+  /** The failures that were known when its promise rejected; null until then. */
+  deliveredAmong: readonly FinalFailure[] | null;
+  /** Whether the handler has gone on to a step or `job.once()` since the failure was last held back or delivered. */
+  isFollowed: boolean;
+  /** Whether a step may have compensated for it, so that it must stay final. */
+  isCompensated: boolean;
+}
+
+/** Tracks what a handler does about the final failures of its steps in one attempt. */
+export class FinalFailures {
+  readonly #isStrict: boolean;
+  readonly #all: FinalFailure[] = [];
+  #mayHaveRaced = false;
+
+  /** @param isStrict false for the shared mode, whose released programs must not fail on a suspicion */
+  constructor(isStrict: boolean) {
+    this.#isStrict = isStrict;
+  }
+
+  get uncompensated(): FinalFailure[] {
+    return this.#all.filter(({ isCompensated }) => !isCompensated);
+  }
+
+  /** The failures that the handler hasn't received, and may or may not have meant to ignore. */
+  get doubtful(): FinalFailure[] {
+    return this.#all.filter(failure => this.#verdictOn(failure) === 'doubtful');
+  }
+
+  /** Call in the async context of the step. */
+  add(step: Checkpoint, observers: Observers): FinalFailure {
+    const branch = currentBranch.get();
+    const error = stepFailedError(step);
+    const failure = { step, error, branch, observers, deliveredAmong: null, isFollowed: false, isCompensated: false };
+    for (const each of withParents(branch)) each.hasFinalFailure = true;
+    this.#all.push(failure);
+
+    return failure;
+  }
+
+  /** Returns the error with which the step's promise rejects. */
+  deliver(failure: FinalFailure): Error {
+    failure.deliveredAmong ??= [...this.#all];
+    failure.isFollowed = false;
+
+    return failure.error;
+  }
+
+  /** Call when the handler gets a step's value while another step is pending, as from the winner of a race. */
+  stepOvertook(): void {
+    this.#mayHaveRaced = true;
+  }
+
+  /** A step that follows a failure may compensate for it and for those beside it, except in sibling branches. */
+  stepCalled(): void {
+    const followed = this.follow();
+    if (followed.some(isReceived)) followed.forEach(failure => (failure.isCompensated = true));
+  }
+
+  /** Marks and returns the failures to which the calling code may be reacting. */
+  follow(): FinalFailure[] {
+    const followed = this.uncompensated.filter(({ branch, observers }) =>
+      [branch, ...observers.branches].some(each => !areSiblings(each, currentBranch.get())),
+    );
+    followed.forEach(failure => (failure.isFollowed = true));
+
+    return followed;
+  }
+
+  /** The failures that are the error, or among its causes. */
+  causing(error: unknown): FinalFailure[] {
+    const causes = withCauses(error);
+    return this.#all.filter(failure => causes.includes(failure.error));
+  }
+
+  /** Call before the job succeeds. @throws StepFailedError */
+  throwIfUnawaited(): void {
+    const error = this.#all.find(failure => this.#verdictOn(failure) === 'unawaited')?.error;
+    if (error !== undefined) {
+      error.message += '\nThe handler did not wait for this step. Await it, or run it in `job.parallel()`.';
+      throw error;
+    }
+  }
+
+  #verdictOn(failure: FinalFailure): 'handled' | 'doubtful' | 'unawaited' {
+    if (isReceived(failure)) return 'handled';
+
+    const { isEmpty, isInRace, hasCatch } = failure.observers;
+    // `Promise.all()` rejects with only one of its failures.
+    const isBesideReceived = this.#all.some(other => isReceived(other) && other.deliveredAmong!.includes(failure));
+    if ((isBesideReceived && !isEmpty) || (isInRace && this.#mayHaveRaced)) return 'handled';
+
+    // `await a; await b` never reaches `b` if `a` throws, and a race of async functions looks like `forEach(async …)`.
+    const mayBeIntended = isEmpty ? isBesideReceived : this.#mayHaveRaced;
+    return hasCatch || (mayBeIntended && !this.#isStrict) ? 'doubtful' : 'unawaited';
+  }
+}
+
+export function isReceived({ deliveredAmong, observers }: FinalFailure): boolean {
+  return deliveredAmong !== null && !observers.isEmpty;
+}

@@ -1,0 +1,114 @@
+import { currentBranch, type Branch } from './branches.ts';
+
+/** Gives the callbacks of other steps a different promise than the handler gets. */
+interface Substitute<T> {
+  applies(): boolean;
+  promise(): Promise<T>;
+}
+
+/** The promise of a step or of `job.parallel()`. Its rejection counts as handled, and it records who would receive it. */
+export function stepPromise<T>(result: Promise<T>, observers: Observers, substitute?: Substitute<T>): Promise<T> {
+  return new StepPromise(result, observers, substitute).handled();
+}
+
+/** For each `resolve` function of the engine, how many step promises it was passed to. */
+const resolverUses = new WeakMap<object, number>();
+
+/** The code that waits for a promise's rejection. An async function hides what its caller does with the rejection. */
+export class Observers {
+  /** Where the promise was awaited or caught. `undefined` stands for the handler itself. */
+  readonly branches: Array<Branch | undefined> = [];
+  readonly #resolvers: object[] = [];
+  #hasCatch = false;
+
+  get isEmpty(): boolean {
+    return this.branches.length === 0;
+  }
+
+  /** Whether the application has attached a rejection callback. */
+  get hasCatch(): boolean {
+    return this.#hasCatch;
+  }
+
+  /** Only `Promise.any()` and `Promise.race()` pass the same `resolve` function to several promises. */
+  get isInRace(): boolean {
+    return this.#resolvers.some(resolve => resolverUses.get(resolve)! > 1);
+  }
+
+  addAwait(): void {
+    this.branches.push(currentBranch.get());
+  }
+
+  addCallbacks(onValue: unknown, onError: unknown): void {
+    if (typeof onError !== 'function') return;
+
+    this.addAwait();
+    if (isOfEngine(onValue) && isOfEngine(onError)) {
+      this.#resolvers.push(onValue);
+      resolverUses.set(onValue, (resolverUses.get(onValue) ?? 0) + 1);
+    } else {
+      this.#hasCatch = true;
+    }
+  }
+}
+
+/** The callbacks with which the engine forwards a promise's outcome are anonymous built-in functions. */
+function isOfEngine(callback: unknown): callback is object {
+  return typeof callback === 'function' && callback.name === '' && String(callback).includes('[native code]');
+}
+
+class StepPromise<T> extends Promise<T> {
+  readonly #observers: Observers;
+  readonly #substitute: Substitute<T> | undefined;
+  #isChaining = false;
+
+  static {
+    // `await` and the combinators read `constructor` first (PromiseResolve in ECMA-262). If it is `Promise`, `await`
+    // skips `then`, and a combinator passes its own callbacks to it. Otherwise both call `then` through a wrapper.
+    Reflect.defineProperty(this.prototype, 'constructor', {
+      get(this: object) {
+        if (!(#observers in this) || this.#isChaining) return Promise;
+
+        this.#observers.addAwait();
+        return this.#substitute?.applies() ? StepPromise : Promise;
+      },
+    });
+  }
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  constructor(result: Promise<T>, observers: Observers, substitute?: Substitute<T>) {
+    super(resolve => resolve(result));
+    this.#observers = observers;
+    this.#substitute = substitute;
+  }
+
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.#observers.addCallbacks(onValue, onError);
+    const next = this.#substitute?.applies()
+      ? this.#substitute.promise().then(onValue, onError)
+      : this.#unobserved(() => super.then(onValue, onError));
+
+    // The rejection travels down the chain, as in `.then(log).catch(ignore)`.
+    return new StepPromise(next, this.#observers);
+  }
+
+  handled(): this {
+    void this.#unobserved(() => super.then(undefined, () => {}));
+    return this;
+  }
+
+  /** The built-in `then` reads `constructor` too. */
+  #unobserved<R>(chain: () => R): R {
+    this.#isChaining = true;
+    const next = chain();
+    this.#isChaining = false;
+
+    return next;
+  }
+}
