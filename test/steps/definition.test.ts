@@ -1,6 +1,6 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, InvalidOptionError, InvalidSubmissionError } from '../../src/index.ts';
+import { defineJob, defineWorkflow, InvalidOptionError, InvalidSubmissionError } from '../../src/index.ts';
 
 const define = (options: object) => defineJob<null>()({ name: 'order', ...options });
 
@@ -73,4 +73,82 @@ test.each<[title: string, options: object, message: string]>([
 ])('%s is refused', (_, options, message) => {
   expect(() => define(options)).toThrow(InvalidOptionError);
   expect(() => define(options)).toThrow(message);
+  expect(() => defineWorkflow<null>()({ name: 'order', ...options })).toThrow(message);
+});
+
+describe('the option `entities`', () => {
+  const defineLegacy = defineJob.withDefaults({ entities: 'legacy' }).withDefaults({ queue: 'mail' });
+
+  test("marks only a definition with steps and 'legacy'", () => {
+    expect(define({ steps: ['one'], entities: 'legacy' })).toMatchObject({ entities: 'legacy' });
+    expect(defineLegacy<null>()({ name: 'a', steps: ['one'] }).entities).toBe('legacy');
+    expect(defineLegacy<null>()({ name: 'a', steps: ['one'], entities: 'shared' })).not.toHaveProperty('entities');
+    expect(defineLegacy<null>()({ name: 'a' })).not.toHaveProperty('entities');
+  });
+
+  test.each(['isolated', 'Legacy', null, true])("can't be %p", entities => {
+    const message = "`entities` must be 'shared' or 'legacy' (for isolated steps, use `defineWorkflow()`)";
+
+    expect(() => define({ steps: ['one'], entities })).toThrow(message);
+    expect(() => defineJob.withDefaults({ entities: entities as never })).toThrow(message);
+  });
+
+  test.each(['shared', 'legacy', 'isolated' as never] as const)('is refused by defineWorkflow() as %p', entities => {
+    for (const call of [
+      () => defineWorkflow()({ name: 'a', entities }),
+      () => defineWorkflow({ name: 'a', schema: z.null(), steps: ['one'], entities }),
+      () => defineWorkflow.withDefaults({ entities }),
+      () => defineWorkflow.withDefaults({}).withDefaults({ entities }),
+      () => defineWorkflow.withDefaults({})()({ name: 'a', entities }),
+    ]) {
+      expect(call).toThrow(InvalidOptionError);
+      expect(call).toThrow('`entities` must be omitted in `defineWorkflow()`');
+    }
+  });
+});
+
+describe('defineWorkflow()', () => {
+  const chained = defineWorkflow
+    .withDefaults({ queue: 'mail', priority: 1, keep: 'job' })
+    .withDefaults({ priority: 2, keep: 'nothing' });
+
+  test.each([
+    ['alone', defineWorkflow],
+    ['with defaults', chained],
+  ])('isolates the steps in each of its forms, %s', (_, workflow) => {
+    const options = { name: 'a', steps: ['one'] } as const;
+    const isolated = { ...options, signals: {}, entities: 'isolated' };
+    const result = z.string();
+
+    expect(workflow<null>()(options)).toMatchObject(isolated);
+    expect(workflow<null, string>()({ ...options, result: true })).toMatchObject({ ...isolated, result: true });
+    expect(workflow({ ...options, schema: z.null() })).toMatchObject(isolated);
+    expect(workflow({ ...options, schema: z.null(), result })).toMatchObject({ ...isolated, result });
+    expect(workflow()({ name: 'a', signals: { go: true } })).toMatchObject({
+      ...isolated,
+      steps: [],
+      signals: { go: true },
+    });
+    expect(workflow()({ name: 'a' })).toMatchObject({ ...isolated, steps: [] });
+  });
+
+  test.each([{ steps: ['one'] }, {}])('applies all defaults but `keep` to %j', options => {
+    expect(chained<null>()({ name: 'a', ...options }).create(null)).toMatchObject({
+      queue: 'mail',
+      priority: 2,
+      keep: 'everything',
+      onInterrupt: 'requeue',
+    });
+  });
+
+  test.each<[message: string, call: () => unknown]>([
+    ['without one write `defineWorkflow<T>()', () => defineWorkflow({ name: 'a' } as never)],
+    ['`options` must be an object', () => chained()(null as never)],
+    ['`keep` must be omitted', () => defineWorkflow()({ name: 'a', keep: 'job' })],
+    ['`keep` must be', () => defineWorkflow.withDefaults({ keep: 'all' as never })],
+    ['Unknown option `steps`', () => defineWorkflow.withDefaults({ steps: [] } as never)],
+  ])('throws "%s"', (message, call) => {
+    expect(call).toThrow(InvalidOptionError);
+    expect(call).toThrow(message);
+  });
 });

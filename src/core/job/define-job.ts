@@ -21,7 +21,7 @@ import { checkedResultOption, type ResultOption } from './result.ts';
 import { resolveRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { isStandardSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
 import type { OnInterrupt } from './states.ts';
-import { declaresSteps, stepFieldsOf, type SignalOptions, type WithSteps } from './steps.ts';
+import { declaresSteps, stepFieldsOf, workflowFieldsOf, type SignalOptions, type WithSteps } from './steps.ts';
 import {
   createSubmission,
   type Identity,
@@ -85,36 +85,36 @@ export function defineJob<P, R>(): <
 // This overload stays last, because `ReturnType<typeof defineJob>` reads the last one.
 export function defineJob<P>(): DefineWithoutSchema<P>;
 export function defineJob(options?: GivenOptions & { readonly schema?: unknown }): unknown {
-  return defineWith(stepFieldsOf, options);
+  return defineAs('defineJob', options);
 }
 
 /**
  * Defines a durable workflow: a job whose steps each run in an EntityManager of their own, as HTTP requests do. Only
  * return values pass from one step to the next, and writing an entity from outside a step fails the job. It has the
- * forms, the options and the `withDefaults()` of `defineJob`:
+ * forms, the options (except `entities`) and the `withDefaults()` of `defineJob`:
  * `defineWorkflow<{ orderId: string }>()({ name: 'order.fulfil', steps: ['charge', 'book'] })`.
  *
  * @throws InvalidOptionError for an invalid or unknown option
  */
 export const defineWorkflow = Object.assign(defineIsolated, {
-  withDefaults: (defaults: object) => withDefaults(defineIsolated as Define, defaults),
+  withDefaults: (defaults: object) => withDefaults(defineIsolated as Define, defaults, () => true),
 }) as typeof defineJob;
 
 function defineIsolated(options?: GivenOptions): unknown {
-  return defineWith(workflowFieldsOf, options);
+  return defineAs('defineWorkflow', options);
 }
 
-function defineWith(fieldsOf: typeof stepFieldsOf, options?: GivenOptions & { readonly schema?: unknown }): unknown {
+function defineAs(
+  caller: 'defineJob' | 'defineWorkflow',
+  options?: GivenOptions & { readonly schema?: unknown },
+): unknown {
+  const fieldsOf = caller === 'defineJob' ? stepFieldsOf : workflowFieldsOf;
   if (options === undefined) {
     return (later: GivenOptions) => definitionOf(checkKnown(later, knownOptions), undefined, fieldsOf(later));
   }
 
   const { schema } = checkKnown(options, [...knownOptions, 'schema']);
-  return definitionOf(options, checkedSchema(schema), fieldsOf(options));
-}
-
-function workflowFieldsOf({ steps = [], ...options }: Parameters<typeof stepFieldsOf>[0]): WithSteps {
-  return { ...stepFieldsOf({ ...options, steps })!, entities: 'isolated' };
+  return definitionOf(options, checkedSchema(caller, schema), fieldsOf(options));
 }
 
 type DefineWithoutSchema<P> = {
@@ -150,12 +150,12 @@ type GivenOptions = DefinitionOptions<string> & StepOptions<unknown, unknown> & 
  *
  * @throws InvalidOptionError for an invalid option, or one that definitions can't share
  */
-defineJob.withDefaults = (defaults: Pick<DefinitionOptions<string>, ShareableOption>): typeof defineJob => {
+defineJob.withDefaults = (defaults: Pick<GivenOptions, ShareableOption>): typeof defineJob => {
   return withDefaults(defineJob as () => unknown, defaults) as typeof defineJob;
 };
 
 const knownOptions: ReadonlyArray<keyof GivenOptions> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals',
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals', 'entities',
 ]; // prettier-ignore
 
 function definitionOf(
@@ -204,11 +204,11 @@ function defaultsOf(options: DefinitionOptions<string>, stepFields: WithSteps | 
   };
 }
 
-function checkedSchema(schema: unknown): StandardSchema {
+function checkedSchema(caller: string, schema: unknown): StandardSchema {
   if (!isStandardSchema(schema)) {
     throw new InvalidOptionError(
       'schema',
-      'implement Standard Schema (zod, valibot, arktype…); without one write `defineJob<T>()({ … })`',
+      `implement Standard Schema (zod, valibot, arktype…); without one write \`${caller}<T>()({ … })\``,
       schema,
     );
   }
@@ -275,10 +275,16 @@ interface StepOptions<Steps, Signals> {
    * @default none
    */
   readonly signals?: Signals;
+  /**
+   * `'legacy'` is for handlers with steps that were written for version 1.0: a step's entities stay in the identity
+   * map, and `job.step()` doesn't flush. `defineWorkflow` rejects this option.
+   * @default 'shared'
+   */
+  readonly entities?: 'shared' | 'legacy';
 }
 
 /** The options that definitions can share. The others identify a job, or depend on its payload type. */
-const shareable = ['queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep'] as const;
+const shareable = ['queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'entities'] as const;
 
 type ShareableOption = (typeof shareable)[number];
 
@@ -286,22 +292,27 @@ type ShareableOption = (typeof shareable)[number];
 type Define = (options?: unknown) => unknown;
 
 /** Wraps both forms of `defineJob`, so that they apply `defaults`. @throws InvalidOptionError for an invalid default */
-function withDefaults(define: Define, defaults: Partial<Record<ShareableOption, unknown>>): Define {
+function withDefaults(
+  define: Define,
+  defaults: Partial<Record<ShareableOption, unknown>>,
+  hasSteps = declaresSteps,
+): Define {
   const defineWithoutSchema = define() as Define;
-  defineWithoutSchema({ ...checkKnown(defaults, shareable), name: 'defaults' });
+  defineWithoutSchema({ ...checkKnown(defaults, shareable), name: 'defaults', keep: undefined });
+  if (defaults.keep !== undefined) asOption('keep', defaults.keep, value => checkedKeep(value, false));
 
   const own = { ...defaults };
   // `define` reports options that aren't an object.
   const merged = (options: unknown) => {
     if (!isObject(options)) return options;
 
-    return { ...own, ...(declaresSteps(options) && { keep: undefined }), ...withoutUndefined(options) };
+    return { ...own, ...(hasSteps(options) && { keep: undefined }), ...withoutUndefined(options) };
   };
   const wrapped: Define = options => {
     return options === undefined ? (later: unknown) => defineWithoutSchema(merged(later)) : define(merged(options));
   };
 
-  return Object.assign(wrapped, { withDefaults: (more: typeof defaults) => withDefaults(wrapped, more) });
+  return Object.assign(wrapped, { withDefaults: (more: typeof defaults) => withDefaults(wrapped, more, hasSteps) });
 }
 
 function isObject(value: unknown): value is object {

@@ -97,7 +97,7 @@ export interface WithSteps<Step extends string = string, Signals extends SignalO
   /** The names of its steps, iterations, sleeps and batches. */
   readonly steps: readonly Step[];
   readonly signals: Signals;
-  /** `'isolated'` for `defineWorkflow()`. Absent if the steps share the handler's entities. */
+  /** `'isolated'` for `defineWorkflow()`. With `defineJob()`, absent unless its option is `'legacy'`. */
   readonly entities?: 'isolated' | 'legacy';
 }
 
@@ -111,6 +111,7 @@ export type SignalSchema<Signals, Name> = Signals[(Name extends `${infer Listed}
 interface GivenOptions {
   readonly steps?: unknown;
   readonly signals?: unknown;
+  readonly entities?: unknown;
 }
 
 export function hasSteps<D extends object>(definition: D): definition is D & WithSteps {
@@ -121,8 +122,16 @@ export function declaresSteps({ steps, signals }: GivenOptions): boolean {
   return steps !== undefined || signals !== undefined;
 }
 
-/** Validates and copies the options `steps` and `signals`; undefined if there is neither. @throws InvalidOptionError */
+/** Validates and copies the options for steps; undefined without `steps` and `signals`. @throws InvalidOptionError */
 export function stepFieldsOf(options: GivenOptions): WithSteps | undefined {
+  const { entities = 'shared' } = options;
+  if (entities !== 'shared' && entities !== 'legacy') {
+    throw new InvalidOptionError(
+      'entities',
+      "be 'shared' or 'legacy' (for isolated steps, use `defineWorkflow()`)",
+      entities,
+    );
+  }
   if (!declaresSteps(options)) {
     return undefined;
   }
@@ -135,7 +144,20 @@ export function stepFieldsOf(options: GivenOptions): WithSteps | undefined {
     throw new InvalidOptionError('signals', 'not have a name that `steps` lists too', shared);
   }
 
-  return fields;
+  return entities === 'legacy' ? { ...fields, entities } : fields;
+}
+
+/** Like `stepFieldsOf`, for `defineWorkflow()`, whose definitions always have these fields. */
+export function workflowFieldsOf({ steps = [], signals, entities }: GivenOptions): WithSteps {
+  if (entities !== undefined) {
+    throw new InvalidOptionError(
+      'entities',
+      'be omitted in `defineWorkflow()`, whose steps never share entities',
+      entities,
+    );
+  }
+
+  return { ...stepFieldsOf({ steps, signals })!, entities: 'isolated' };
 }
 
 /** @throws InvalidOptionError unless the name of a step or signal, with its suffix, is valid */
