@@ -1,5 +1,5 @@
 import { ChangeSetType, helper, ReferenceKind, Utils, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
-import { StepError } from '../../../core/job/steps.ts';
+import { listedName, StepError } from '../../../core/job/steps.ts';
 import { copyColumns, forgetItems } from '../../patches/entity-state.ts';
 import {
   collectionsOf,
@@ -244,7 +244,7 @@ export class DetachedEntities {
 function outdatedError(step: string, entity: object, column: string): StepError {
   return new StepError(
     step,
-    `\`${helper(entity).__meta.className}.${column}\` was changed in an entity that the step "${step}" loaded, but a later ` +
+    `\`${helper(entity).__meta.className}.${column}\` was changed in an entity that the step "${listedName(step)}" loaded, but a later ` +
       'instance of that row has another value. Load entities in the step that changes them, and pass ids between steps.',
   );
 }

@@ -1,9 +1,10 @@
 import { helper, type Collection, type EntityManager, type EntityProperty } from '@mikro-orm/core';
 import type { Logger } from '../../../core/basics/logger.ts';
+import { changedIn, collectionAtRisk, removedIn } from '../../handlers/pending-changes.ts';
 import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
 import { collectionFields, droppedChangeWarnings, HookEntities } from '../dropped-changes.ts';
 import type { DetachedEntities } from './detached-entities.ts';
-import { changedIn, collectionAtRisk, removedIn } from '../../handlers/pending-changes.ts';
+import type { Overwrite } from './overwrites.ts';
 
 const warnings = {
   otherContext: {
@@ -23,6 +24,24 @@ const warnings = {
     message:
       "a step left a collection of the handler's entities with other items than the database has, so later steps get " +
       'those items, but the stored ones after a retry; load the entity inside the step, or filter with `matching()`',
+  },
+  parallelChanges: {
+    event: 'unflushed_work',
+    message:
+      'parallel steps share their entity changes, so if one fails, another can lose its changes or run again despite ' +
+      'its `maxAttempts`; use `defineWorkflow()`, or change entities only in `job.transactionalStep()`',
+  },
+  flushedBySibling: {
+    event: 'repeated_changes',
+    message:
+      'a step failed after a parallel step had flushed one of its entities, so a retry applies that change again; ' +
+      'use `defineWorkflow()`, or change entities only in `job.transactionalStep()`',
+  },
+  overwrite: {
+    event: 'outdated_entity',
+    message:
+      'a step overwrites a value that was written after the handler had loaded the entity; use `defineWorkflow()`, ' +
+      'or load the entity in the step with `{ refresh: true }`',
   },
   ...droppedChangeWarnings,
 } as const;
@@ -72,6 +91,20 @@ export class EntityWarnings {
       const step = this.#detached.stepWithChangesTo(entity);
       return step !== undefined && { step, entity: helper(entity).__meta.className };
     });
+  }
+
+  changedInParallel(step: string): void {
+    this.#warnOnce('parallelChanges', () => ({ steps: [step] }));
+  }
+
+  failedAfterFlush(step: string, entity: object): void {
+    this.#warnOnce('flushedBySibling', () => ({ step, entity: helper(entity).__meta.className }));
+  }
+
+  /** @param step undefined in `job.transactional()` */
+  async checkOverwrites(step: string | undefined, find: () => Promise<Overwrite | undefined>): Promise<void> {
+    const overwrite = this.#logged.has('overwrite') ? undefined : await find();
+    this.#warnOnce('overwrite', () => overwrite !== undefined && { step, ...overwrite });
   }
 
   /** Runs queries of the library that load into a fork, where they can't drop anything. */

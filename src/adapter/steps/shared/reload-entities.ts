@@ -135,11 +135,12 @@ function relationOf({ owner, property }: Collection<object>): string {
   return `${classOf(owner)} ${property.name}`;
 }
 
-function classOf(entity: object): string {
+export function classOf(entity: object): string {
   return `${helper(entity).__meta.className} ${helper(entity).getSchema()}`;
 }
 
-function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
+/** Splits `items` into the groups that one query can read. */
+export function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
   const groups = new Map<string, T[]>();
   for (const item of items) {
     const key = keyOf(item);

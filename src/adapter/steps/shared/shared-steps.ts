@@ -9,7 +9,7 @@ import {
 import type { StoresSteps } from '../../../core/contracts/step-store.ts';
 import { listedName, type Checkpoint } from '../../../core/job/steps.ts';
 import type { ModeParts } from '../mode-parts.ts';
-import { StepEntities } from './step-entities.ts';
+import { StepEntities, type StepChanges } from './step-entities.ts';
 
 /**
  * The mode of `defineJob({ steps })`, in which all steps share the handler's EntityManager. Released programs depend on
@@ -27,6 +27,8 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
   #deferred: Checkpoint[] = [];
   /** The callbacks and transactions in progress, which a flush would catch halfway. */
   #working = 0;
+  /** How often one of them has begun beside another. */
+  #overlaps = 0;
   /** The checkpoints that wait for the only connection, while a transaction holds it. Its callback may await their steps. */
   #queued: Checkpoint[] | null = null;
   #hasUnfinishedStep = false;
@@ -36,7 +38,7 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   constructor(parts: ModeParts<Em>) {
     this.#parts = parts;
-    this.#entities = new StepEntities(parts.em, parts.logger, parts.attempt.logFields, parts.transact);
+    this.#entities = new StepEntities(parts);
   }
 
   /** When the step ran, it also flushed what the handler had changed before it. Now the handler has done so again. */
@@ -55,16 +57,22 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     }
   }
 
-  async step({ name, work }: PlainStep): Promise<Checkpoint> {
+  async step({ name, work, hasOwnAttempts }: PlainStep): Promise<Checkpoint> {
     if (this.#deferred.length > 0) await this.#storeFlushed();
     while (this.#flushing !== null) await this.#flushing;
 
-    this.#working++;
+    const overlaps = this.#overlaps;
+    if (++this.#working > 1) this.#overlaps++;
     let step: Checkpoint | undefined;
     const runAndStore = async () => {
-      step = await work();
+      step = await this.#entities.siblingFlushes.watch(name, work);
       this.#working--;
-      await this.#store(step);
+      const changes = this.#entities.changes();
+      // This warns even if nothing fails, so that the first test of a saga shows the risk.
+      if (hasOwnAttempts && this.#overlaps > overlaps && (changes === 'ready' || changes === 'unready')) {
+        this.#entities.warnings.changedInParallel(name);
+      }
+      await this.#store(step, changes);
       return step;
     };
 
@@ -118,7 +126,7 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     const queued: Checkpoint[] = [];
     let included: Checkpoint[] = [];
     if (this.#parts.hasOneConnection) this.#queued = queued;
-    this.#working++;
+    if (++this.#working > 1) this.#overlaps++;
     try {
       const result = await transaction(store => this.#writeIn(store, [...steps, ...(included = [...queued])]));
       [...steps, ...queued.splice(0, included.length)].forEach(step =>
@@ -156,8 +164,7 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (!attempt.isOver()) await this.#write(steps);
   }
 
-  async #store(step: Checkpoint): Promise<void> {
-    const changes = this.#entities.changes();
+  async #store(step: Checkpoint, changes: StepChanges): Promise<void> {
     if (changes === 'discarded') {
       return this.#warnOfRepeat([step]);
     }

@@ -1,9 +1,10 @@
 import { Collection, helper, ReferenceKind, type EntityManager, type FlushEventArgs } from '@mikro-orm/core';
 import { PermanentError } from '../../../core/basics/handler-errors.ts';
-import type { Logger } from '../../../core/basics/logger.ts';
 import type { StepTransaction, Transact } from '../../../core/contracts/step-environment.ts';
 import { listedName, StepError } from '../../../core/job/steps.ts';
 import { takeOverRemovals } from '../../handlers/inherited-removals.ts';
+import { hasUnflushed, isRemoved, PendingChanges, removedIn } from '../../handlers/pending-changes.ts';
+import { rawValues } from '../../handlers/settled-transaction.ts';
 import { discardChanges, evict, forgetDeleted, forgetItems, unschedule } from '../../patches/entity-state.ts';
 import { HeldConnections } from '../../patches/held-connections.ts';
 import {
@@ -17,11 +18,12 @@ import {
   rowKeyOf,
   type Values,
 } from '../../transactions/entity-graph.ts';
+import type { ModeParts } from '../mode-parts.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { EntityWarnings } from './entity-warnings.ts';
-import { hasUnflushed, isRemoved, PendingChanges, removedIn } from '../../handlers/pending-changes.ts';
+import { isDisturbedByRead, Overwrites } from './overwrites.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
-import { rawValues } from '../../handlers/settled-transaction.ts';
+import { SiblingFlushes } from './sibling-flushes.ts';
 
 /**
  * The unflushed changes of a handler's entities:
@@ -32,7 +34,7 @@ import { rawValues } from '../../handlers/settled-transaction.ts';
  * - `rolled_back`: they may be left over from a transaction or flush whose error the step has caught.
  * - `discarded`: a parallel transactional step has dropped them with its own.
  */
-type StepChanges = 'none' | 'earlier' | 'ready' | 'unready' | 'rolled_back' | 'discarded';
+export type StepChanges = 'none' | 'earlier' | 'ready' | 'unready' | 'rolled_back' | 'discarded';
 
 interface SharedTransaction<Em, T> extends StepTransaction<Em, T> {
   /** Called if a page commits although it may have changed an outside entity. */
@@ -71,10 +73,15 @@ interface Period {
  * - *the handler's*, if it was loaded outside steps. All steps share it.
  * - *attached*, if a step loaded it into a relation of the handler's. It stays managed, and each step reads it again.
  * - *detached*, if a step loaded it otherwise. It leaves the identity map, and `DetachedEntities` watches it.
+ *
+ * With `entities: 'legacy'`, what a step has loaded becomes the handler's, and so do its unflushed changes.
  */
 export class StepEntities<Em extends EntityManager> {
+  readonly warnings: EntityWarnings;
+  readonly siblingFlushes: SiblingFlushes;
   readonly #em: Em;
-  readonly #warnings: EntityWarnings;
+  readonly #isLegacy: boolean;
+  readonly #overwrites = new Overwrites();
   readonly #transact: Transact<Em>;
   readonly #detached: DetachedEntities;
   readonly #connections: HeldConnections;
@@ -93,14 +100,17 @@ export class StepEntities<Em extends EntityManager> {
   #period: Period | null = null;
   /** The EntityManager of the running transactional step, page or `job.transactional()`. */
   #transaction: { readonly em: Em; readonly isPage: boolean } | null = null;
+  /** The identity map at the start of `job.transactional()`. */
+  #knownAtCompletion: Period['known'] | undefined;
 
-  /** @param em the handler's, with an event manager of its own */
-  constructor(em: Em, logger: Logger, logFields: object, transact: Transact<Em>) {
+  constructor({ em, attempt, logger, transact }: ModeParts<Em>) {
     this.#em = em;
+    this.#isLegacy = attempt.entities === 'legacy';
     this.#transact = transact;
     this.#connections = new HeldConnections(em);
     this.#detached = new DetachedEntities(em);
-    this.#warnings = new EntityWarnings(em, logger, logFields, this.#detached);
+    this.warnings = new EntityWarnings(em, logger, attempt.logFields, this.#detached);
+    this.siblingFlushes = new SiblingFlushes(em, this.warnings);
 
     const atStart = new WeakMap<EntityManager, PendingChanges>();
     const isInPlainStep = () => this.#period !== null && this.#transaction === null;
@@ -110,9 +120,12 @@ export class StepEntities<Em extends EntityManager> {
         if (loading !== em.getContext(false) || this.#transaction?.isPage) return;
 
         this.#detached.loaded(entity as object);
-        this.#warnings.loaded(entity as object);
+        this.warnings.loaded(entity as object);
       },
-      onFlush: ({ uow }) => this.#detached.flushing(uow),
+      onFlush: flush => {
+        this.#detached.flushing(flush.uow);
+        return this.#checkOverwrites(flush);
+      },
       beforeFlush: flush => {
         // Whether MikroORM undoes a deletion depends on what is loaded, and so on whether the attempt was resumed.
         if (this.#deleted.length > 0 && flush.em === em.getContext(false)) {
@@ -121,9 +134,10 @@ export class StepEntities<Em extends EntityManager> {
         this.#includeDetached(flush);
       },
       afterFlush: ({ em: flushed, uow }) => {
+        this.#overwrites.flushed(uow);
         if (flushed !== em && flushed !== em.getContext(false)) return;
 
-        this.#warnings.hookEntities.flushed(flushed);
+        this.warnings.hookEntities.flushed(flushed);
         this.#reportLateFlush(uow);
         unschedule(em, deletedBy(uow));
         this.#deleted = this.#deleted.concat(deletedBy(uow));
@@ -134,7 +148,7 @@ export class StepEntities<Em extends EntityManager> {
         if (isInPlainStep() && own !== em) atStart.set(own, new PendingChanges(em, []));
       },
       afterTransactionRollback: ({ em: own, transaction }) => {
-        this.#warnings.hookEntities.rolledBack(transaction as object);
+        this.warnings.hookEntities.rolledBack(transaction as object);
         if (isInPlainStep()) {
           this.#period!.hasRolledBack ||= new PendingChanges(em, []).since(atStart.get(own)).length > 0;
         }
@@ -171,7 +185,7 @@ export class StepEntities<Em extends EntityManager> {
     if (pending.entities.length === 0) {
       return 'none';
     }
-    if (period === null || pending.since(period.pending).length === 0) {
+    if (this.#isLegacy || period === null || pending.since(period.pending).length === 0) {
       return 'earlier';
     }
     if (period.hasRolledBack) {
@@ -214,6 +228,7 @@ export class StepEntities<Em extends EntityManager> {
   /** Call in the transaction of `job.transactional()`, before its callback. */
   async beginCompleting(transaction: Em): Promise<void> {
     this.#enter(transaction, false);
+    this.#knownAtCompletion = this.#known();
     this.#recall();
     await this.#refreshAttached(transaction);
   }
@@ -227,7 +242,7 @@ export class StepEntities<Em extends EntityManager> {
    * @throws PermanentError if a stored step or page has lost a change
    */
   end(): boolean {
-    this.#warnings.checkFlushes(undefined);
+    this.warnings.checkFlushes(undefined);
     this.#forgetDeleted();
     const changed = this.#detached.changed();
     if (changed.length === 0) {
@@ -248,6 +263,7 @@ export class StepEntities<Em extends EntityManager> {
     try {
       return await this.#transact(this.#em, { ...step, work });
     } catch (error) {
+      this.siblingFlushes.rolledBack();
       period.hasDiscarded = period.running > 1 && this.#pending().entities.length > 0;
       this.#discard();
       this.#discardTransaction();
@@ -297,7 +313,7 @@ export class StepEntities<Em extends EntityManager> {
   }
 
   async #during<T>(name: string, step: (period: Period) => Promise<T>): Promise<T> {
-    this.#warnings.stepCalled(name);
+    this.warnings.stepCalled(name);
     const period = (this.#period ??= this.#beginPeriod(name));
     period.running++;
     const result = await step(period).finally(() => {
@@ -308,19 +324,19 @@ export class StepEntities<Em extends EntityManager> {
     });
 
     if (period.running === 0) {
-      this.#warnings.checkFlushes(name);
+      this.warnings.checkFlushes(name);
       const loaded = loadedCollectionsOf(this.#em).filter(each => !period.loadedCollections.has(each));
-      if (loaded.length > 0) await this.#attachCollections(name, loaded);
+      if (loaded.length > 0 && !this.#isLegacy) await this.#attachCollections(name, loaded);
     }
 
     return result;
   }
 
   async #attachCollections(step: string, loaded: ReadonlyArray<Collection<object>>): Promise<void> {
-    const whole = new Set(await this.#warnings.ignoringLoads(() => wholeCollections(this.#em, loaded)));
+    const whole = new Set(await this.warnings.ignoringLoads(() => wholeCollections(this.#em, loaded)));
     whole.forEach(collection => this.#attachedCollections.add(collection));
     this.#hasAttachedCollections ||= whole.size > 0;
-    this.#warnings.leftDifferent(
+    this.warnings.leftDifferent(
       step,
       loaded.filter(each => !whole.has(each)),
     );
@@ -349,7 +365,7 @@ export class StepEntities<Em extends EntityManager> {
     const isOfSteps = (entity: object) => known.get(entity) !== isLoaded(entity) || this.#attached.has(entity);
     const managed = entitiesOf(this.#em);
     const ofSteps = managed.filter(isOfSteps);
-    if (ofSteps.length === 0) {
+    if (ofSteps.length === 0 || this.#isLegacy) {
       return;
     }
 
@@ -400,7 +416,7 @@ export class StepEntities<Em extends EntityManager> {
     loaded.forEach(entity => contextual.merge(entity, visited));
     contextual.clear();
 
-    this.#isAfterPage = true;
+    this.#isAfterPage = !this.#isLegacy;
     this.#detached.add({ step, isPage: true, entities }, isFirstOfName);
   }
 
@@ -439,6 +455,17 @@ export class StepEntities<Em extends EntityManager> {
     }
   }
 
+  #checkOverwrites(flush: FlushEventArgs): Promise<void> | undefined {
+    const known = this.#period?.known ?? this.#knownAtCompletion;
+    // The query would prolong the flush, and MikroORM loses what a parallel step changes during a flush.
+    if (!known?.size || this.siblingFlushes.hasSibling || (this.#transaction === null && isDisturbedByRead(flush.em))) {
+      return undefined;
+    }
+
+    const isOfHandler = (entity: object) => known.get(entity) === true && !this.#attached.has(entity);
+    return this.warnings.checkOverwrites(this.#period?.step, () => this.#overwrites.find(flush, isOfHandler));
+  }
+
   #reportLateFlush(uow: FlushEventArgs['uow']): void {
     const failed = this.#failedStep;
     if (failed === null) {
@@ -463,7 +490,7 @@ export class StepEntities<Em extends EntityManager> {
     if (entity !== undefined) {
       throw new PermanentError(
         `A change to a ${helper(entity).__meta.className} was not written, because the step ` +
-          `"${this.#detached.batchOf(entity)!.step}" had loaded it many steps or pages earlier. Cache ids, and load ` +
+          `"${listedName(this.#detached.batchOf(entity)!.step)}" had loaded it many steps or pages earlier. Cache ids, and load ` +
           'entities in the step or page that changes them.',
       );
     }
@@ -544,7 +571,7 @@ function isIncomplete(entity: object): boolean {
 function outsideChangeError(name: string): StepError {
   return new StepError(
     name,
-    `A page of the step "${name}" was rolled back, because it changed an entity that was loaded outside it. Load the ` +
+    `A page of the step "${listedName(name)}" was rolled back, because it changed an entity that was loaded outside it. Load the ` +
       'entities that a page changes in its callback, and assign copies of the objects and dates that later pages change.',
   );
 }
