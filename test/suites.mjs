@@ -145,8 +145,10 @@ const ofMajor = [
   'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
-  'test/steps/{control-in-transaction,entities,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
+  'test/steps/{control-in-transaction,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
   'test/steps/isolated/',
+  'test/steps/shared/{entities,overwrites,parallel-warnings,rollbacks-and-pages}.test.ts',
+  'test/steps/soft-deletes.test.ts',
   'test/testing/{drain,rolled-back}.test.ts',
   'test/unit-of-work/!(crash).test.ts',
 ];
@@ -160,11 +162,13 @@ const aboveTheDriver = [
   'test/adapter/staging/staged-events.',
   'test/dedupe/rules.',
   'test/limits/concurrency.',
-  'test/steps/entities.',
   'test/steps/isolated/refusals.',
   'test/steps/random-entities.',
   'test/steps/random-handlers.',
   'test/steps/replay.',
+  'test/steps/shared/entities.',
+  'test/steps/shared/parallel-warnings.',
+  'test/steps/soft-deletes.',
   'test/testing/drain.',
   'test/unit-of-work/failing-messages.',
   'test/unit-of-work/message-consumer.',
@@ -177,7 +181,8 @@ const oldest = [
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
-  'test/steps/{entities,replay,transactions}.test.ts',
+  'test/steps/{replay,transactions}.test.ts',
+  'test/steps/shared/{entities,rollbacks-and-pages}.test.ts',
 ];
 
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
@@ -297,7 +302,7 @@ const suites = {
     testMatch: oldest.map(matcherOf),
     testEnvironmentOptions: {
       databases: 'sqlite',
-      of: ['test/adapter/handler-context', 'test/steps/entities', 'test/steps/replay'],
+      of: ['test/adapter/handler-context', 'test/steps/shared/entities', 'test/steps/replay'],
       repeated: onOneDatabase,
     },
   },

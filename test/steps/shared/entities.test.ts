@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { EntitySchema, raw } from '@mikro-orm/core';
-import { latch } from '../executor/support/latch.ts';
-import { mikroOrmMajor } from '../support/orm.ts';
-import { errorOf, fail, given, hour, ignore, type Flow } from './flow.ts';
-import { Cart, Line, NoticeCopy, Remark, resetShop, shopSchemas, Tag } from './shop-model.ts';
-import { forEachDatabase, type Em } from './support.ts';
+import { latch } from '../../executor/support/latch.ts';
+import { mikroOrmMajor } from '../../support/orm.ts';
+import { errorOf, fail, given, hour, ignore, type Flow } from '../flow.ts';
+import { Cart, Line, NoticeCopy, Remark, resetShop, shopSchemas, Tag } from '../shop-model.ts';
+import { forEachDatabase, type Em } from '../support.ts';
 
 class Receipt {
   id!: number;

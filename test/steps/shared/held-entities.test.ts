@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { Collection, EntitySchema } from '@mikro-orm/core';
-import { errorOf, type Flow } from './flow.ts';
-import { Cart, Line, resetShop, shopSchemas, Tag } from './shop-model.ts';
-import { forEachDatabase, type Em } from './support.ts';
+import { errorOf, type Flow } from '../flow.ts';
+import { Cart, Line, resetShop, shopSchemas, Tag } from '../shop-model.ts';
+import { forEachDatabase, type Em } from '../support.ts';
 
 class Report {
   id!: number;
