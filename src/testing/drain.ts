@@ -4,6 +4,7 @@ import { KeyReader, keyReason, type KeyReason } from '../control/limits/key-read
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { microsOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError, JobsError } from '../core/basics/errors.ts';
+import { keyText } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { JobQueries, ListPosition } from '../core/contracts/job-queries.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
@@ -31,7 +32,7 @@ export interface DrainOptions<Em> {
   readonly em?: Em;
   /**
    * The maximum number of attempts. If jobs are still due after that, `drain()` throws. Each member of a batch counts,
-   * and so does each resumption of a suspended job.
+   * and so does each resumption of a suspended job, except those that `replay` adds.
    * @default 1000
    */
   readonly limit?: number;
@@ -42,7 +43,7 @@ export interface DrainOptions<Em> {
   readonly throwErrors?: boolean;
   /**
    * Whether to suspend a workflow after each step, page and wait, and run its handler again from the top, as a retry
-   * would. These runs belong to one attempt, so they count neither in the result nor towards `limit` or a rate limit.
+   * would. Each resumption is a new attempt of the job, but counts neither in the result nor towards `limit`.
    * @default false
    */
   readonly replay?: boolean;
@@ -58,6 +59,8 @@ export class Drain<Em> {
   readonly #replays: boolean;
   readonly #executorId = randomUUID();
   readonly #turns: TurnOrders = new Map();
+  /** The jobs that a replay has suspended, by key. */
+  readonly #suspended = new Map<string, Replay>();
   readonly #endings: Ending[] = [];
   readonly #errors: DrainError[] = [];
 
@@ -120,8 +123,15 @@ export class Drain<Em> {
         return nextDueAt;
       }
 
-      const replay = this.#replays ? new Replay() : undefined;
+      const key = keyText(attempt);
+      const replay = this.#replays ? (this.#suspended.get(key) ?? new Replay()) : undefined;
       const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, stores, replay);
+      if (replay?.endAttempt() && ending === 'snoozed') {
+        this.#suspended.set(key, replay);
+        continue;
+      }
+
+      this.#suspended.delete(key);
       this.#endings.push(ending);
       if (error !== null) {
         this.#errors.push(error);
@@ -132,12 +142,17 @@ export class Drain<Em> {
     }
   }
 
+  /** Jobs that stage each other in a step may all overtake the suspended ones, so that no attempt ever counts. */
+  get #isAtLimit(): boolean {
+    return this.#endings.length >= this.#limit || this.#suspended.size > this.#limit;
+  }
+
   #claim(store: JobStore): Promise<ClaimAnswer> {
     const request: ClaimRequest & TurnsRequest & ExhaustiveRequest = {
       executorId: this.#executorId,
       definitions: this.#handlers.definitions,
       queues: null,
-      limit: this.#endings.length < this.#limit ? 1 : 0,
+      limit: this.#isAtLimit ? 0 : 1,
       turns: this.#turns,
       isExhaustive: true,
     };
@@ -152,7 +167,7 @@ export class Drain<Em> {
     }
 
     const isDue = nextDueAt !== null && nextDueAt <= this.#bench.clock.now();
-    if (isDue && this.#endings.length >= this.#limit) {
+    if (isDue && this.#isAtLimit) {
       throw new DrainLimitError(this.#limit);
     }
   }
@@ -168,7 +183,7 @@ function checkedLimit(limit: number): number {
 
 function checkedReplay(replay: unknown = false): boolean {
   if (typeof replay !== 'boolean') {
-    throw new InvalidOptionError('replay', 'be a boolean', replay);
+    throw new InvalidOptionError('replay', 'be true or false', replay);
   }
 
   return replay;

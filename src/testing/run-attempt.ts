@@ -62,11 +62,6 @@ export async function runAttempt(
     return { ending: isSettled ? 'succeeded' : 'lost', error: null };
   }
 
-  const resumed = decided.settlement.outcome === 'snoozed' && replay?.resume();
-  if (resumed) {
-    return runAttempt(resumed, handlers, bench, stores, replay);
-  }
-
   const ending = await settle(stores.store(), decided.settlement);
   const hasFailed = ending === 'failed' || ending === 'rescheduled';
   return { ending, error: hasFailed ? errorOf(attempt, decided.settlement, decided.outcome) : null };

@@ -5,7 +5,7 @@ import type { CheckpointWriter } from '../../core/contracts/step-environment.ts'
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import { StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
+import { listedName, StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { StepParts, SteppedAttempt } from './step-parts.ts';
@@ -93,7 +93,7 @@ export class Checkpoints implements CheckpointWriter {
     const now = clock.now();
     this.#budget.renewed(now);
     this.#run.stepped(now);
-    this.#parts.replay?.progressed(this.#budget.attempt);
+    this.#parts.replay?.progressed();
 
     if (state === 'done' && !isFailure && events.isHeard) {
       events.emit({ event: 'step_done', ...eventAttempt(this.#run.attempt), step: name, kind });
@@ -112,7 +112,10 @@ export class Checkpoints implements CheckpointWriter {
     const stored = await this.read(name);
     return stored !== undefined && stored.kind !== kind
       ? otherKindError(name, stored.kind, kind)
-      : new StepError(name, `The stored step "${name}" changed during this attempt. The next attempt reads it again.`);
+      : new StepError(
+          name,
+          `The stored step "${listedName(name)}" changed during this attempt. The next attempt reads it again.`,
+        );
   }
 
   async persistently<T>(call: (steps: StepStore) => Promise<T>): Promise<T> {

@@ -1,11 +1,12 @@
 import type { AbortWhy } from '../../core/attempts/handler.ts';
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
+import type { Attempt, AttemptRef, Progress } from '../../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
 import type { JobQueries } from '../../core/contracts/job-queries.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { Stage, StepEnvironment } from '../../core/contracts/step-environment.ts';
+import type { StepReplay } from '../../core/contracts/step-replay.ts';
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobsTelemetry } from '../../core/telemetry/telemetry.ts';
@@ -27,33 +28,12 @@ export interface StepParts {
   readonly replay?: StepReplay | undefined;
 }
 
-/** The hooks of `drain({ replay: true })`, which runs a handler several times in one attempt. */
-export interface StepReplay {
-  /** Whether the handler has run before in this attempt. */
-  readonly isResumed: boolean;
-  /** Call when a step, page or wait is stored, with the attempt's renewed retry budget. */
-  progressed(attempt: Attempt): void;
-  /** The digests of the cursors that an iteration has had in this attempt. */
-  cursorsOf(name: string): Set<string>;
-  /** Call before the handler receives the value of a step. Never settles if it has interrupted the handler. */
-  afterStep(steps: ReplayedSteps): Promise<void>;
-  /** Call before a step or page begins. May interrupt the handler. */
-  beforeWork(steps: ReplayedSteps): Promise<void>;
-}
-
-/** The members of `StepSequence` that a replay uses. */
-export interface ReplayedSteps {
-  readonly inFlight: ReadonlyMap<{ readonly is: string }, Promise<unknown>>;
-  readonly enclosing: { readonly is: string } | undefined;
-  interrupt(): boolean;
-}
-
 /** The members of `RunningAttempt` that steps use. */
 export interface SteppedAttempt {
   readonly attempt: Attempt;
   readonly ref: AttemptRef;
   readonly signal: AbortSignal;
-  readonly progress: { report(percent: number, message?: string): void };
+  readonly progress: { readonly current: Progress | null; report(percent: number, message?: string): void };
   readonly isSignalUsed: boolean;
   readonly isOver: boolean;
   readonly isCompleting: boolean;
