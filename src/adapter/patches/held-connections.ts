@@ -19,7 +19,7 @@ const patched = new WeakSet<Connection>();
 
 /**
  * The streams and `em.begin()` transactions of one handler. A suspended handler never reaches the `finally` that would
- * end them. MikroORM 7.0 to 7.2 has no event for streams, so the connection's `stream` is wrapped.
+ * end them. MikroORM 7.0 to 7.2 has no event for streams, so each connection's `stream` is wrapped.
  */
 export class HeldConnections implements EventSubscriber {
   readonly #streams = new Set<Stream>();
@@ -31,7 +31,13 @@ export class HeldConnections implements EventSubscriber {
     if (context !== undefined) byContext.set(context.map, this);
     em.getEventManager().registerSubscriber(this);
 
-    const connection = em.getConnection('write') as Connection;
+    // `getConnection('read')` returns a random replica, and no public method lists them.
+    const { replicas = [] } = em.getDriver() as unknown as { replicas?: Connection[] };
+    for (const connection of [em.getConnection('write') as Connection, ...replicas])
+      HeldConnections.#wrapStream(connection);
+  }
+
+  static #wrapStream(connection: Connection): void {
     const stream = connection.stream?.bind(connection);
     if (stream !== undefined && !patched.has(connection)) {
       patched.add(connection);
