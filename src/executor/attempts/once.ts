@@ -109,10 +109,23 @@ export class Once<Em> {
 
   async #work(key: string, work: () => unknown): Promise<{ readonly value: string | null }> {
     try {
-      return { value: valueText(key, await work()) };
+      const value = valueText(key, await work());
+      this.#warnIfCutShort(key);
+      return { value };
     } catch (error) {
       await this.#release(key);
       throw error;
+    }
+  }
+
+  /** The result is stored anyway, because repeating work that was complete could charge twice. */
+  #warnIfCutShort(key: string): void {
+    if (this.#run.isSignalUsed && this.#run.signal.aborted && !this.#isGone) {
+      this.#parts.logger.warn(
+        { event: 'once_cut_short', ...attemptFields(this.#run.attempt), key },
+        'the callback of `job.once()` returned after `job.signal` had fired; its work counts as done, although it may ' +
+          'be incomplete; if the callback stops early, end it with `job.signal.throwIfAborted()`',
+      );
     }
   }
 
