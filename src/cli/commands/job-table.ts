@@ -16,10 +16,15 @@ export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
   return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, formatTime(whenOf(job), now), error];
 }
 
-/** Redacts values after a key such as `password` in the job's errors, as the dashboard does. */
-export function withMaskedError<J extends JobSnapshot>(job: J, hidden: readonly string[] = []): J {
+/** Redacts values after a key such as `password` in the job's errors and progress message, as the dashboard does. */
+export function withMaskedError<J extends JobSnapshot>(job: J, hidden?: readonly string[]): J {
   const mask = (text: string | null) => (text === null ? null : withoutSecrets(text, { redact: 'secrets' }, hidden));
-  return { ...job, lastError: mask(job.lastError), lastErrorMessage: mask(job.lastErrorMessage ?? null) };
+  return {
+    ...job,
+    lastError: mask(job.lastError),
+    lastErrorMessage: mask(job.lastErrorMessage ?? null),
+    progressMessage: mask(job.progressMessage),
+  };
 }
 
 /** Formats a job's name and version as `report.build@2`. Version 1 is omitted. */

@@ -42,7 +42,9 @@ export const show: Command = {
     const report: JobReport = {
       ...masked(stored, payload, await scoped.attempts(id), why),
       family: graphWithoutErrors(await scoped.family(id, { limit: 20 })),
-      audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries,
+      audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries.map(entry =>
+        withMaskedNames(entry, redactor),
+      ),
     };
 
     if (isJson) {
@@ -133,6 +135,16 @@ function withMaskedStep(why: WhyWaiting, redactor: StepRedactor): WhyWaiting {
 
   const name = redactor.name(why.step.name);
   return { ...why, step: { ...why.step, name }, text: why.text.replaceAll(why.step.name, () => name) };
+}
+
+function withMaskedNames(entry: AuditEntry, redactor: StepRedactor): AuditEntry {
+  const { signal, redo } = entry.details;
+  const names = {
+    ...(typeof signal === 'string' && { signal: redactor.name(signal) }),
+    ...(Array.isArray(redo) && { redo: redo.map(name => redactor.name(String(name))) }),
+  };
+
+  return { ...entry, details: { ...entry.details, ...names } };
 }
 
 /** A payload whose indented JSON would exceed this many characters is printed as it is stored. */

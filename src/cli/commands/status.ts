@@ -47,7 +47,10 @@ async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: 
     health: await jobs.health(),
     queues,
     unknown: await jobs.admin.unknown(),
-    failed: failed?.groups ?? [],
+    failed: (failed?.groups ?? []).map(group => ({
+      ...group,
+      pattern: group.pattern && withoutSecrets(group.pattern, { redact: 'secrets' }),
+    })),
     hasMoreFailed: failed?.isMore ?? false,
     outbox: await jobs.outbox.counts(),
   };

@@ -2,7 +2,7 @@ import { dateOf, type Micros } from '../basics/clock.ts';
 import { maxErrorBytes } from '../basics/error-text.ts';
 import { JobsError } from '../basics/errors.ts';
 import { byteLength, cutToBytes } from '../basics/text.ts';
-import type { Checkpoint } from './steps.ts';
+import { listedName, type Checkpoint } from './steps.ts';
 
 /**
  * A step with its own `maxAttempts` has failed for good. Every later attempt of the job gets the same error, so a
@@ -10,7 +10,7 @@ import type { Checkpoint } from './steps.ts';
  */
 export class StepFailedError extends JobsError {
   readonly code = 'STEP_FAILED';
-  /** The name of the step. */
+  /** The name of the step. The message omits its suffix, which may be personal data. */
   readonly step: string;
   /** How often the step ran. */
   readonly attempts: number;
@@ -18,7 +18,7 @@ export class StepFailedError extends JobsError {
   declare readonly cause: Error & { readonly code?: string | number };
 
   constructor(step: string, attempts: number, cause: Error) {
-    super(`The step "${step}" failed: ${cause.message}`, { cause });
+    super(`The step "${listedName(step)}" failed: ${cause.message}`, { cause });
     this.step = step;
     this.attempts = attempts;
   }
@@ -45,6 +45,9 @@ export function stepFailedError(step: Checkpoint): StepFailedError {
 
   return new StepFailedError(step.name, step.total, cause);
 }
+
+/** How the progress message of a job begins that waits because it doesn't fit the deployed code. Other releases read it. */
+export const unknownWorkflowNote = 'Waiting for a release that knows this workflow.';
 
 /** A step that has failed its job's attempt. */
 export interface FailedStep {

@@ -59,7 +59,7 @@ export const jobPage: Page = {
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
           <div data-live="result">${result !== null && resultCard(result)}</div>
           <div data-live="error">
-            ${job.lastError !== null && state !== 'succeeded' && errorCard(job.lastError, renderRedacted)}
+            ${job.lastError !== null && state !== 'succeeded' && errorCard(redactText(job.lastError))}
           </div>
           <div data-live="steps">${allSteps.length > 0 && stepsCard(context, job, steps)}</div>
           ${stepValueCard(query, steps)}

@@ -1,5 +1,8 @@
+import { escapeInvisible } from '../../core/input/invisible-characters.ts';
+import { storable } from '../../core/basics/text.ts';
 import type { JobDetails } from '../../index.ts';
 import { valuesIn, type JsonValue } from './json-text.ts';
+import { mask, maskValues, minSecretLength } from './quoted-values.ts';
 import type { CheckedOptions, Redact } from '../options.ts';
 import { BadRequestError } from '../http/http-errors.ts';
 
@@ -86,22 +89,40 @@ export function withoutSecrets(
   return createRedactor(options, hidden)(text);
 }
 
-/** Like `withoutSecrets()`, but reusable for several strings. @param hidden the values hidden in the payload */
+/**
+ * Like `withoutSecrets()`, but reusable for several strings.
+ *
+ * @param hidden the values hidden in the payload. Omit it if the payload isn't loaded
+ */
 export function createRedactor(
   { redact }: Pick<CheckedOptions, 'redact'>,
-  hidden: Iterable<string> = [],
+  hidden?: Iterable<string>,
 ): (text: string) => string {
   if (redact === 'none') {
     return text => text;
   }
 
-  const values = [...new Set([...hidden].flatMap(scalarsOf))].sort((a, b) => b.length - a.length);
+  if (hidden === undefined) {
+    return text => maskCutWords(maskAssignments(text.replace(stepSuffix, `$1${mask}`)));
+  }
+
+  const values = [...new Set([...hidden].flatMap(scalarsOf))];
   if (values.length > maxValues) {
     return () => mask;
   }
 
-  return text => maskAssignments(values.reduce((rest, value) => rest.replaceAll(value, mask), text));
+  return text => maskCutWords(maskAssignments(maskValues(text, values)));
 }
+
+/** The middle that a long message has lost may have held the key of the value with which the message continues. */
+function maskCutWords(text: string): string {
+  return text.replace(/ … [^\s"',;&)}\]]{16,}/g, (found, index: number) =>
+    index < minCutOffset ? found : ` … ${mask}`,
+  );
+}
+
+/** No message is cut before this offset, so an earlier ellipsis is the application's, or stands for a number in a group. */
+const minCutOffset = 700;
 
 /**
  * Masks the value after each secret key in free text, as in `token=abc`. Examines every key, because a value, masked or
@@ -139,12 +160,17 @@ function precedesSecret(key: string): boolean {
   return isSecretKey(key.replace(/card/gi, '-'));
 }
 
-const mask = '‹hidden›';
+/** A step's name as the library's errors and stack frames quote it. Without the payload, any suffix may be a secret. */
+const stepSuffix =
+  /((?:\b(?:step|signal|batch|(?:page|cursor|members|error) of) |at job\.\w+\()"[^\s":]+:)(?:[^"\\\n]|\\.)+/g;
 /** The part before the value in `token=abc`, `"apiKey": "abc"` and `Authorization: Bearer abc`. */
 const assignedKey = /([\w-]{3,64})(?:\\?["'])?\s*[:=]\s*/g;
-/** A quoted or bare value. The quotes are escaped in JSON that is itself quoted as a string: `{\"token\":\"abc\"}`. */
+/**
+ * A quoted or bare value. The quotes are escaped in JSON that is itself quoted as a string: `{\"token\":\"abc\"}`. A cut
+ * may have removed the closing quote, or replaced the value's middle with an ellipsis.
+ */
 const assignedValue =
-  /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|[^\s"',;&)}\]]+)/i;
+  /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|\\?["'][^\s,;)}\]].*|(?:… )?[^\s"',;&)}\]]+(?: … [^\s"',;&)}\]]+)?)/i;
 
 /**
  * Limits per payload, in characters. `maxExamined`: all paths and values passed to a custom `redact` function.
@@ -206,7 +232,7 @@ function pathOf(placeholder: string): string {
   return name === 'payload' ? '' : name;
 }
 
-/** The strings and numbers in a JSON string, except those under four characters, which could occur in any sentence. */
+/** The strings and numbers in a JSON string, except the shortest. */
 function scalarsOf(stored: string): string[] {
   const scalars: string[] = [];
   for (const { start, end } of valuesIn(stored)) {
@@ -216,6 +242,8 @@ function scalarsOf(stored: string): string[] {
     }
   }
 
-  // An error may quote a string as it is, or escaped as in JSON.
-  return scalars.filter(text => text.length >= 4).flatMap(text => [text, JSON.stringify(text).slice(1, -1)]);
+  // An error may quote a string as it is, escaped as in JSON, or as the library shows and stores it.
+  return scalars
+    .filter(text => text.length >= minSecretLength)
+    .flatMap(text => [text, JSON.stringify(text).slice(1, -1), escapeInvisible(text), storable(text)]);
 }

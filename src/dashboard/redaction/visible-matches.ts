@@ -31,7 +31,11 @@ export async function visibleMatches(
     // SQLite is synchronous: yield to the event loop.
     await setImmediate();
     const job = await authorized.in(scope).get(id, { payload: true });
-    return job !== null && hasText(redacted(job.repairedPayload ?? job.payload, options.redact, job).text);
+    if (job === null) return false;
+
+    // Only the payload tells whether a step's suffix in the error is visible.
+    const { text: payload, hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
+    return hasText(payload) || hasText(withoutSecrets(job.lastError ?? '', options, hidden.values()));
   }
 }
 

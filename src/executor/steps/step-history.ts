@@ -1,4 +1,4 @@
-import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { InvalidOptionError, shown } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { byteLength } from '../../core/basics/text.ts';
 import { parsePayload } from '../../core/job/payload.ts';
@@ -25,7 +25,7 @@ export function isMismatch(error: unknown): boolean {
 
 /** The steps of a job as one attempt knows them. Checks their names, kinds and limits. */
 export class StepHistory {
-  readonly #definition: WithSteps;
+  readonly definition: WithSteps;
   readonly #stored = new Map<string, Checkpoint>();
   /** The steps that are stored or have begun, except unread signals. */
   readonly #kinds = new Map<string, StepKind>();
@@ -36,7 +36,7 @@ export class StepHistory {
   #lastBatches: readonly Checkpoint[] = [];
 
   constructor(definition: WithSteps) {
-    this.#definition = definition;
+    this.definition = definition;
   }
 
   load(steps: readonly StoredStep[]): void {
@@ -67,12 +67,12 @@ export class StepHistory {
 
   /** Returns the value of a signal as its schema outputs it. @throws StepMismatchError */
   signalValueOf({ name, value }: Checkpoint): unknown {
-    const schema = this.#definition.signals[listedName(name)];
+    const schema = this.definition.signals[listedName(name)];
     try {
       return parsePayload(value!, schema === true ? undefined : schema);
     } catch (error) {
       const why = (error as Error).message.replace('The stored payload', 'Its stored value').replace(/\.$/, '');
-      throw new StepMismatchError(name, `The signal "${name}" can't be read. ${why}.`);
+      throw new StepMismatchError(name, `The signal "${listedName(name)}" can't be read. ${why}.`);
     }
   }
 
@@ -86,7 +86,7 @@ export class StepHistory {
     if (name !== undefined) {
       throw new StepMismatchError(
         name,
-        `The job has the stored step "${name}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
+        `The job has the stored step "${listedName(name)}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
           '`steps` while such jobs exist, or give the changed definition a new `version`.',
       );
     }
@@ -98,7 +98,7 @@ export class StepHistory {
     if (this.#called.has(name)) {
       throw new StepError(
         name,
-        `The step "${name}" was used twice in one attempt. In a loop, add a suffix: \`${listedName(name)}:\${id}\`.`,
+        `The step "${listedName(name)}" was used twice in one attempt. In a loop, add a suffix: \`${listedName(name)}:\${id}\`.`,
       );
     }
 
@@ -117,7 +117,9 @@ export class StepHistory {
       throw this.#loaded.has(name) && !this.#called.has(name) ? new StepMismatchError(name, error.message) : error;
     }
     if (!this.#kinds.has(name) && this.#kinds.size >= maxSteps) {
-      throw new PermanentError(`The step "${name}" exceeds the limit of 1,000 steps per job. ${limitAdvice}`);
+      throw new PermanentError(
+        `The step "${listedName(name)}" exceeds the limit of 1,000 steps per job. ${limitAdvice}`,
+      );
     }
 
     this.#kinds.set(name, kind);
@@ -129,7 +131,7 @@ export class StepHistory {
     this.#count(step);
     if (this.#bytes > maxStepValueBytes) {
       throw new PermanentError(
-        `The value of the step "${step.name}" exceeds the limit of 8,000,000 bytes for all steps of a job. Store large ` +
+        `The value of the step "${listedName(step.name)}" exceeds the limit of 8,000,000 bytes for all steps of a job. Store large ` +
           `data elsewhere, and return its id. ${limitAdvice}`,
       );
     }
@@ -148,32 +150,37 @@ export class StepHistory {
     if (kind !== 'signal' && !this.#listsStep(name)) {
       throw new StepError(
         name,
-        `The step "${name}" isn't listed. Add "${listedName(name)}" to the definition's \`steps\`.`,
+        `The step "${listedName(name)}" isn't listed. Add "${listedName(name)}" to the definition's \`steps\`.`,
       );
     }
   }
 
   #listsStep(name: string): boolean {
-    return this.#definition.steps.includes(listedName(name));
+    return this.definition.steps.includes(listedName(name));
   }
 
   #listsSignal(name: string): boolean {
-    return Object.hasOwn(this.#definition.signals, listedName(name));
+    return Object.hasOwn(this.definition.signals, listedName(name));
   }
 }
 
-/** A suffix comes from the job's data, so a retry would build the same name. */
+/** A suffix comes from the job's data, so the error omits it, and a retry would build the same name. */
 export function checkCalledName(name: string): void {
   try {
     checkedStepName('name', name);
   } catch (error) {
-    throw Object.assign(error as Error, { cause: new PermanentError('A retry would use the same step name.') });
+    const { message } = error as Error;
+    const listed = typeof name === 'string' ? name.replace(/:.*/s, ':…') : name;
+    throw Object.assign(error as Error, {
+      message: message.replace(shown(name), () => shown(listed)),
+      cause: new PermanentError('A retry would use the same step name.'),
+    });
   }
 }
 
 export function otherKindError(name: string, stored: StepKind, wanted: StepKind): StepError {
   return new StepError(
     name,
-    `The step "${name}" is a ${stored} in this job, and can't be used as a ${wanted}. Give the ${wanted} a new name.`,
+    `The step "${listedName(name)}" is a ${stored} in this job, and can't be used as a ${wanted}. Give the ${wanted} a new name.`,
   );
 }

@@ -24,17 +24,18 @@ import { jobName, reasonText } from './job-summary.ts';
 /** Renders a job's free text, such as an error or a cancellation reason, as HTML with secrets masked. */
 type RenderRedacted = (text: string) => Html;
 
-export function errorCard(error: string, renderRedacted: RenderRedacted): Html {
+/** @param error is redacted as a whole, because a secret can span lines */
+export function errorCard(error: string): Html {
   const [first = '', ...rest] = error.split('\n');
 
   return html`<section class="card" data-copy>
     <h2>Last error</h2>
-    <p class="error" data-text>${renderRedacted(first)}</p>
+    <p class="error" data-text>${untrustedText(first)}</p>
     ${
       rest.length > 0 &&
       html`<details>
         <summary>Stack trace and causes</summary>
-        <pre class="trace" tabindex="0" data-text>${renderRedacted(rest.join('\n'))}</pre>
+        <pre class="trace" tabindex="0" data-text>${untrustedText(rest.join('\n'))}</pre>
       </details>`
     }
   </section>`;
