@@ -36,7 +36,8 @@ export interface StepControl {
   /**
    * Sends a job a signal, which its handler receives from `job.waitForSignal()`. A job accepts each name once, at any
    * time after it was enqueued, and a failed job keeps the signal for its retry. Only the result `sent` changes
-   * anything, so it is safe to repeat the call. The job must have the definition's name; its version may differ.
+   * anything, so it is safe to repeat the call. The job must have the definition's name; if its version differs,
+   * the job validates the value again, and discards one that its own schema rejects.
    *
    * @param name a key of the definition's `signals`, with an optional suffix: `` `approved:${round}` ``
    * @param value validated and serialized like a result. If omitted, it is null
@@ -165,7 +166,12 @@ export function checkedSignal(definition: AnyDefinition, name: string, value: un
     throw new InvalidOptionError('name', `be one of the \`signals\` of ${definition.name} (${declared})`, name);
   }
 
-  return { definition: definition.name, name, value: signalValueText(name, value, signals[listed]!) };
+  return {
+    definition: definition.name,
+    checkedBy: definition.version,
+    name,
+    value: signalValueText(name, value, signals[listed]!),
+  };
 }
 
 /** The error omits the value, which may be personal data. */

@@ -59,7 +59,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
           ...doneBy(by),
           ...(definition !== undefined
             ? checkedSignal(definition, name, value)
-            : { name: checkedStepName('name', name), value: signalValueText(name, value, true), isUnchecked: true }),
+            : { name: checkedStepName('name', name), value: signalValueText(name, value, true) }),
         };
         const job = await control.get(id);
         if (job === null) return 'not_found';

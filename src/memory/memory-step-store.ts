@@ -2,9 +2,11 @@ import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { byteLength } from '../core/basics/text.ts';
 import type { AttemptRef } from '../core/contracts/attempt.ts';
-import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../core/contracts/step-store.ts';
+import type { BatchStore, CheckpointAnswer, PendingJob, Signal, StepStore } from '../core/contracts/step-store.ts';
+import { isRealKey } from '../core/job/limit.ts';
 import {
   batchCountsOf,
+  endedMemberStates,
   exceededLimit,
   signalRefusal,
   uncheckedSignal,
@@ -87,7 +89,7 @@ export class MemoryStepStore implements StepStore {
 
   async signal(
     key: JobKey,
-    { definition, name, value, isUnchecked, actor }: Signal,
+    { definition, name, value, checkedBy, actor }: Signal,
   ): Promise<SignalAnswer | SignalLimit> {
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
@@ -106,7 +108,7 @@ export class MemoryStepStore implements StepStore {
         state: 'sent',
         value,
         deadline,
-        total: isUnchecked ? uncheckedSignal : 0,
+        total: checkedBy === jobs.get(key)!.version ? 0 : uncheckedSignal,
         batchId: null,
       });
       this.#database.audit.note({ actor }, signalNote(key, name), this.#clock.now());
@@ -187,6 +189,25 @@ class MemoryBatchStore implements BatchStore {
 
   async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
     return ids.filter(id => this.#database.steps.of({ scope, id }).some(({ kind }) => kind === 'batch'));
+  }
+
+  async ownersOf(scope: string, id: string): Promise<string[]> {
+    const { members, steps } = this.#database;
+    const batches = members.batchesOf({ scope, id }).map(batchId => steps.ofBatch(batchId));
+
+    return batches.flatMap(batch => (batch?.step.state === 'open' ? batch.job.id : []));
+  }
+
+  async pendingJob(scope: string, id: string): Promise<PendingJob | null> {
+    const job = this.#database.jobs.get({ scope, id });
+    if (job === undefined || endedMemberStates.includes(job.state)) {
+      return null;
+    }
+
+    return {
+      limitKey: isRealKey(job.limitKey) ? job.limitKey : null,
+      parents: job.state === 'awaiting' ? job.after : [],
+    };
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {

@@ -43,6 +43,19 @@ forEachDriver(driver => {
       expect(text).not.toContain('Run now');
     });
 
+    test('says that a workflow waits for code that knows it, as `show` does', async () => {
+      await runOwner(on.jobs, job => job.sleep('cool-off', '1h'));
+      await acme().runNow(owner.id);
+      await runOwner(on.jobs, async job => {
+        job.progress(50);
+        await job.step('cool-off', () => {});
+      });
+
+      for (const output of [await shown(), (await new Operator(on).types('show', owner.id)).out]) {
+        expect(output).toMatch(/Deploy a release that knows this workflow.*is a sleep in this job/s);
+      }
+    });
+
     test('shows no deadline for the wait of a cancelled job', async () => {
       await runOwner(on.jobs, awaitLabels);
       await acme().cancelWorkflow(owner.id);

@@ -1,9 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, PermanentError, SnoozeError } from '../../src/index.ts';
+import { defineJob, defineWorkflow, jobEntities, Jobs, PermanentError, SnoozeError } from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
-import { mikroOrmMajor } from '../support/orm.ts';
+import { closeOrm, dbNameOf, mikroOrmMajor, openOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail, given, hour, ignore } from './flow.ts';
 import { forEachStore } from './support.ts';
@@ -102,6 +103,11 @@ forEachStore(world => {
         (await world.jobs.admin.executors()).some(({ problems }) => problems?.[0]?.code === 'workflow_unknown'),
       );
       expect((await world.jobs.attempts('j'))[1]!.progressMessage).toContain('Waiting for a release');
+      expect(await world.jobs.whyWaiting('j')).toMatchObject({
+        reason: 'due_later',
+        problem: 'workflow_unknown',
+        text: expect.stringContaining('Deploy a release'),
+      });
       await world.stop();
       world.clock.advance(hour);
 
@@ -112,6 +118,41 @@ forEachStore(world => {
         ),
       ).toEqual({ succeeded: 1, failed: 0 });
       expect(world.log.troubles).toEqual(['workflow_unknown']);
+    });
+  });
+
+  test('a workflow that is known again is explained by its wait', async () => {
+    const handler = await given(world, job => job.sleep('nap', '1d'));
+    await world.drain(handler);
+    await world.jobs.runNow('j');
+    await world.drain(world.jobs.handler(defineJob<null>()({ name: 'flow', steps: ['a'] }), ignore));
+    world.clock.advance(hour);
+    await world.drain(handler);
+
+    expect(await world.jobs.whyWaiting('j')).not.toHaveProperty('problem');
+  });
+
+  describe.each(['before', 'during'])('a signal of another version that is sent %s the wait', when => {
+    const v1 = defineWorkflow<null>()({ name: 'review', signals: { go: z.boolean() } });
+    const v2 = defineWorkflow<null>()({ name: 'review', version: '2', signals: { go: true } });
+
+    test.each<[string, unknown, () => unknown, unknown]>([
+      ['is received if it fits', true, ignore, { value: true }],
+      ['can be corrected', {}, () => world.jobs.signal(v1, 'j', 'go', false), { value: false }],
+      ['leaves the timeout in force', {}, () => world.clock.advance(24 * hour), null],
+    ])('%s', async (_, value, afterwards, expected) => {
+      let received: unknown;
+      const handler = world.jobs.handler(v1, async job => void (received = await job.waitForSignal('go', aDay)));
+      await world.jobs.submit(v1.create(null, { id: 'j' }));
+      if (when === 'during') await world.drain(handler);
+
+      expect(await world.jobs.signal(v2, 'j', 'go', value)).toBe('sent');
+      await world.drain(handler);
+      await afterwards();
+      await world.drain(handler);
+
+      expect(received).toEqual(expected);
+      expect(world.log.troubles).toEqual(value === true ? [] : ['signal_rejected']);
     });
   });
 
@@ -144,6 +185,30 @@ forEachStore(world => {
       while ((await world.drain(handler)).nextDueAt !== null) world.clock.advance(hour);
 
       expect(await world.stateOf('j')).toBe('succeeded');
+    });
+
+    test.each([
+      ['defineJob', defineJob],
+      ['defineWorkflow', defineWorkflow as typeof defineJob],
+    ])("a suspension of %s() closes a replica's stream", async (_, define) => {
+      const dbName = dbNameOf(world.orm);
+      const orm = await openOrm('postgresql', jobEntities, { dbName, replicas: [{ dbName }] });
+      const replica = orm.em.getConnection('read') as unknown as {
+        getNativeClient(): Promise<{ idleCount: number; totalCount: number }>;
+        stream(sql: string): AsyncIterable<{ n: number }>;
+      };
+      const jobs = new Jobs({ orm, notifications: false });
+      const mail = define<null>()({ name: 'mail', steps: ['nap'] });
+      const handler = jobs.handler(mail, async job => {
+        for await (const { n } of replica.stream('select 1 as n')) await job.sleep(`nap:${n}`, '1m');
+      });
+      await jobs.submit(mail.create(null));
+
+      expect(await testJobs(jobs).drain({ handlers: [handler] })).toMatchObject({ snoozed: 1 });
+
+      const { idleCount, totalCount } = await replica.getNativeClient();
+      expect(idleCount).toBe(totalCount);
+      await closeOrm(orm);
     });
   }
 });

@@ -104,6 +104,21 @@ export function hasOwner(
   ) is not null`;
 }
 
+/** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless the batch is open. */
+export function ownersOfBatches(t: Tables, children: Statement): Statement {
+  return sql`
+    select (
+      select ${ofOwner(t, sql`o.id`)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
+      where s.state = 'open' and s.batch_id = c.job_id limit 1
+    ) as owner_id
+    from (${children}) c where ${isBatch('c.job_id')}
+  `;
+}
+
+export function stateAndLimitKey(t: Tables, scopeHash: string, id: string): Statement {
+  return sql`select state, limit_key from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+}
+
 /** Selects a row if any job has a batch. */
 export function anyBatch(t: Tables): Statement {
   return sql`

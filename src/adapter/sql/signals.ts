@@ -1,6 +1,5 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import type { Signal } from '../../core/contracts/step-store.ts';
-import { uncheckedSignal } from '../../core/job/steps.ts';
+import type { Checkpoint } from '../../core/job/steps.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
 import { Raw, sql, type Command, type Statement } from './statement.ts';
@@ -12,7 +11,7 @@ export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name:
   const [scopeHash, id] = job;
 
   return sql`
-    select j.name, j.state, j.created_at, step.*, used.*
+    select j.name, j.version, j.state, j.created_at, step.*, used.*
     from ${t.job} j
     cross join (${readStepUsage(t, dialect, isStepOf(t, job))}) used
     left join (${readSignalStep(t, isStepOf(t, job), name)}) step on 1 = 1
@@ -21,7 +20,7 @@ export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name:
 }
 
 export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey): Statement {
-  return sql`select name, state, created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+  return sql`select name, version, state, created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
 /** Reads a job's `StepUsage`. */
@@ -44,23 +43,25 @@ export function readSignalStep(t: Tables, isOfJob: Statement, name: string): Sta
   `;
 }
 
+type SentSignal = Pick<Checkpoint, 'value' | 'total'>;
+
 /** Stores a signal that the job doesn't wait for yet. A duplicate key would abort the caller's transaction. */
-export function insertSignal(t: Tables, step: StepKey, value: string, now: Micros): Command {
+export function insertSignal(t: Tables, step: StepKey, { value, total }: SentSignal, now: Micros): Command {
   return t.syntax.insertNew({
     table: t.step,
     columns: [...stepKeyColumns, 'kind', 'state', 'value', 'total', 'created_at', 'updated_at'],
-    rows: [[step.scopeHash, step.jobId, step.jobCreatedAt, step.name, 'signal', 'sent', value, 0, now, now]],
+    rows: [[step.scopeHash, step.jobId, step.jobCreatedAt, step.name, 'signal', 'sent', value, total, now, now]],
     returning: ['name'],
   });
 }
 
 /** Stores a signal in the job's open wait. The wait's timeout competes for the same row. */
-export function deliverSignal(t: Tables, step: StepKey, { value, isUnchecked }: Signal, now: Micros): Command {
+export function deliverSignal(t: Tables, step: StepKey, { value, total }: SentSignal, now: Micros): Command {
   return t.syntax.update({
     table: t.step,
     alias: 's',
     key: stepKeyColumns,
-    set: sql`state = 'sent', value = ${value}, total = ${isUnchecked ? uncheckedSignal : 0}, updated_at = ${now}`,
+    set: sql`state = 'sent', value = ${value}, total = ${total}, updated_at = ${now}`,
     where: sql`${hasStepKey(step)} and (s.state = 'open') is true`,
   });
 }

@@ -1,9 +1,10 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import type { BatchStore } from '../../core/contracts/step-store.ts';
+import type { BatchStore, PendingJob } from '../../core/contracts/step-store.ts';
+import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
-import { batchCountsOf, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
+import { batchCountsOf, endedMemberStates, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
@@ -15,12 +16,14 @@ import {
   countMembers,
   insertMembers,
   ownersAmong,
+  ownersOfBatches,
   pendingMember,
+  stateAndLimitKey,
   type BatchKey,
   type ProbedBatch,
 } from '../sql/batches.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
-import { missingParents } from '../sql/dependencies.ts';
+import { awaitedParents, missingParents } from '../sql/dependencies.ts';
 import { rowKeyOf, type RowKey } from '../sql/job-row.ts';
 import { sql, type Command, type Row } from '../sql/statement.ts';
 import type { TransitionDeps } from './store-deps.ts';
@@ -74,6 +77,24 @@ export class MikroOrmBatchStore implements BatchStore {
     const rows = ids.length === 0 ? [] : await readIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
 
     return rows.map(row => row.job_id as string);
+  }
+
+  async ownersOf(scope: string, id: string): Promise<string[]> {
+    const { read, tables } = this.#deps.session;
+    const rows = await read(ownersOfBatches(tables, this.#deps.dialect.childrenOf(tables, [[scopeHash(scope), id]])));
+
+    return rows.flatMap(row => (row.owner_id as string | null) ?? []);
+  }
+
+  async pendingJob(scope: string, id: string): Promise<PendingJob | null> {
+    const { read, tables } = this.#deps.session;
+    const [job] = await read(stateAndLimitKey(tables, scopeHash(scope), id));
+    if (job === undefined || endedMemberStates.includes(job.state as JobState)) {
+      return null;
+    }
+
+    const parents = job.state === 'awaiting' ? await read(awaitedParents(tables, scopeHash(scope), id)) : [];
+    return { limitKey: isRealKey(job.limit_key) ? job.limit_key : null, parents: parents.map(row => row.id as string) };
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {

@@ -8,7 +8,9 @@ import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import {
   exceededLimit,
+  listedName,
   signalRefusal,
+  uncheckedSignal,
   type Checkpoint,
   type SignalAnswer,
   type SignalLimit,
@@ -92,7 +94,9 @@ function checkpointError({ name }: Checkpoint, error: unknown): unknown {
   const cause = withoutData(error);
 
   return isDataException(cause)
-    ? new ResultInvalidError(`The database can't store the step "${name}": ${(cause as Error).message}`, { cause })
+    ? new ResultInvalidError(`The database can't store the step "${listedName(name)}": ${(cause as Error).message}`, {
+        cause,
+      })
     : cause;
 }
 
@@ -178,9 +182,10 @@ async function trySignal(
   }
 
   const stepKey = { scopeHash, jobId, jobCreatedAt: Number(job!.created_at), name: signal.name };
+  const sent = { value: signal.value, total: signal.checkedBy === job!.version ? 0 : uncheckedSignal };
   const now = deps.creationClock.next();
   if (step === undefined) {
-    if ((await run(insertSignal(tables, stepKey, signal.value, now))).length > 0) {
+    if ((await run(insertSignal(tables, stepKey, sent, now))).length > 0) {
       return { answer: 'sent' };
     }
     reader.doubt('step');
@@ -191,7 +196,7 @@ async function trySignal(
   }
 
   const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead))) as WokenJob[];
-  const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, signal, now))).length > 0;
+  const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, sent, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
 }
 
@@ -201,6 +206,7 @@ function usageOf(job: Recipient): StepUsage {
 
 interface Recipient extends Row {
   readonly name: string;
+  readonly version: string;
   readonly state: JobState;
   readonly step_kind?: StepKind | null;
   readonly step_state: StepState;

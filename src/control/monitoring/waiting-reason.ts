@@ -31,7 +31,14 @@ export type WaitingReason =
   /** The job `holderId` has its `dedupe` key. It is queued when that job has finished. */
   | { readonly reason: 'dedupe'; readonly holderId: string }
   /** It is delayed, was snoozed, is suspended in the wait `step`, or waits for the next of `retriedStep`'s own attempts. */
-  | { readonly reason: 'due_later'; readonly dueAt: Date; readonly step?: AwaitedStep; readonly retriedStep?: string }
+  | {
+      readonly reason: 'due_later';
+      readonly dueAt: Date;
+      readonly step?: AwaitedStep;
+      readonly retriedStep?: string;
+      /** Present if its stored steps or payload don't fit the deployed code. It is tried again at `dueAt`. */
+      readonly problem?: 'workflow_unknown';
+    }
   /** Its last attempt failed, and it is retried at `dueAt`. */
   | { readonly reason: 'waits_for_retry'; readonly dueAt: Date; readonly failureReason: FailureReason }
   /** Its queue is paused. `changedBy` and `changedAt` describe the queue's last change, usually the pause. */

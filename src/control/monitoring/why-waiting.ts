@@ -5,6 +5,7 @@ import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
+import { unknownWorkflowNote } from '../../core/job/step-failures.ts';
 import { KeyReader, keyReason, type KeyReason } from '../limits/key-reader.ts';
 import { suspensionOf, type AwaitedStep } from '../steps.ts';
 import type { ControlStores } from '../with-stores.ts';
@@ -56,7 +57,12 @@ async function reasonFor(stores: Stores, key: JobKey, job: JobSnapshot | null, c
 
   const obstacle = blockingReason(job, { parents, holderId, settings, running, byKey, executors, now });
   if (obstacle?.reason === 'due_later') {
-    return { ...obstacle, ...(await suspensionOf(stores, job, now)) };
+    const isUnknown = job.progressMessage?.startsWith(unknownWorkflowNote);
+    return {
+      ...obstacle,
+      ...(await suspensionOf(stores, job, now)),
+      ...(isUnknown && { problem: 'workflow_unknown' }),
+    };
   }
   if (obstacle !== null) {
     return obstacle;
@@ -134,6 +140,12 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     case 'dedupe':
       return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
     case 'due_later':
+      if (found.problem !== undefined) {
+        return (
+          "Its stored steps or payload don't fit the deployed code (workflow_unknown). Deploy a release that knows this " +
+          `workflow, or cancel the job. It is tried again at ${found.dueAt.toISOString()}.`
+        );
+      }
       if (found.retriedStep !== undefined) {
         return `Its step "${found.retriedStep}" has failed, and is retried at ${found.dueAt.toISOString()}.`;
       }

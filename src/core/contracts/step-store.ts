@@ -42,13 +42,13 @@ export interface StepStore {
 export type CheckpointAnswer = boolean | 'cancel_requested';
 
 export interface Signal {
-  /** The name of the job's definition. Its version is ignored, so that senders needn't know it. */
+  /** The name of the job's definition. */
   readonly definition: string;
   readonly name: string;
   /** A JSON string. */
   readonly value: string;
-  /** Whether the sender didn't have the signal's schema. */
-  readonly isUnchecked?: boolean;
+  /** The version of the definition whose schema has validated the value. A job of any other version validates it again. */
+  readonly checkedBy?: string;
   /** Who to record in the audit trail. */
   readonly actor?: string;
 }
@@ -69,6 +69,17 @@ export interface BatchStore {
   /** Those of the jobs that have a batch. */
   ownersAmong(scope: string, ids: readonly string[]): Promise<string[]>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
+  /** The ids of the jobs that have this one in a batch whose wait hasn't ended. */
+  ownersOf(scope: string, id: string): Promise<string[]>;
+  /** Null if the job has ended or doesn't exist. */
+  pendingJob(scope: string, id: string): Promise<PendingJob | null>;
+}
+
+/** What can keep a job from starting. */
+export interface PendingJob {
+  readonly limitKey: string | null;
+  /** The ids of its parents, while it awaits them. */
+  readonly parents: readonly string[];
 }
 
 /** What the built-in stores accept when they resurrect one job. */

@@ -2,17 +2,22 @@ import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, InvalidSubmissionError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { StepStore } from '../../core/contracts/step-store.ts';
+import type { BatchStore, StepStore } from '../../core/contracts/step-store.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
-import { maxBatchMembers, StepError, type Checkpoint } from '../../core/job/steps.ts';
+import { limitOf } from '../../core/job/limit.ts';
+import { listedName, maxBatchMembers, permanentStepError, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
+import { blockedText, findBlocked, waitingMember, type WaitingMember } from './blocked-members.ts';
 import { openStep } from './checkpoints.ts';
 import type { StepHistory } from './step-history.ts';
 import type { StepParts } from './step-parts.ts';
 
+type MemberParts = Pick<StepParts, 'stage' | 'environment' | 'logger'>;
+
 interface Staged {
   readonly batch: Checkpoint;
   readonly ids: Set<string>;
+  readonly waiting: WaitingMember[];
 }
 
 /** The jobs that `job.stageBatch()` stages in the transaction of one step or page. */
@@ -20,13 +25,13 @@ export class StagedMembers {
   readonly #owner: AttemptRef;
   readonly #em: unknown;
   readonly #history: StepHistory;
-  readonly #parts: Pick<StepParts, 'stage' | 'environment'>;
+  readonly #parts: MemberParts;
   readonly #byName = new Map<string, Staged>();
   /** The stored jobs that members were deduplicated to. Their options may differ from the submitted ones. */
   readonly #matched = new Set<string>();
   readonly #calls: Array<Promise<unknown>> = [];
 
-  constructor(owner: AttemptRef, em: unknown, history: StepHistory, parts: Pick<StepParts, 'stage' | 'environment'>) {
+  constructor(owner: AttemptRef, em: unknown, history: StepHistory, parts: MemberParts) {
     this.#owner = owner;
     this.#em = em;
     this.#history = history;
@@ -40,12 +45,17 @@ export class StagedMembers {
       throw outsideStepError(name);
     }
 
-    const staged = this.#byName.get(name) ?? { batch: this.#openBatch(name), ids: new Set() };
+    const staged: Staged = this.#byName.get(name) ?? { batch: this.#openBatch(name), ids: new Set(), waiting: [] };
     this.#byName.set(name, staged);
-    const results = await this.#parts.stage(em, checkedMembers(name, given, this.#owner.scope));
+    const members = checkedMembers(name, given, this.#owner.scope);
+    const results = await this.#parts.stage(em, members);
     const ids = results.map(({ job }) => job.id);
     ids.forEach(id => staged.ids.add(id));
     results.filter(({ created }) => !created).forEach(({ job }) => this.#matched.add(job.id));
+    results.forEach((result, index) => {
+      const waiting = waitingMember(members[index]!, result);
+      if (waiting !== null) staged.waiting.push(waiting);
+    });
 
     return ids;
   }
@@ -68,7 +78,9 @@ export class StagedMembers {
     }
 
     const changed: Checkpoint[] = [];
-    for (const { batch, ids } of this.#byName.values()) {
+    for (const staged of this.#byName.values()) {
+      const { batch, ids, waiting } = staged;
+      if (waiting.length > 0) await this.#reportBlocked(batches, staged);
       const added = ids.size === 0 ? 0 : await batches.addMembers(this.#owner.scope, batch.batchId!, [...ids]);
       checkSize(batch.name, batch.total + added);
       changed.push({ ...batch, total: batch.total + added });
@@ -77,12 +89,37 @@ export class StagedMembers {
     return changed;
   }
 
+  /** Only a workflow fails: a released handler, or an owner further up, is right if it never waits for its batch. */
+  async #reportBlocked(batches: BatchStore, { batch, ids, waiting }: Staged): Promise<void> {
+    const { scope, id, attempt } = this.#owner;
+    const { definition } = this.#history;
+    const blocked = await findBlocked(
+      batches,
+      { scope, id, isOrdered: limitOf(definition)?.ordered ?? false },
+      waiting,
+      ids,
+    );
+    if (blocked === undefined) {
+      return;
+    }
+
+    const text = blockedText(blocked, id);
+    if (definition.entities === 'isolated' && blocked.blocker === id && blocked.by !== 'ancestor') {
+      throw permanentStepError(batch.name, `The batch "${listedName(batch.name)}" could never finish. ${text}`);
+    }
+    const { member, blocker } = blocked;
+    this.#parts.logger.warn(
+      { event: 'batch_member_blocked', scope, id, attempt, step: batch.name, member, blocker },
+      text,
+    );
+  }
+
   #openBatch(name: string): Checkpoint {
     const stored = this.#history.stepOf(name, 'batch');
     if (stored !== undefined && (stored.state === 'done' || stored.deadline !== null)) {
       throw new StepError(
         name,
-        `The wait for the batch "${name}" has begun, so it takes no more members. Stage them before ` +
+        `The wait for the batch "${listedName(name)}" has begun, so it takes no more members. Stage them before ` +
           '`job.waitForBatch()`, or in another batch.',
       );
     }
@@ -98,7 +135,7 @@ export function newBatch(name: string): Checkpoint {
 export function outsideStepError(name: string): StepError {
   return new StepError(
     name,
-    `The members of "${name}" must be staged in the transaction of a step. Call \`job.stageBatch(em, …)\` in the ` +
+    `The members of "${listedName(name)}" must be staged in the transaction of a step. Call \`job.stageBatch(em, …)\` in the ` +
       'callback of `job.transactionalStep()` or `job.iterate()`, with its EntityManager and outside nested transactions.',
   );
 }
@@ -132,7 +169,7 @@ function checkedMember(member: Submission, scope: string): Submission {
 function checkSize(name: string, members: number): void {
   if (members > maxBatchMembers) {
     throw new PermanentError(
-      `The batch "${name}" exceeds the limit of 100,000 members. Use several batches, or let each member handle more items.`,
+      `The batch "${listedName(name)}" exceeds the limit of 100,000 members. Use several batches, or let each member handle more items.`,
     );
   }
 }

@@ -52,7 +52,7 @@ export class Waits {
   async forSignal(name: string, options: WaitOptions): Promise<Checkpoint | Suspension> {
     const { history, checkpoints } = this.#parts;
     const deadline = this.#deadlineOf('timeout', timeoutOf(options));
-    const stored = await this.#withoutRejected(history.begin(name, 'signal'));
+    const stored = await this.#withoutRejected(history.begin(name, 'signal'), deadline);
     if (stored?.state === 'done') {
       return stored;
     }
@@ -123,7 +123,7 @@ export class Waits {
     const wasFinal =
       previous?.state === 'failed' &&
       (!this.#hasRetries || run.attempt.failureCount === 0 || finalReasons.includes(previous.failureReason));
-    if (!wasFinal || this.#parts.replay?.isResumed) {
+    if (!wasFinal) {
       return batches;
     }
 
@@ -134,8 +134,12 @@ export class Waits {
     return reopened;
   }
 
-  /** Reopens the wait if the schema rejects a value that was sent without the definition. */
-  async #withoutRejected(signal: Checkpoint | undefined): Promise<Checkpoint | undefined> {
+  /**
+   * Reopens the wait if the schema rejects a value that was sent without the job's version of the definition.
+   *
+   * @param deadline for a signal that came before the wait, and so has none
+   */
+  async #withoutRejected(signal: Checkpoint | undefined, deadline: Micros): Promise<Checkpoint | undefined> {
     const { history, checkpoints, logger, run } = this.#parts;
     if (signal?.state !== 'sent' || signal.total !== uncheckedSignal) {
       return signal;
@@ -147,10 +151,11 @@ export class Waits {
     } catch (error) {
       logger.warn(
         { event: 'signal_rejected', ...attemptFields(run.attempt), step: signal.name, error },
-        "a job has discarded an operator's signal that doesn't match its schema, and keeps waiting",
+        "a job has discarded a signal that doesn't match its schema, and keeps waiting",
       );
       noteSuspension(run, 'A signal was rejected.', error);
-      return this.#withoutRejected(await checkpoints.discardSignal(signal));
+      const current = await checkpoints.discardSignal({ ...signal, deadline: signal.deadline ?? deadline });
+      return this.#withoutRejected(current, deadline);
     }
   }
 
@@ -178,7 +183,7 @@ export class Waits {
     if (stored?.state !== 'sent') {
       throw await checkpoints.refusalOf(wait);
     }
-    if ((await this.#withoutRejected(stored)) !== stored) {
+    if ((await this.#withoutRejected(stored, wait.deadline)) !== stored) {
       return new Suspension(this.#parts.clock.now());
     }
 

@@ -73,8 +73,12 @@ export function stateExplanation(
   }
 }
 
-/** For a job that is suspended in a sleep, or waits for a signal, a batch or a step's retry: what it waits for. Otherwise null. */
+/** For a job that is suspended in a sleep, or waits for a signal, a batch, a step's retry or a release: what it waits for. Otherwise null. */
 export function waitExplanation(found: WhyWaiting | null, { all, redactor }: StepList, now: Date): Content {
+  if (found?.reason === 'due_later' && found.problem !== undefined) {
+    return html`The job’s stored steps or payload don’t fit the deployed code. Deploy a release that knows this
+    workflow, or cancel the job. It is tried again ${age(found.dueAt, now)}.`;
+  }
   if (found?.reason === 'due_later' && found.retriedStep !== undefined) {
     return html`Step <span class="id">${untrustedText(redactor.name(found.retriedStep))}</span> has failed. Its next
       attempt is due ${age(found.dueAt, now)}.`;
