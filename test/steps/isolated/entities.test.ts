@@ -5,7 +5,7 @@ import { testJobs } from '../../../src/testing/index.ts';
 import { mikroOrmMajor } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 import { fail, ignore } from '../flow.ts';
-import { Line, Notice, Tag } from '../shop-model.ts';
+import { Line, Notice, NoticeCopy, Tag } from '../shop-model.ts';
 import type { Em } from '../support.ts';
 import { cartOf, forEachShop, run, workflow, type Workflow } from './workflow.ts';
 
@@ -103,6 +103,12 @@ forEachShop(world => {
     );
 
     expect(written).toEqual(['tag 1,1']);
+  });
+
+  test("a plain step's new entity commits although the database generates its key", async () => {
+    const { written } = await run(world, job => job.step('a', () => void job.em.create(NoticeCopy, { amount: 7 })));
+
+    expect(written).toEqual(['notice_copy 7']);
   });
 
   test("a plain step's removals commit with its checkpoint", async () => {

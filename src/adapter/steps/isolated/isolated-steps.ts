@@ -1,4 +1,10 @@
-import { helper, type EntityManager, type EntityProperty, type EventSubscriber } from '@mikro-orm/core';
+import {
+  helper,
+  TransactionContext,
+  type EntityManager,
+  type EntityProperty,
+  type EventSubscriber,
+} from '@mikro-orm/core';
 import {
   CommitFailed,
   Refused,
@@ -9,11 +15,12 @@ import {
 } from '../../../core/contracts/step-environment.ts';
 import { isPermanentStepError, StepError, type Checkpoint } from '../../../core/job/steps.ts';
 import { AsyncVariable } from '../../../core/loops/async-context.ts';
+import { takeOverRemovals } from '../../handlers/inherited-removals.ts';
 import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../../handlers/pending-changes.ts';
 import { rawValues } from '../../handlers/settled-transaction.ts';
 import { HeldConnections } from '../../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
-import { entitiesOf } from '../../transactions/entity-graph.ts';
+import { entitiesOf, isNew } from '../../transactions/entity-graph.ts';
 import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
 import type { ModeParts } from '../mode-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
@@ -226,8 +233,9 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
         signal,
         work: async transaction => {
           hasBegun = true;
-          // A transaction takes over what its parent was to insert and update, but not its removals.
-          transaction.remove([...em.getUnitOfWork(false).getRemoveStack()]);
+          // In MikroORM 6, a transaction doesn't take over the new entities that have no primary key yet.
+          transaction.persist([...em.getUnitOfWork(false).getPersistStack()].filter(isNew));
+          takeOverRemovals(em, transaction);
         },
         checkpoint: async ({ steps }) => {
           signal.throwIfAborted();
@@ -272,7 +280,9 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   #created(em: EntityManager, entity: object): void {
     const scope = this.#scope.get();
     this.#owners.claim(scope?.owner ?? this.#owners.outside, entity);
-    if (scope === undefined || em === scope.em || em.isInTransaction() || scope.others.includes(em)) return;
+    if (scope === undefined || em === scope.em || scope.others.includes(em)) return;
+    // A transaction flushes its EntityManager itself.
+    if (em.isInTransaction() && em === TransactionContext.getEntityManager(em.name)) return;
 
     if (!scope.otherForks.includes(em) && scope.otherForks.push(em) > maxOtherForks) scope.otherForks.shift();
   }

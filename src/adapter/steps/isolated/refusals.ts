@@ -10,7 +10,7 @@ export function heldOutsideSteps(step: string, entity: object): StepError {
   return refusal(
     step,
     `${subject(step)} can't begin, because \`job.em\` holds ${named(entity)} that was loaded or created outside the ` +
-      `steps. ${passIds} In middleware, read with \`job.em.fork()\`.`,
+      `steps. ${passIds} Outside steps, read with \`disableIdentityMap: true\` or \`job.em.fork()\`.`,
   );
 }
 
