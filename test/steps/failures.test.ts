@@ -1,10 +1,12 @@
-import { describe, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { failedStepsOf, withFailedSteps } from '../../src/core/job/step-failures.ts';
 import { PermanentError, RetryAfterError, StepFailedError } from '../../src/index.ts';
+import { turns } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { forSeeds } from '../support/property.ts';
 import { aDay, errorOf, fail, flow, given, hour, ignore, member, type Flow } from './flow.ts';
-import { forEachStore } from './support.ts';
+import { inBothModes, once } from './saga.ts';
+import { forEachStore, inMemory } from './support.ts';
 
 forEachStore(world => {
   const soldOut = () => fail(Object.assign(new Error('sold out'), { name: 'StockError', code: 409 }));
@@ -405,6 +407,39 @@ forEachStore(world => {
     });
   }
 });
+
+inMemory(world =>
+  inBothModes(world, saga => {
+    beforeEach(
+      () => void jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance'] }),
+    );
+    afterEach(() => void jest.useRealTimers());
+
+    const pass = (ms: number) => turns(20).then(() => jest.advanceTimersByTime(ms));
+    const minute = () => pass(60_000);
+    const cycle = (job: Flow) => {
+      const a: Promise<unknown> = job.step('a', () => Promise.race([b, minute()]));
+      const b = job.step('b', () => a);
+      return [a, b];
+    };
+
+    // prettier-ignore
+    test.each<[string, string[][], (job: Flow) => Array<Promise<unknown>>]>([
+      ['a turn', [['a', 'b']], job => [job.transactionalStep('a', minute), job.transactionalStep('b', async () => {})]],
+      ['a transaction beside a step', [['a', 'b']], job => (end => [job.transactionalStep('a', () => end), job.step('b', () => end)])(minute())],
+      ['a retry', [['a']], job => [job.step('a', minute), job.step('b', () => turns(5).then(() => fail()), once)]],
+      ['a held failure', [['b']], job => [job.step('a', fail, once), ...(job.attempt > 1 ? [job.step('b', minute)] : [])]],
+      ['the error of a branch', [[]], job => [job.parallel([fail, minute])]],
+      ['steps that await each other', [['a', 'b']], cycle],
+      ['one slow transaction', [], job => [job.transactionalStep('a', minute)]],
+      ['slow independent steps', [], job => [job.step('a', minute), job.step('b', minute)]],
+      ['pages that make progress', [], job => [job.iterate('pages', 0, (_, at) => pass(59_000).then(() => (at ? null : 1))), job.transactionalStep('b', async () => {})]],
+    ])('a minute of waiting for %s logs `steps_blocked` for %j', async (_, expected, steps) => {
+      expect(await saga.run(job => Promise.allSettled(steps(job)))).toBe('succeeded');
+      expect(world.log.of('steps_blocked').map(entry => entry.steps)).toEqual(expected);
+    });
+  }),
+);
 
 test("an attempt's error gives back the steps that were appended to it, and no damaged one throws", async () => {
   const pieces = ['"', '\\', '\n', '\u2028', ') since ', ' threw ', '    at job.step("x")', 'é', 'a'];

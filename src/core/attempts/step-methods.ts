@@ -90,6 +90,7 @@ export interface WorkflowMethods<
    * own compensation.
    *
    * @throws the error of the first failed branch in the array; a `StepFailedError` only if there is no other error
+   * @throws StepError inside a step, or if a branch waits or calls `transactional`
    */
   parallel<Branches extends ReadonlyArray<() => unknown> | []>(
     branches: Branches,

@@ -12,7 +12,7 @@ export interface FinalFailure {
   readonly observers: Observers;
   /** The failures that were known when its promise rejected; null until then. */
   deliveredAmong: readonly FinalFailure[] | null;
-  /** Whether the handler has gone on to a step or `job.once()` since the failure was last held back or delivered. */
+  /** Whether the handler has called a step, `once()` or `transactional()` since it was held back or delivered. */
   isFollowed: boolean;
   /** Whether a step may have compensated for it, so that it must stay final. */
   isCompensated: boolean;

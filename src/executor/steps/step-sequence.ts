@@ -50,7 +50,10 @@ interface HeldFailure {
 
 /** Tells operators why the job waits. A snooze has no error, so this becomes the attempt's progress message. */
 export function noteSuspension(run: SteppedAttempt, summary: string, error: unknown): void {
-  run.progress.report(0, storable(shortened(`${summary} ${(error as Error).message}`, 250)));
+  run.progress.report(
+    run.progress.current?.value ?? 0,
+    storable(shortened(`${summary} ${(error as Error).message}`, 250)),
+  );
 }
 
 /** Ends a callback whose step must run again in the next attempt. */
@@ -251,6 +254,7 @@ export class StepSequence {
 
   /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
+    this.finalFailures.follow();
     const begin = (): Promise<T> => {
       this.#failingOnError(() => this.#throwIfUnawaited());
       if (!this.#heldFailures.isHolding || this.finalFailures.doubtful.length === 0) return transactional();
