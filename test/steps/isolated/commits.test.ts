@@ -100,6 +100,25 @@ forEachShop(world => {
     expect({ written, calls }).toEqual({ written: ['notice 9,0'], calls: 1 });
   });
 
+  test.each([false, true])(
+    'a later step that a transaction awaits is stored once (it rolls back: %s)',
+    async rollsBack => {
+      let [calls, hasBegun] = [0, false];
+      const { state } = await run(world, async job => {
+        const first = job.transactionalStep('a', async () => {
+          hasBegun = true;
+          await later;
+          if (rollsBack && job.attempt === 1) fail();
+        });
+        const later = job.step('b', () => until(() => hasBegun).then(() => calls++));
+        await first;
+        await job.sleep('nap', '1s');
+      });
+
+      expect({ state, calls }).toEqual({ state: 'succeeded', calls: 1 });
+    },
+  );
+
   if (world.driver !== 'postgresql') return;
 
   test('transactions that await plain steps share one spare connection for their commits', async () => {

@@ -24,27 +24,32 @@ export class ConnectionTurns {
 
   /** Runs a transactional step or page. The executor starts only one at a time. */
   async transaction<T>(transact: () => Promise<T>): Promise<T> {
-    const { result } = await this.#inTurn(async () => {
+    const { result, ended } = await this.#inTurn(async () => {
       const result = transact();
-      this.#transaction = { ended: settled(result).then(() => (this.#transaction = null)), isLong: false };
+      const ended = settled(result).then(() => (this.#transaction = null));
+      this.#transaction = { ended, isLong: false };
 
-      return { result };
+      return { result, ended };
     });
 
-    return result;
+    return ended.then(() => result);
   }
 
-  /** Runs the write with which a plain step ends. */
-  commit<T>(write: () => Promise<T>): Promise<T> {
+  /**
+   * Runs the write with which a plain step ends.
+   *
+   * @param joinTransaction called instead if a long transaction holds the only connection
+   */
+  commit<T>(write: () => Promise<T>, joinTransaction?: () => T): Promise<T> {
     return this.#inTurn(async () => {
       const [pool, transaction] = [this.#pool, this.#transaction];
-      if (pool === null || transaction === null) {
-        await transaction?.ended;
-        return write();
+      if (transaction === null) return write();
+
+      transaction.isLong ||= !(await settlesWithin(transaction.ended, patienceMs));
+      if (pool === null) {
+        return this.#transaction !== null && joinTransaction ? joinTransaction() : transaction.ended.then(write);
       }
 
-      if (!transaction.isLong) await settlesWithin(transaction.ended, patienceMs);
-      transaction.isLong = true;
       while (this.#transaction !== null && spareUsers.has(pool)) {
         await Promise.race([transaction.ended, spareUsers.get(pool)]);
       }

@@ -5,28 +5,20 @@ import {
   type EntityProperty,
   type EventSubscriber,
 } from '@mikro-orm/core';
-import {
-  CommitFailed,
-  Refused,
-  type PlainStep,
-  type StepMode,
-  type StepTransaction,
-  type Transactional,
-} from '../../../core/contracts/step-environment.ts';
-import { isPermanentStepError, StepError, type Checkpoint } from '../../../core/job/steps.ts';
+import type { PlainStep, StepMode, StepTransaction, Transactional } from '../../../core/contracts/step-environment.ts';
+import { StepError, type Checkpoint } from '../../../core/job/steps.ts';
 import { AsyncVariable } from '../../../core/loops/async-context.ts';
-import { takeOverRemovals } from '../../handlers/inherited-removals.ts';
 import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../../handlers/pending-changes.ts';
 import { rawValues } from '../../handlers/settled-transaction.ts';
 import { HeldConnections } from '../../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
-import { entitiesOf, isNew } from '../../transactions/entity-graph.ts';
+import { entitiesOf } from '../../transactions/entity-graph.ts';
 import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
 import type { ModeParts } from '../mode-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
-import { ConnectionTurns } from './connection-turns.ts';
 import { EntityOwners } from './entity-owners.ts';
 import * as refusals from './refusals.ts';
+import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
 
 interface IsolatedParts<Em> extends ModeParts<Em> {
@@ -63,7 +55,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #parts: IsolatedParts<Em>;
   readonly #scope = new AsyncVariable<StepScope>();
   readonly #owners: EntityOwners;
-  readonly #turns: ConnectionTurns;
+  readonly #commits: StepCommits<Em>;
   readonly #connections: HeldConnections;
   readonly #hasOpenTransaction: () => boolean;
   readonly #warned = new Set<keyof typeof warnings>();
@@ -86,7 +78,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   constructor(parts: IsolatedParts<Em>) {
     this.#parts = parts;
     this.#owners = new EntityOwners(parts.em);
-    this.#turns = new ConnectionTurns(parts.hasOneConnection ? null : parts.em.getDriver());
+    this.#commits = new StepCommits(parts);
     this.#connections = new HeldConnections(parts.em);
     this.#hasOpenTransaction = watchTransactions([parts.em]);
     this.#subscribe(parts.em);
@@ -114,21 +106,17 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
       scope.forgetDeleted();
 
       if (this.#hasChanges(scope, rollbacks)) {
-        await this.#commit(scope.em, step, check);
+        await this.#commits.commit(scope.em, step, check);
       } else {
         check();
-        await this.#store(step);
+        await this.#commits.store(step);
       }
       return step;
     });
   }
 
-  transaction<T>({ name, signal, work, checkpoint }: StepTransaction<Em, T>): Promise<T> {
-    return this.#isolated(name, ({ em }, check) =>
-      this.#turns.transaction(() =>
-        this.#parts.transact(em, { signal, work, checkpoint: (store, result) => (check(), checkpoint(store, result)) }),
-      ),
-    );
+  transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
+    return this.#isolated(step.name, ({ em }, check) => this.#commits.transaction(em, step, check));
   }
 
   async complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T> {
@@ -210,56 +198,6 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (leftOver.isMixed) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
     this.#warn('rolledBack', { step: name, entity: classOf(leftOver.entity) });
     return false;
-  }
-
-  async #store(step: Checkpoint): Promise<void> {
-    const { attempt, hasOneConnection } = this.#parts;
-    const write = () => attempt.checkpoints.write(step);
-
-    // In a test's transaction, the rollback of a parallel step's savepoint would include this write.
-    const isStored = await (hasOneConnection ? this.#turns.commit(write) : write());
-    if (!isStored) throw await attempt.checkpoints.refusalOf(step);
-  }
-
-  /** Commits the unflushed changes of a plain step with its checkpoint. */
-  async #commit(em: Em, step: Checkpoint, check: () => void): Promise<void> {
-    const { attempt, transact } = this.#parts;
-    const { checkpoints } = attempt;
-    const signal = attempt.beginTransaction();
-    let hasBegun = false;
-
-    const commit = () =>
-      transact<void>(em, {
-        signal,
-        work: async transaction => {
-          hasBegun = true;
-          // In MikroORM 6, a transaction doesn't take over the new entities that have no primary key yet.
-          transaction.persist([...em.getUnitOfWork(false).getPersistStack()].filter(isNew));
-          takeOverRemovals(em, transaction);
-        },
-        checkpoint: async ({ steps }) => {
-          signal.throwIfAborted();
-          check();
-          if (!(await checkpoints.writeIn(steps, step))) throw new Refused(step);
-        },
-      });
-    // An outage is waited out, so that the callback needn't run again. A flush can't be repeated: it alters the entities.
-    const keepIfBegun = (error: unknown) => {
-      if (!hasBegun) throw error;
-      return { error };
-    };
-
-    const failure = await this.#turns.commit(() => checkpoints.persistently(() => commit().catch(keepIfBegun)));
-    if (!failure) {
-      return checkpoints.progressed(step);
-    }
-
-    const { error } = failure;
-    if (error instanceof Refused) throw await checkpoints.refusalOf(step);
-    if (isPermanentStepError(error)) throw error;
-    // After an abort, the error of the cancelled statement is only a symptom.
-    signal.throwIfAborted();
-    throw new CommitFailed('The commit of a step failed.', { cause: error });
   }
 
   #checkUnwritten({ name, others, otherForks, hookEntities }: StepScope): StepError | undefined {
