@@ -18,8 +18,16 @@ export interface DiscoveredMethod<N extends MethodMetadata = MethodMetadata> {
   readonly call: (request: object, ...args: readonly unknown[]) => unknown;
 }
 
+/** Is called when a request-scoped method is first instantiated, and can list the instances that Nest created for it. */
+type OnFirstInstance = (method: Omit<DiscoveredMethod, 'call'>, instances: () => ScopedInstance[]) => void;
+
+export interface ScopedInstance {
+  readonly provider: string;
+  readonly instance: unknown;
+}
+
 /** Finds the decorated methods in all modules. An instance with aliases or several tokens is scanned only once. */
-export function discoverMethods(modules: ModulesContainer): DiscoveredMethod[] {
+export function discoverMethods(modules: ModulesContainer, onFirstInstance: OnFirstInstance): DiscoveredMethod[] {
   const seen = new Set<unknown>();
 
   return [...modules.values()].flatMap(module =>
@@ -27,24 +35,47 @@ export function discoverMethods(modules: ModulesContainer): DiscoveredMethod[] {
       if (wrapper.isAlias || (isObject(wrapper.instance) && seen.has(wrapper.instance))) return [];
 
       seen.add(wrapper.instance);
-      return methodsOf(module, wrapper as Wrapper);
+      return methodsOf(module, wrapper as Wrapper, (method, context) => {
+        onFirstInstance(method, () => instancesIn(modules, context));
+      });
     }),
   );
 }
 
-function methodsOf(module: NestModule, wrapper: Wrapper): DiscoveredMethod[] {
+function methodsOf(
+  module: NestModule,
+  wrapper: Wrapper,
+  onFirstInstance: (method: Omit<DiscoveredMethod, 'call'>, context: ContextId) => void,
+): DiscoveredMethod[] {
   const methods = decoratedMethods(prototypeOf(wrapper));
   if (methods.length > 0 && wrapper.token === undefined) {
     throw outdatedPackageError('@nestjs/core', '8', '`@HandleJob` and `@ConsumeMessage`');
   }
 
-  return methods.map(({ name, metadata }) => ({
-    name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`,
-    metadata,
-    call: isSingleton(wrapper)
-      ? (_request, ...args) => callOn(wrapper.instance, name, args)
-      : async (request, ...args) => callOn(await instanceFor(request, module, wrapper), name, args),
-  }));
+  return methods.map(({ name, metadata }) => {
+    const method = { name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`, metadata };
+    if (isSingleton(wrapper)) {
+      return { ...method, call: (_request, ...args) => callOn(wrapper.instance, name, args) };
+    }
+
+    let isFirst = true;
+    const call: DiscoveredMethod['call'] = async (request, ...args) => {
+      const context = contextIdFor(request);
+      const instance = await instanceFor(request, context, module, wrapper);
+      if (isFirst) onFirstInstance(method, context);
+      isFirst = false;
+
+      return callOn(instance, name, args);
+    };
+    return { ...method, call };
+  });
+}
+
+function instancesIn(modules: ModulesContainer, context: ContextId): ScopedInstance[] {
+  return [...modules.values()]
+    .flatMap(module => [...module.providers.values()])
+    .filter(wrapper => !wrapper.isDependencyTreeStatic())
+    .map(wrapper => ({ provider: String(wrapper.name), instance: wrapper.getInstanceByContextId(context).instance }));
 }
 
 function prototypeOf(wrapper: Wrapper): object | null {
@@ -65,9 +96,8 @@ function isSingleton(wrapper: Wrapper): boolean {
   return wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
 }
 
-function instanceFor(request: object, module: NestModule, wrapper: Wrapper): Promise<unknown> {
+function instanceFor(request: object, context: ContextId, module: NestModule, wrapper: Wrapper): Promise<unknown> {
   const reference = module.providers.get(ModuleRef)!.instance as ModuleRef;
-  const context = contextIdFor(request);
   // Nest 8 has no durable providers.
   const isDurable = (wrapper as Partial<Wrapper>).isDependencyTreeDurable?.() ?? false;
   reference.registerRequestByContextId(requestValueFor(request, context, isDurable), context);

@@ -2,7 +2,7 @@
 import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 
-export { Transactional } from '@mikro-orm/core';
+export { CreateRequestContext, EnsureRequestContext, Transactional } from '@mikro-orm/core';
 
 export const startsWithoutDatabase = false;
 

@@ -2,7 +2,7 @@
 import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 
-export { Transactional } from '@mikro-orm/decorators/legacy';
+export { CreateRequestContext, EnsureRequestContext, Transactional } from '@mikro-orm/decorators/legacy';
 
 export const startsWithoutDatabase = true;
 

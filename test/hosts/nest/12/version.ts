@@ -3,7 +3,7 @@ import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 
-export { Transactional } from '@mikro-orm/decorators/legacy';
+export { CreateRequestContext, EnsureRequestContext, Transactional } from '@mikro-orm/decorators/legacy';
 
 export const startsWithoutDatabase = true;
 
