@@ -162,8 +162,9 @@ export class WorkflowApp {
 
     this.#warnings.clear();
     for (const table of ['changes', ...this.#accountTables]) await execute(this.orm.em, `delete from ${table}`);
-    for (const table of this.#accountTables)
+    for (const table of this.#accountTables) {
       await execute(this.orm.em, `insert into ${table} values ${accounts.join()}`);
+    }
     await execute(this.#statistics.em, 'delete from counters');
     await execute(this.#statistics.em, `insert into counters values ('a', 0), ('b', 0), ('c', 0)`);
   }
