@@ -8,7 +8,18 @@ import { runAttempt } from '../../src/testing/run-attempt.ts';
 import type { TestOrm } from '../support/orm.ts';
 import { Random } from '../support/property.ts';
 import { randomProgram } from './random-program.ts';
-import { Cart, Customer, Line, Remark, resetShop, shopRows, Tag, withoutNotices, type Row } from './shop-model.ts';
+import {
+  Cart,
+  Customer,
+  differenceOf,
+  Line,
+  Remark,
+  resetShop,
+  shopRows,
+  Tag,
+  withoutNotices,
+  type Row,
+} from './shop-model.ts';
 import type { Em } from './support.ts';
 
 const definition = defineJob<null>()({
@@ -100,7 +111,10 @@ class Handler {
   }
 
   work(em: Em, index: number): Promise<undefined> {
-    const { work, log } = randomProgram(this.units[index]!.seed, false, 100 * (index + 1), [1, 1, 2, 3]);
+    const { work, log } = randomProgram(this.units[index]!.seed, false, {
+      firstId: 100 * (index + 1),
+      lengths: [1, 1, 2, 3],
+    });
     this.log.set(index, log);
 
     return work(em);
@@ -268,11 +282,4 @@ export class HandlerChecker {
 
 function troubleOf({ event, entity, collection }: Record<string, unknown>): string {
   return [event, entity ?? [], collection ?? []].flat().join(' ');
-}
-
-function differenceOf(wanted: string[], found: string[]): string[] {
-  return [
-    ...wanted.filter(row => !found.includes(row)).map(row => `- ${row}`),
-    ...found.filter(row => !wanted.includes(row)).map(row => `+ ${row}`),
-  ];
 }

@@ -68,7 +68,7 @@ export class NoticeCopy {
   line?: Line | null;
 }
 
-const row = () =>
+export const row = () =>
   ({ id: { type: 'integer', primary: true, autoincrement: false }, amount: { type: 'integer' } }) as const;
 const optional = { nullable: true, deleteRule: 'set null' } as const;
 
@@ -166,4 +166,16 @@ export async function shopRows(em: Em): Promise<string[]> {
 /** `em.transactional()` doesn't write what a hook persists during its last flush, whereas a job's transaction does. */
 export function withoutNotices(rows: string[]): string[] {
   return rows.filter(each => !each.startsWith('notice'));
+}
+
+/** Lists missing rows with `-` and surplus rows with `+`. A row that is written twice is surplus. */
+export function differenceOf(wanted: readonly string[], found: readonly string[]): string[] {
+  const surplus = [...found];
+  const missing: string[] = [];
+  for (const each of wanted) {
+    if (surplus.includes(each)) surplus.splice(surplus.indexOf(each), 1);
+    else missing.push(each);
+  }
+
+  return [...missing.map(each => `- ${each}`), ...surplus.map(each => `+ ${each}`)];
 }
