@@ -32,9 +32,9 @@ for (const driver of drivers) {
       process.exitCode = 1;
       return 'different';
     });
-    if (result === 'failed' && 'lastTrouble' in checker)
+    if (result === 'failed' && 'lastTrouble' in checker) {
       console.error(`Seed ${seed} fails only as a job: ${checker.lastTrouble}\n`);
-    else if (result !== 'same' && result !== 'different') console.error(`Seed ${seed}: ${result}`);
+    } else if (result !== 'same' && result !== 'different') console.error(`Seed ${seed}: ${result}`);
     totals[result] = (totals[result] ?? 0) + 1;
   }
 

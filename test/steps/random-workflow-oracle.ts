@@ -47,8 +47,9 @@ async function withAttempts<T>(name: string, options: StepOptions | undefined, w
       return await work();
     } catch (error) {
       if (!(error instanceof Error) || error.message !== planned) throw error;
-      if (used === options!.maxAttempts || error instanceof PermanentError)
+      if (used === options!.maxAttempts || error instanceof PermanentError) {
         throw new StepFailedError(name, used, error);
+      }
     }
   }
 }

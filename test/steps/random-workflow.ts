@@ -99,8 +99,9 @@ export class RandomWorkflow {
 
   #attempts({ failureRate }: Scope): Unit['attempts'] {
     const random = this.#random;
-    if (random.chance(failureRate))
+    if (random.chance(failureRate)) {
       return { max: random.integer(1, 2), failures: Infinity, isPermanent: random.chance(0.3) };
+    }
     if (random.chance(0.7)) return null;
 
     const failures = random.oneOf([0, 1, 1, 2]);

@@ -48,8 +48,9 @@ export class WorkflowChecker {
   constructor(orm: TestOrm) {
     const warn = ({ event, error }: Record<string, unknown>, message = '') => {
       if (event === 'step_failed') this.#errors.push(error);
-      else if (!ofCrashes.includes(event as string))
+      else if (!ofCrashes.includes(event as string)) {
         this.#notes.add(`logged ${event as string}: ${message.split(/[,;]/)[0]}`);
+      }
     };
     const logger = { info() {}, warn, error: warn };
     this.#orm = orm;
