@@ -1,5 +1,5 @@
 import type { Options } from '@mikro-orm/postgresql';
-import type { EntityManager } from '@mikro-orm/core';
+import type { EntityManager, EntitySchema } from '@mikro-orm/core';
 import type { Jobs, Logger, Transport } from '../../src/index.ts';
 import type { HandleMessage, RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import type { TestOrm } from '../support/orm.ts';
@@ -12,6 +12,8 @@ export interface Role {
   /** Whether its items are workflows that obey `App.hasExtraStep`. */
   readonly hasSteps?: boolean;
   readonly name: string;
+  /** The application's entities in the worker process. */
+  readonly entities?: readonly EntitySchema[];
   /** How many items it takes at once with default options: its concurrency, batch size or prefetch. */
   readonly capacity: number;
   /** How many callbacks run at once. @default capacity */

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { drivers, type Driver } from '../../support/orm.ts';
+import { createTrailTable } from '../../support/trail.entity.ts';
 import type { Database, Fault, Role } from '../contracts.ts';
 import { Cell, type Column } from './cell.ts';
 import { expectRecovery } from './invariants.ts';
@@ -65,6 +66,7 @@ export async function runCell({ fault, ...column }: TableCell): Promise<void> {
     await cell.connect();
     await cell.operator.orm.migrator.up();
     await cell.sql('create table effect (item varchar(64) not null, attempt integer not null)');
+    await cell.sql(createTrailTable);
     await fault.run(cell);
     await expectRecovery(cell, fault);
   } catch (error) {

@@ -1,7 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { EntityManager } from '@mikro-orm/core';
+import type { JobDefinition, RunningJob } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
-import type { App, Role } from '../contracts.ts';
+import type { App, Flaw, Role } from '../contracts.ts';
+import type { Cell } from '../harness/cell.ts';
 import { failBesideWrites } from '../harness/failing-branch.ts';
 import { payloadOf, role as executor, type Payload } from './executor.ts';
 
@@ -43,19 +45,7 @@ export const role: Role = {
     return app.jobs.executor({ handlers: 'signal' in app.jobs ? [finish, ...stepHandlersOf(app)] : [finish] });
   },
 
-  add: async (cell, ids, flaw) => {
-    const work = workOf(cell.library);
-    await cell.jobs.submit(
-      ids.map((id, index) =>
-        work.create(payloadOf(flaw, index), {
-          id,
-          ...(flaw === 'hangs' && { timeout: '10s' }),
-          ...(flaw === 'kills, not repeatable' && { onInterrupt: 'hold' }),
-        }),
-      ),
-    );
-    if (flaw === 'rejected') await cell.refuse(`$row.job_id like 'bad-%' and $row.name = 'lines'`);
-  },
+  add: (cell, ids, flaw) => addItems(cell, workOf(cell.library), ids, flaw),
 
   audit: async cell => {
     const jobs = await cell.sql<{ id: string; state: string }>(`select id, state from durable_job where name = 'work'`);
@@ -84,25 +74,37 @@ export const role: Role = {
   },
 };
 
-function stepHandlersOf({ library, jobs, recordStart, hang, hasExtraStep }: App) {
+export async function addItems(
+  cell: Cell,
+  work: Pick<JobDefinition<Payload>, 'create'>,
+  ids: readonly string[],
+  flaw: Flaw | null,
+): Promise<void> {
+  await cell.jobs.submit(
+    ids.map((id, index) =>
+      work.create(payloadOf(flaw, index), {
+        id,
+        ...(flaw === 'hangs' && { timeout: '10s' }),
+        ...(flaw === 'kills, not repeatable' && { onInterrupt: 'hold' }),
+      }),
+    ),
+  );
+  if (flaw === 'rejected') await cell.refuse(`$row.job_id like 'bad-%' and $row.name = 'lines'`);
+}
+
+function stepHandlersOf(app: App) {
+  const { library, jobs, hasExtraStep } = app;
   const { member, approver } = plainDefinitionsOf(library);
   const work = workOf(library, hasExtraStep);
 
   const run = jobs.handler(work, async job => {
-    const { flaw, seconds } = job.payload;
+    const { flaw } = job.payload;
     await job.transactionalStep('book', async em => {
       if (flaw === 'failing branch') await failBesideWrites(em as TestOrm['em'], `${job.id}/branch`);
       await record(em, job.id, 'book', job.attempt);
     });
     if (hasExtraStep) await job.step('extra', () => {});
-    await job.step('call', async () => {
-      recordStart(job.id, job.attempt);
-      if (flaw === 'throws') throw new Error('the handler is broken');
-      if (flaw === 'hangs') await hang();
-      if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
-      await delay(seconds * 1000, undefined, { signal: job.signal });
-      return flaw === 'unstorable step' ? '5 €' : undefined;
-    });
+    await job.step('call', () => callOtherSystem(app, job));
     let pageCalls = 0;
     await job.iterate('lines', 1, async (em, page) => {
       // Virtual time stands still in a loop that never waits, so an undetected cycle would hang the test.
@@ -127,6 +129,20 @@ function stepHandlersOf({ library, jobs, recordStart, hang, hasExtraStep }: App)
   });
 
   return [run, approve];
+}
+
+/** The callback of the step `call`, which has most of an item's flaws. */
+export async function callOtherSystem(
+  { recordStart, hang }: App,
+  job: RunningJob<Payload, unknown>,
+): Promise<string | undefined> {
+  const { flaw, seconds } = job.payload;
+  recordStart(job.id, job.attempt);
+  if (flaw === 'throws') throw new Error('the handler is broken');
+  if (flaw === 'hangs') await hang();
+  if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
+  await delay(seconds * 1000, undefined, { signal: job.signal });
+  return flaw === 'unstorable step' ? '5 €' : undefined;
 }
 
 function workOf({ defineJob }: App['library'], hasExtraStep = false) {

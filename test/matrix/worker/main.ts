@@ -35,7 +35,7 @@ database.watch({
   },
 });
 
-const orm = await database.open(setup.address, { entities: [...library.jobEntities] });
+const orm = await database.open(setup.address, { entities: [...library.jobEntities, ...(role.entities ?? [])] });
 const logger = { info: () => {}, warn: log, error: log };
 const jobs = new library.Jobs({ orm, logger });
 let endHangs = () => {};
