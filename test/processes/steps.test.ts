@@ -4,7 +4,7 @@ import { Jobs } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
-import type { Fault } from './programs/import-worker.ts';
+import type { Fault } from './programs/steps-worker.ts';
 import {
   clear,
   entities,
@@ -93,7 +93,7 @@ forEachDriver(driver => {
   );
 
   function spawn(fault: Fault, place: Place): Child {
-    const child = spawnNode('test/processes/programs/import-worker.ts', [driver, dbNameOf(orm), fault, place]);
+    const child = spawnNode('test/processes/programs/steps-worker.ts', [driver, dbNameOf(orm), fault, place]);
     children.push(child);
     return child;
   }

@@ -76,7 +76,7 @@ export const role: Role = {
 
 export async function addItems(
   cell: Cell,
-  work: Pick<JobDefinition<Payload>, 'create'>,
+  work: Pick<JobDefinition<Payload, Payload>, 'create'>,
   ids: readonly string[],
   flaw: Flaw | null,
 ): Promise<void> {
