@@ -1,12 +1,12 @@
-import { defineJob } from '../dist/index.mjs';
+import { defineJob, defineWorkflow } from '../dist/index.mjs';
 import { Purchase, purchase } from '../host/application.mjs';
 import { range } from '../measure/numbers.mjs';
 
-const workflow = defineJob()({ name: 'workflow', steps: ['step'] });
-const owner = defineJob()({ name: 'owner', steps: ['pages', 'members'] });
+const workflow = defineWorkflow()({ name: 'workflow', steps: ['step'] });
+const owner = defineWorkflow()({ name: 'owner', steps: ['pages', 'members'] });
 const member = defineJob()({ name: 'member' });
-const importer = defineJob()({ name: 'importer', steps: ['rows'] });
-const waiter = defineJob()({ name: 'waiter', steps: ['pause'], signals: { never: true } });
+const importer = defineWorkflow()({ name: 'importer', steps: ['rows'] });
+const waiter = defineWorkflow()({ name: 'waiter', steps: ['pause'], signals: { never: true } });
 const pageSize = 500;
 
 /** The workloads of cells/workflows.mjs. Each enqueues its jobs and runs them in this process. */
