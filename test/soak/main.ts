@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { jobEntities } from '../../src/index.ts';
 import { createOrm, dbNameOf, dropOrm } from '../support/orm.ts';
 import { createJournal } from '../support/start-journal.ts';
+import { createTrailTable } from '../support/trail.entity.ts';
 import { createLedger } from './app/ledger.ts';
 import { createAccounts } from './app/shop.ts';
 import { audit } from './audit/audit.ts';
@@ -62,6 +63,7 @@ async function deploy(): Promise<void> {
   await migrate(first);
   await createLedger(em, driver);
   await createAccounts(em);
+  await em.execute(createTrailTable);
   await createJournal(sql => em.execute(sql), driver);
   await fleet.open(releaseOf(first, hasNewFeatures), options.processes);
 

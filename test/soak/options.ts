@@ -26,6 +26,7 @@ if (!databases.includes(driver)) throw new Error(`Unknown database ${driver}. Us
 const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolean }>> = {
   '0.2.0': { commit: 'f61a027', hasNewFeatures: false },
   '1.0.0': { commit: 'eacb75c7', hasNewFeatures: true },
+  '1.1.0': { commit: '3cec6dca', hasNewFeatures: true },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);

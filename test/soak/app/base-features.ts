@@ -13,7 +13,7 @@ const tick = defineJob<object>()({ name: 'tick', ...requeue });
 /** Staged by the consumer of an order's message. */
 export const ship = defineJob<{ order: string }>()({ name: 'ship', ...requeue });
 /** These have the default `onInterrupt`, so they wait for the operator after a crash. */
-const tasks = Array.from({ length: 181 }, (_, n) => defineJob<object>()({ name: `task.${n}`, queue: `q${n % 5}` }));
+const tasks = Array.from({ length: 180 }, (_, n) => defineJob<object>()({ name: `task.${n}`, queue: `q${n % 5}` }));
 const scopes = ['acme', 'globex'];
 
 /** The part of the application that also runs on version 0.2. */

@@ -8,10 +8,12 @@ import { runInNewContext } from 'node:vm';
 import { jobEntities, Jobs, type JobsEvent, type LogFields } from '../../../src/index.ts';
 import { brokerAt } from '../../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
+import { trailSchema } from '../../support/trail.entity.ts';
 import { baseFeatures, ship } from './base-features.ts';
 import { book, type Em } from './ledger.ts';
 import { LiveJobs } from './live-jobs.ts';
 import { chance, type Features, type Shop } from './shop.ts';
+import { hasWorkflows, workflows } from './workflows.ts';
 
 export interface WorkerSettings {
   readonly driver: Driver;
@@ -42,13 +44,14 @@ void main();
 async function main(): Promise<void> {
   const terminated = once(process, 'SIGTERM');
   const broker = settings.brokerUrl === null ? null : brokerAt(settings.brokerUrl);
-  const orm = await retry(() => openOrm(settings.driver, jobEntities, { dbName: settings.dbName }));
+  const orm = await retry(() => openOrm(settings.driver, [...jobEntities, trailSchema], { dbName: settings.dbName }));
   const jobs = new Jobs<Em>({ orm, logger: { info: () => {}, warn: log, error: log } });
   jobs.events.subscribe(reportAttempt);
 
   const shop: Shop = { jobs, fork: () => orm.em.fork(), hasBroker: broker !== null, work };
   const features = [baseFeatures(shop)];
   if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
+  if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
 
   const executor = jobs.executor({
     handlers: features.flatMap(({ handlers }) => handlers),

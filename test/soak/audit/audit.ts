@@ -1,4 +1,5 @@
 import { readJournal, violationsIn } from '../../support/start-journal.ts';
+import type { Trail } from '../../support/trail.entity.ts';
 import { count, type Em, type Entry } from '../app/ledger.ts';
 import { definitionCount, rulesOf } from '../app/shop.ts';
 import type { Fleet } from '../fleet.ts';
@@ -7,6 +8,7 @@ import { effectProblems } from './effects.ts';
 import { featureCounts } from './features.ts';
 import { growthProblems, quartersOf } from './growth.ts';
 import { leftovers } from './leftovers.ts';
+import { trailProblems } from './trails.ts';
 
 export interface Run {
   readonly fleet: Fleet;
@@ -28,6 +30,7 @@ export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) 
     ...fleet.problems,
     ...(await leftovers(em)),
     ...effectProblems(ledger),
+    ...trailProblems(ledger, await em.execute<Trail[]>('select * from trail')),
     ...violationsIn(journal, id => rulesOf(id)),
   ];
   if (isLong) {

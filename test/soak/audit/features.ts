@@ -29,6 +29,8 @@ export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evi
     'rate limit reached': startsBeyond({ max: tenantLimit.max - 1 }),
     'ordered jobs': total('booked', 'post'),
     steps: total('booked', 'step'),
+    'isolated workflows': total('booked', 'checkout'),
+    'compensated sagas': total('booked', 'checkout.refunded'),
     signals: total('booked', 'signal'),
     batches: total('booked', 'pack'),
     dependencies: total('booked', 'receipt'),
