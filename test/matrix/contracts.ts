@@ -12,6 +12,8 @@ export interface Role {
   /** Whether its items are workflows that obey `App.hasExtraStep`. */
   readonly hasSteps?: boolean;
   readonly name: string;
+  /** False if `sample.test.ts` names its cells instead. @default true */
+  readonly isSampled?: boolean;
   /** The application's entities in the worker process. */
   readonly entities?: readonly EntitySchema[];
   /** How many items it takes at once with default options: its concurrency, batch size or prefetch. */

@@ -39,7 +39,7 @@ export function sampleOf(table: readonly TableCell[]): TableCell[] {
     sample.filter(({ role, database }) => role === cell.role && database === cell.database).length;
 
   for (const fault of new Set(table.map(cell => cell.fault))) {
-    const row = table.filter(cell => cell.fault === fault && cell.exemption === null);
+    const row = table.filter(cell => cell.fault === fault && cell.exemption === null && cell.role.isSampled !== false);
     sample.push(...row.sort((a, b) => uses(a) - uses(b)).slice(0, 1));
   }
 
