@@ -1,6 +1,5 @@
 /** The hooks of `drain({ replay: true })`, which suspends a job after each checkpoint. */
 export interface StepReplay {
-  readonly isResumed?: false;
   /** Call when a step, page or wait is stored. */
   progressed(): void;
   /** The digests of the cursors that an iteration has had, kept across the replay's suspensions. */

@@ -9,7 +9,7 @@ import type { ArmedSnooze } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import { withFailedSteps } from '../../core/job/step-failures.ts';
+import { unknownWorkflowNote, withFailedSteps } from '../../core/job/step-failures.ts';
 import type { Checkpoint, StoredStep, WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, RetryBudget } from './checkpoints.ts';
 import { reopenFailedSteps } from './reopened-steps.ts';
@@ -72,7 +72,7 @@ export class AttemptSteps {
     throughMiddleware: (next: () => Promise<T>) => unknown,
   ): Promise<unknown> {
     // Before the middleware, whose transaction could hold the only connection.
-    if (this.#run.attempt.attempt > 1 || this.#parts.replay?.isResumed) {
+    if (this.#run.attempt.attempt > 1) {
       await this.#checkpoints.load();
       await this.#waitingOnMismatch(async () => this.#history.refuseUnlisted());
       this.#sequence.throwUnlessComplete();
@@ -240,7 +240,7 @@ export class AttemptSteps {
 
   #waitForOtherCode(error: unknown): Suspension {
     const until = this.#parts.unknownWorkflows.postpone(this.#run.attempt, error);
-    noteSuspension(this.#run, 'Waiting for a release that knows this workflow.', error);
+    noteSuspension(this.#run, unknownWorkflowNote, error);
 
     return this.#sequence.suspend(new Suspension(until, 'interruption'));
   }

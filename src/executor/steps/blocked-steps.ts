@@ -19,12 +19,15 @@ export class BlockedSteps {
     this.#suspects = suspects;
   }
 
-  /** Call when a step, page or branch begins or ends. Sequential steps start no timer. */
-  restart(): void {
-    clearTimeout(this.#timer);
-    if (!this.#isStopped && this.#suspects() !== null) {
-      this.#timer = setTimeout(() => this.#warn(), blockedAfterMs).unref();
-    }
+  /** Call when steps or branches overlap. Sequential steps need no timer. */
+  start(): void {
+    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.#warn(), blockedAfterMs).unref();
+    this.progressed();
+  }
+
+  /** Call when a step, page or branch begins or ends. */
+  progressed(): void {
+    if (!this.#isStopped) this.#timer?.refresh();
   }
 
   stop(): void {

@@ -34,7 +34,7 @@ export class ParallelCalls {
 
   /** Whether the error of a branch waits for the other branches. */
   get isHolding(): boolean {
-    return this.isRunning && [...this.#running].some(({ failures }) => failures.length > 0);
+    return [...this.#running].some(({ failures }) => failures.length > 0);
   }
 
   async run(branches: readonly BranchWork[], observers: Observers): Promise<unknown[]> {

@@ -82,7 +82,7 @@ export class StepSequence {
   readonly #heldFailures = new HeldFailures(() => this.#untilIdle());
   readonly #parallelCalls = new ParallelCalls({
     hasFailed: () => this.hasFailed,
-    branchEnded: () => this.#blocked.restart(),
+    branchEnded: () => this.#blocked.start(),
   });
   /** Resolves when a `job.transactional()` that waits for held failures may begin. */
   #completionTurn: Promise<void> | undefined;
@@ -92,6 +92,8 @@ export class StepSequence {
   #snooze: SnoozeError | null = null;
   #leaveHandler: () => void = () => {};
   #yieldedAt = uptime.now();
+  /** Parallel steps resume together. Otherwise the first to fail would postpone all others to the next attempt. */
+  #yielding: Promise<void> | undefined;
 
   constructor(run: SteppedAttempt, parts: StepParts, isIsolated: boolean) {
     this.finalFailures = new FinalFailures(isIsolated);
@@ -231,7 +233,7 @@ export class StepSequence {
         return this.#track(call, step);
       });
       this.#inFlight.set(call, outcome);
-      this.#blocked.restart();
+      if (this.#inFlight.size > 1 || this.#heldFailures.isHolding) this.#blocked.start();
 
       return outcome.then(ended => this.#forHandler(ended));
     });
@@ -277,9 +279,10 @@ export class StepSequence {
    * @throws the error of a failed step, or the reason for which the attempt was aborted
    */
   async beforeWork(): Promise<Suspension | null> {
-    this.#blocked.restart();
+    this.#blocked.progressed();
     if (msBetween(this.#yieldedAt, uptime.now()) >= maxBlockingMs) {
-      await nextTurn();
+      await (this.#yielding ??= nextTurn());
+      this.#yielding = undefined;
       this.#yieldedAt = uptime.now();
     }
 
@@ -376,7 +379,7 @@ export class StepSequence {
       throw this.fail(error);
     } finally {
       this.#inFlight.delete(call);
-      this.#blocked.restart();
+      this.#blocked.progressed();
     }
   }
 
@@ -401,7 +404,7 @@ export class StepSequence {
   /** A callback that waited as the handler does would keep the attempt from ending, and a failure from being released. */
   async #forCallback<T>(enclosing: StepCall, call: StepCall, outcome: Promise<CallEnding<T>>): Promise<T> {
     this.#awaitedBy.set(enclosing, (this.#awaitedBy.get(enclosing) ?? new Set<StepCall>()).add(call));
-    this.#blocked.restart();
+    this.#blocked.start();
 
     const ended = await outcome;
     if ('value' in ended) return ended.value;
