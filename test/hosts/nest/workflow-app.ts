@@ -3,7 +3,7 @@ import { MikroORM, type EntityManager } from '@mikro-orm/core';
 import { LibSqlDriver } from '@mikro-orm/libsql';
 import { getMikroORMToken, MikroOrmModule } from '@mikro-orm/nestjs';
 import { PostgreSqlDriver } from '@mikro-orm/postgresql';
-import { Injectable, Module, type INestApplicationContext, type Scope } from '@nestjs/common';
+import { Injectable, Module, type INestApplicationContext, type Provider, type Scope } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { defineWorkflow, jobEntities, Jobs, type JobOf, type LogFields } from 'mikro-orm-jobs';
 import { HandleJob, handlersOf, JobsModule } from 'mikro-orm-jobs/nestjs';
@@ -26,6 +26,13 @@ export interface Program {
   readonly middleware?: <T>(job: { readonly em: EntityManager }, next: () => Promise<T>) => Promise<T>;
   /** Runs in the handler, around all steps. */
   readonly around?: (bank: Bank, steps: () => Promise<void>) => Promise<void>;
+}
+
+/** The options of `MikroOrmModule`, and additional providers. */
+interface AppOptions {
+  readonly providers?: readonly Provider[];
+  readonly scope?: Scope;
+  readonly [option: string]: unknown;
 }
 
 export interface Outcome {
@@ -88,7 +95,7 @@ export class WorkflowApp {
   #accountTables: readonly string[] = [];
   readonly #warnings = new Set<string>();
 
-  async open(database: keyof typeof databases, options: { scope?: Scope; [option: string]: unknown }): Promise<void> {
+  async open(database: keyof typeof databases, { providers = [], ...options }: AppOptions): Promise<void> {
     const log = ({ event }: LogFields) => void (event === 'attempt_settled' || this.#warnings.add(event));
     const main = { entities: [...entities, ...jobEntities], subscribers: [new SoftDeletes(), new Audit()] };
     const statistics = { entities: [counterSchema], contextName: 'statistics', scope: options.scope };
@@ -100,7 +107,7 @@ export class WorkflowApp {
         MikroOrmModule.forFeature([accountSchema]),
         JobsModule.forRoot({ start: false, logger: { info: () => {}, warn: log, error: log } }),
       ],
-      providers: [Bank, Workflows],
+      providers: [Bank, Workflows, ...providers],
     })
     class AppModule {}
 

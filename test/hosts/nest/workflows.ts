@@ -1,6 +1,6 @@
 // `defineWorkflow()` with what applications inject and configure. It empties the database, so it runs last.
 import 'reflect-metadata';
-import { EntityManager, RequestContext } from '@mikro-orm/core';
+import { EntityManager, MikroORM, RequestContext } from '@mikro-orm/core';
 import { Scope } from '@nestjs/common';
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -121,19 +121,22 @@ application('schemas and a second connection', 'PostgreSQL', {}, () => {
   });
 });
 
-application(
-  'forks that ignore the context',
-  'PostgreSQL',
-  { scope: Scope.REQUEST, forkOptions: { useContext: false } },
-  () => {
-    void test('are reported once, even if they load no entity', async () => {
-      const program: Program = { write: ({ accounts }, name) => accounts.nativeUpdate({ name }, { balance: 1 }) };
+// `forkOptions: { useContext: false }` has the same effect, but @mikro-orm/nestjs 6 ignores that option.
+const fork = {
+  provide: EntityManager,
+  scope: Scope.REQUEST,
+  inject: [MikroORM],
+  useFactory: ({ em }: MikroORM) => em.fork(),
+};
 
-      assert.deepEqual((await app.run(program, 'executor')).warnings, ['context_outside_transaction']);
-      assert.deepEqual((await app.run(program, 'executor')).warnings, []);
-    });
-  },
-);
+application('forks that ignore the context', 'PostgreSQL', { providers: [fork] }, () => {
+  void test('are reported once, even if they load no entity', async () => {
+    const program: Program = { write: ({ em }, name) => em.nativeUpdate(Account, { name }, { balance: 1 }) };
+
+    assert.deepEqual((await app.run(program, 'executor')).warnings, ['context_outside_transaction']);
+    assert.deepEqual((await app.run(program, 'executor')).warnings, []);
+  });
+});
 
 application('a replica without tables', 'PostgreSQL', { replicas: [{ dbName: 'postgres' }] }, () => {
   void test('serves queries outside jobs', () => assert.rejects(app.orm.em.fork().count(Account), /does not exist/));
