@@ -55,6 +55,17 @@ forEachDatabase(
         ]);
       });
 
+      test.each([false, true])('include an entity with a generated key (deferred: %p)', async isDeferred => {
+        await run(async job => {
+          if (isDeferred) (await load(job.em)).amount = 1;
+          await job.step('a', () => void job.em.create(NoticeCopy, { amount: 7 }));
+          if (isDeferred) await job.transactionalStep('b', async () => {});
+          await failOnce(job);
+        });
+
+        expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([1, []]);
+      });
+
       test('wait for a parallel step, whose failure writes none and repeats both', async () => {
         await run(async job => {
           const [one, two] = [await load(job.em), await load(job.em, 2)];

@@ -95,6 +95,8 @@ export class StepEntities<Em extends EntityManager> {
   /** Whether a page, which has instances of its own, may have changed the rows of the handler's entities. */
   #isAfterPage = false;
   #deleted: object[] = [];
+  /** The entities with which plain steps have ended unflushed. */
+  readonly #changedBySteps = new WeakSet<object>();
   /** The last plain step that threw with unflushed changes. They stay, because a handler may record a failure that way. */
   #failedStep: { readonly changed: ReadonlySet<object>; readonly onLateFlush: () => void } | null = null;
   #period: Period | null = null;
@@ -185,13 +187,15 @@ export class StepEntities<Em extends EntityManager> {
     if (pending.entities.length === 0) {
       return 'none';
     }
-    if (this.#isLegacy || period === null || pending.since(period.pending).length === 0) {
+    const ofSteps = this.#isLegacy || period === null ? [] : pending.since(period.pending);
+    if (period === null || ofSteps.length === 0) {
       return 'earlier';
     }
     if (period.hasRolledBack) {
       return 'rolled_back';
     }
 
+    ofSteps.forEach(entity => this.#changedBySteps.add(entity));
     const hasIncomplete = pending.entities.some(entity => isIncomplete(entity) && !isRemoved(this.#em, entity));
     return period.pending.entities.length > 0 || hasIncomplete ? 'unready' : 'ready';
   }
@@ -438,7 +442,13 @@ export class StepEntities<Em extends EntityManager> {
 
   #enter(em: Em, isPage: boolean): void {
     this.#transaction = { em, isPage };
-    if (!isPage) takeOverRemovals(this.#em, em);
+    if (isPage) return;
+
+    // With MikroORM 6, a transaction doesn't inherit new entities without a key, so their steps would be stored without them.
+    const persisted = [...this.#em.getUnitOfWork(false).getPersistStack()];
+    const created = persisted.filter(entity => this.#changedBySteps.has(entity) && !helper(entity).hasPrimaryKey());
+    if (![...reachableFrom(created)].some(isIncomplete)) em.persist(created);
+    takeOverRemovals(this.#em, em);
   }
 
   /** Adds the changed entities of earlier steps to a flush of `job.em` or of its transaction. */
