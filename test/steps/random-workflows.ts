@@ -10,7 +10,7 @@ import { Refusal, WorkflowRun, type RunOptions } from './random-workflow-run.ts'
 import { outlineOf, RandomWorkflow } from './random-workflow.ts';
 import { differenceOf } from './shop-model.ts';
 import type { Em } from './support.ts';
-import { planned, resetSections, sectionRows } from './workflow-model.ts';
+import { planned, reinserted, resetSections, sectionRows } from './workflow-model.ts';
 
 const definition = defineWorkflow<null>()({
   name: 'generated.workflow',
@@ -33,6 +33,7 @@ interface Result {
   readonly facts: string[];
   /** The errors that the workflow didn't plan, even if a retry got past them. */
   readonly errors: string[];
+  readonly hasReinserted: boolean;
 }
 
 /** Checks generated workflows on one database, whose ORM has `workflowSchemas` and `workflowSubscribers`. */
@@ -88,13 +89,15 @@ export class WorkflowChecker {
       return "refused (plain MikroORM drops a hook's entity)";
     }
 
+    // A workflow's step keeps a deleted entity deleted, so only its runs can be compared with each other.
+    const hasOracle = !plain.hasReinserted || straight.hasReinserted;
     const [error] = plain.errors;
-    if (error !== undefined) {
+    if (error !== undefined && (hasOracle || straight.errors.length > 0)) {
       expectNone('against plain MikroORM', straight.errors.includes(error) ? [] : [`- ${error}`, ...straight.errors]);
       return `invalid (${error})`;
     }
 
-    expectNone('against plain MikroORM', findingsOf(plain, straight).filter(isNoHookRow));
+    if (hasOracle) expectNone('against plain MikroORM', findingsOf(plain, straight).filter(isNoHookRow));
     expectNone("without one of each hook's rows", wrongHookRows(straight));
     expectNone('with replay', findingsOf(straight, await this.#asJob(workflow, { replay: true })));
     for (const interrupted of [units, ...(isExhaustive ? units.map(unit => [unit]) : [])]) {
@@ -109,7 +112,7 @@ export class WorkflowChecker {
       );
     }
 
-    if (kept !== null && plain.run.calls.includes(kept.user)) {
+    if (hasOracle && kept !== null && plain.run.calls.includes(kept.user)) {
       const wanted = await this.#withoutLibrary(workflow, { keptUse: 'fail' });
       const findings = findingsOf(wanted, await this.#asJob(workflow, { keptUse: 'misuse' })).filter(isNoHookRow);
       expectNone(`${kept.misuse} in ${kept.user.name} with the entities of ${kept.keeper.name}`, findings);
@@ -117,7 +120,7 @@ export class WorkflowChecker {
     }
 
     for (const note of [...featuresOf(plain), ...this.#notes]) this.counts[note] = (this.counts[note] ?? 0) + 1;
-    return 'same';
+    return hasOracle ? 'same' : 'same in all runs (plain MikroORM inserts a deleted entity again)';
   }
 
   #withoutLibrary(workflow: RandomWorkflow, options: RunOptions): Promise<Result> {
@@ -159,6 +162,7 @@ export class WorkflowChecker {
     const run = new WorkflowRun(workflow, em, options);
     await resetSections(em);
     this.#errors = [];
+    reinserted.clear();
     const facts = [await finish(run), `value ${run.value}`, ...(await sectionRows(em))];
     facts.push(...run.calls.map(({ name }) => `called ${name}`), ...[...run.caught].map(name => `caught ${name}`));
 
@@ -169,7 +173,7 @@ export class WorkflowChecker {
       else if (!error.message.startsWith(planned)) errors.push(summaryOf(error));
     }
 
-    return { run, facts, errors };
+    return { run, facts, errors, hasReinserted: reinserted.size > 0 };
   }
 
   #replayer(handler: RegisteredHandler<Em>): () => Promise<string> {

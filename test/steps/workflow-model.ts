@@ -59,7 +59,7 @@ export const workflowSchemas = [
   }),
 ];
 
-/** Turns the deletion of a wallet or voucher into an update. `deletedAt` counts, so that a second deletion shows. */
+/** Turns the deletion of a wallet or voucher into an update. */
 const softDeletion: EventSubscriber = {
   onFlush({ uow }) {
     for (const changeSet of uow.getChangeSets()) {
@@ -67,17 +67,24 @@ const softDeletion: EventSubscriber = {
       if (type !== ChangeSetType.DELETE || !(entity instanceof Wallet || entity instanceof Voucher)) continue;
 
       changeSet.type = ChangeSetType.UPDATE;
-      entity.deletedAt = (entity.deletedAt ?? 0) + 1;
+      entity.deletedAt = 1;
       uow.recomputeSingleChangeSet(entity);
     }
   },
 };
 
 export const insertedRemarks = new Set<number>();
+/** MikroORM inserts a deleted entity again if a later flush still reaches it through a relation. */
+export const reinserted = new Set<object>();
+const deleted = new WeakSet<object>();
 
 export const workflowSubscribers: EventSubscriber[] = [
   softDeletion,
-  { afterCreate: ({ entity }) => void (entity instanceof Remark && insertedRemarks.add(entity.id)) },
+  {
+    afterDelete: ({ entity }) => void deleted.add(entity as object),
+    beforeCreate: ({ entity }) => void (deleted.has(entity as object) && reinserted.add(entity as object)),
+    afterCreate: ({ entity }) => void (entity instanceof Remark && insertedRemarks.add(entity.id)),
+  },
 ];
 
 /** A section is a copy of the shop's rows, with this number added to each id. Branches commute because they share none. */
