@@ -5,7 +5,7 @@ import { testJobs } from '../../../src/testing/index.ts';
 import { mikroOrmMajor } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
 import { fail, ignore } from '../flow.ts';
-import { Line, Notice, NoticeCopy, Tag } from '../shop-model.ts';
+import { Cart, Line, Notice, NoticeCopy, Tag } from '../shop-model.ts';
 import type { Em } from '../support.ts';
 import { cartOf, forEachShop, run, workflow, type Workflow } from './workflow.ts';
 
@@ -213,6 +213,24 @@ forEachShop(world => {
     );
 
     expect(result).toMatchObject({ ...succeeded, written: ['tag 1,1'] });
+  });
+
+  test('a plain step commits a many-to-many change that a load has left only on the inverse side', async () => {
+    const { gone } = await run(world, job =>
+      job.step('a', async () => {
+        const cart = await job.em.findOneOrFail(Cart, 1);
+        await cart.tags.load();
+        cart.tags.remove(await job.em.findOneOrFail(Tag, 2, { populate: ['carts'] }));
+        await job.em.populate(await job.em.findOneOrFail(Cart, 2, { populate: ['tags'] }), [
+          'customer',
+          'coupon',
+          'lines',
+          'tags',
+        ]);
+      }),
+    );
+
+    expect(gone).toEqual(['cart_tags 1,2']);
   });
 
   test('loading a many-to-many relation that has unflushed changes warns', async () => {

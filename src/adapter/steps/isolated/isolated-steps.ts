@@ -189,10 +189,10 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     return em;
   }
 
-  #hasChanges({ name, em }: StepScope, rollbacks: CaughtRollbacks): boolean {
+  #hasChanges({ name, em, mayHideChanges }: StepScope, rollbacks: CaughtRollbacks): boolean {
     const leftOver = rollbacks.leftOver();
     if (leftOver === undefined) {
-      return hasUnflushed(em);
+      return mayHideChanges || hasUnflushed(em);
     }
 
     if (leftOver.isMixed) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
@@ -225,11 +225,12 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (!scope.otherForks.includes(em) && scope.otherForks.push(em) > maxOtherForks) scope.otherForks.shift();
   }
 
-  #warnOfManyToMany({ name, em }: StepScope, relation: EntityProperty): void {
-    const collection = this.#warned.has('droppedChanges')
-      ? undefined
-      : collectionAtRisk(em.getContext(false), relation);
-    if (collection !== undefined) this.#warn('droppedChanges', { step: name, ...collectionFields(collection) });
+  #warnOfManyToMany(scope: StepScope, relation: EntityProperty): void {
+    const collection = scope.mayHideChanges ? undefined : collectionAtRisk(scope.em.getContext(false), relation);
+    if (collection === undefined) return;
+
+    scope.mayHideChanges = true;
+    this.#warn('droppedChanges', { step: scope.name, ...collectionFields(collection) });
   }
 
   /** Logs each kind once per attempt. */

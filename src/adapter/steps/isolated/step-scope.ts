@@ -25,6 +25,8 @@ export class StepScope<Em extends EntityManager = EntityManager> {
   rollbacks: CaughtRollbacks | undefined;
   /** Keeps the step from being stored, even if its callback has caught the error. */
   refusal: StepError | undefined;
+  /** A load may have marked a changed many-to-many collection as clean. A flush can still write its inverse side. */
+  mayHideChanges = false;
   #deleted: object[] = [];
 
   constructor(name: string, em: Em, others: readonly EntityManager[]) {
