@@ -29,6 +29,7 @@ export const schedules = (em: EntityManager) => jobs.in(em).recurring;
 export const workflow = defineWorkflow.withDefaults({ queue: 'orders' });
 export const ship = workflow<null, Date>()({ name: 'ship', result: true, steps: ['pack'], signals: { go: true } });
 export const refund = defineWorkflow<null>()({ name: 'refund', steps: ['pay'], onFailure: ship });
-export const copiedWorkflow = { ...refund };
+export const copiedShipping = (job: JobOf<typeof ship>) => ({ ...job });
+export const tracedShipping = (job: JobOf<typeof ship>) => ({ job, id: job.id });
 export const shipment = (id: string) => jobs.get(ship, id);
 export const packed = (job: JobOf<typeof ship>) => job.parallel([() => job.step('pack', () => new Date())]);
