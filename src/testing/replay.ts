@@ -58,8 +58,9 @@ export class Replay implements StepReplay {
 
     for (let siblings = running(); siblings.length > 0; siblings = running()) {
       if (siblings.some(step => this.#slowSteps.has(step))) return;
-      if (!(await settlesWithin(Promise.race(siblings), siblingWaitMs)))
+      if (!(await settlesWithin(Promise.race(siblings), siblingWaitMs))) {
         siblings.forEach(step => this.#slowSteps.add(step));
+      }
     }
 
     if (steps.interrupt()) this.#isInterrupted = true;

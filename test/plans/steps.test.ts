@@ -82,7 +82,6 @@ async function run(jobs: Jobs, measure: (name: string) => void): Promise<string[
   await each('arm', attempt => steps.arm(attempt, deadline));
   await each('batch owners', ({ id }) => steps.batches.ownersAmong('', [id, 'owner-7', 'owner-8']));
   await each('owners of a member', () => steps.batches.ownersOf('', 'a'));
-  await each('pending job', ({ id }) => steps.batches.pendingJob('', id));
   await each('early signal', attempt => steps.signal(attempt, { ...approval, name: 'paid' }));
   await each('awaited signal', attempt => steps.signal(attempt, approval));
   await each('', attempt => store.settle([ended(attempt, 'failed')]));

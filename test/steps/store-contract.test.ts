@@ -40,7 +40,7 @@ forEachStore(queue => {
   const dueAt = async () => (await queue.store.get(owner))!.nextRunAt.getTime() * 1000;
   const namesOf = async (key = owner) => (await steps.history(key)).map(({ name }) => name);
   const signal = (name = 'approved', value = '1', key = owner) => {
-    return steps.signal(key, { definition: sendMail.name, name, value });
+    return steps.signal(key, { definition: sendMail.name, checkedBy: '1', name, value });
   };
   const aWait = (fields: Partial<Checkpoint> = {}) => {
     return aStep('approved', { kind: 'signal', state: 'open', deadline, ...fields });

@@ -33,8 +33,9 @@ export class HeldConnections implements EventSubscriber {
 
     // `getConnection('read')` returns a random replica, and no public method lists them.
     const { replicas = [] } = em.getDriver() as unknown as { replicas?: Connection[] };
-    for (const connection of [em.getConnection('write') as Connection, ...replicas])
+    for (const connection of [em.getConnection('write') as Connection, ...replicas]) {
       HeldConnections.#wrapStream(connection);
+    }
   }
 
   static #wrapStream(connection: Connection): void {

@@ -5,7 +5,7 @@ import type { SubmissionGiven, TestJobs } from '../../support/builders.ts';
 import { aRunningJob, snoozed } from './given.ts';
 
 export const deadline = Date.UTC(2031, 0) * 1000;
-export const approval: Signal = { definition: 'mail.send', name: 'approved', value: 'true' };
+export const approval: Signal = { definition: 'mail.send', checkedBy: '1', name: 'approved', value: 'true' };
 export const openWait = aStep({ name: 'approved', kind: 'signal', state: 'open', value: null, deadline });
 
 export function stepsOf({ store }: { readonly store: object }): StepStore {
