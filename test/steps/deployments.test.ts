@@ -195,20 +195,23 @@ forEachStore(world => {
       const orm = await openOrm('postgresql', jobEntities, { dbName, replicas: [{ dbName }] });
       const replica = orm.em.getConnection('read') as unknown as {
         getNativeClient(): Promise<{ idleCount: number; totalCount: number }>;
-        stream(sql: string): AsyncIterable<{ n: number }>;
+        stream(sql: string): AsyncGenerator<{ n: number }>;
       };
       const jobs = new Jobs({ orm, notifications: false });
       const mail = define<null>()({ name: 'mail', steps: ['nap'] });
+      let stream: AsyncGenerator<{ n: number }> | undefined;
       const handler = jobs.handler(mail, async job => {
-        for await (const { n } of replica.stream('select 1 as n')) await job.sleep(`nap:${n}`, '1m');
+        stream = replica.stream('select 1 as n');
+        for await (const { n } of stream) await job.sleep(`nap:${n}`, '1m');
       });
       await jobs.submit(mail.create(null));
 
       expect(await testJobs(jobs).drain({ handlers: [handler] })).toMatchObject({ snoozed: 1 });
 
       const { idleCount, totalCount } = await replica.getNativeClient();
-      expect(idleCount).toBe(totalCount);
+      await stream?.return(undefined);
       await closeOrm(orm);
+      expect(idleCount).toBe(totalCount);
     });
   }
 });
