@@ -91,8 +91,9 @@ async function compare(workload) {
   for (const round of range(warmUpRounds + Number(options.rounds))) {
     const micros = {};
     // The order alternates too, so that neither mode always collects the other's garbage.
-    for (const mode of round % 2 === 0 ? modes : modes.toReversed())
+    for (const mode of round % 2 === 0 ? modes : modes.toReversed()) {
       micros[mode] = (await costOf(mode, workload)).micros;
+    }
     if (round >= warmUpRounds) rounds.push(micros);
   }
   const ratios = rounds.map(({ shared, isolated }) => isolated / shared);

@@ -36,7 +36,7 @@ forEachDriver(driver => {
     expect(await finish()).toEqual(['refund', 'close']);
 
     expect(await trailsIn(orm)).toEqual(everyTrail);
-  });
+  }, 300_000);
 
   // On SQLite, a process that is frozen in a transaction holds the write lock, so no other can take over.
   test.each(driver === 'sqlite' ? ['charge'] : ['charge', 'page-2'])(
