@@ -1,5 +1,4 @@
 import { escapeInvisible } from '../../core/input/invisible-characters.ts';
-import { storable } from '../../core/basics/text.ts';
 import type { JobDetails } from '../../index.ts';
 import { valuesIn, type JsonValue } from './json-text.ts';
 import { mask, maskValues, minSecretLength } from './quoted-values.ts';
@@ -242,8 +241,8 @@ function scalarsOf(stored: string): string[] {
     }
   }
 
-  // An error may quote a string as it is, escaped as in JSON, or as the library shows and stores it.
+  // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it.
   return scalars
     .filter(text => text.length >= minSecretLength)
-    .flatMap(text => [text, JSON.stringify(text).slice(1, -1), escapeInvisible(text), storable(text)]);
+    .flatMap(text => [text, JSON.stringify(text).slice(1, -1), escapeInvisible(text)]);
 }
