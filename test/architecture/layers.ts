@@ -69,6 +69,7 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core', 'node:crypto'],
   ),
   folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
+  folder('adapter/handlers', ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'], ['@mikro-orm/core']),
   folder(
     'adapter/staging',
     [
@@ -79,10 +80,10 @@ export const layers: readonly Layer[] = [
       'adapter/patches',
       'adapter/connection',
       'adapter/store',
+      'adapter/handlers',
     ],
     ['@mikro-orm/core'],
   ),
-  folder('adapter/handlers', ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'], ['@mikro-orm/core']),
   // The two step modes, neither of which imports the other.
   folder('adapter/steps', ofStepModes, ['@mikro-orm/core']),
   folder('adapter/steps/isolated', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
