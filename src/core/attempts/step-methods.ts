@@ -78,12 +78,15 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Date }): Promise<BatchCounts>;
 }
 
-/** `parallel` isn't a member of `StepMethods`, because applications implement that interface in their tests. */
-export interface WorkflowMethods<
+/**
+ * `parallel` isn't a member of `StepMethods`, because applications implement that interface in their tests. This is an
+ * alias, because an application's declarations can't name an interface that the package doesn't export.
+ */
+export type WorkflowMethods<
   Em,
   Step extends string = string,
   Signals extends SignalOptions = SignalOptions,
-> extends StepMethods<Em, Step, Signals> {
+> = StepMethods<Em, Step, Signals> & {
   /**
    * Runs the branches at the same time, and returns their values when all have ended. A branch is a function that calls
    * any number of steps. Unlike `Promise.all()`, it doesn't reject while a branch is running, so no step can follow its
@@ -95,7 +98,7 @@ export interface WorkflowMethods<
   parallel<Branches extends ReadonlyArray<() => unknown> | []>(
     branches: Branches,
   ): Promise<{ -readonly [K in keyof Branches]: Branches[K] extends () => infer T ? Awaited<T> : never }>;
-}
+};
 
 /** Gives a `job.step()` or `job.transactionalStep()` attempts of its own, and makes its final failure catchable. */
 export interface StepOptions {
