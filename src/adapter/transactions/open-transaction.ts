@@ -6,6 +6,7 @@ import {
   TransactionEndedError,
   TransactionRequiredError,
 } from '../../core/basics/errors.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 
 /** The driver's object for a transaction or savepoint: Kysely's with MikroORM 7, knex's with MikroORM 6. */
 export interface DriverTransaction {
@@ -254,4 +255,13 @@ function abortedError(): TransactionEndedError {
     "The database aborted it. Don't catch the previous statement's error; let it propagate to the code that " +
       'began the transaction.',
   );
+}
+
+/**
+ * Whether an extra read could change the outcome of a transaction that the application has opened. On MySQL it would fix
+ * the snapshot for later reads, and on a SQLite file the next write would fail instead of waiting for the lock.
+ */
+export function isDisturbedByRead(em: EntityManager): boolean {
+  const { hasOneWriter, takesSnapshotAtFirstRead = false } = sqlDialectOf(em);
+  return em.isInTransaction() && (hasOneWriter ? em.config.get('dbName') !== ':memory:' : takesSnapshotAtFirstRead);
 }

@@ -173,9 +173,9 @@ forEachDatabase(
       [
         'a property that the attempt has written, and the database may have rounded',
         async (job, wallet) => {
-          await job.step('a', () => (wallet.rate = 2.4));
-          await job.em.execute('update wallet set rate = round(rate)');
-          await job.step('b', () => (wallet.rate = 3));
+          await job.step('a', () => (wallet.price = '2.40'));
+          await job.em.execute('update wallet set price = round(price)');
+          await job.step('b', () => (wallet.price = '3.00'));
         },
       ],
       [

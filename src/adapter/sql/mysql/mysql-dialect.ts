@@ -30,6 +30,7 @@ import { settleSuccesses } from './settlement.ts';
 export const mysqlDialect: SqlDialect = {
   transactionOptions: Object.freeze({ isolationLevel: IsolationLevel.READ_COMMITTED }),
   hasOneWriter: false,
+  takesSnapshotAtFirstRead: true,
   hasNotifications: false,
   pollIntervalMs: 500,
   inlineValue,

@@ -8,7 +8,6 @@ import {
   type FlushEventArgs,
   type UnitOfWork,
 } from '@mikro-orm/core';
-import { databaseOf } from '../../../entities/database-of.ts';
 import { differences } from '../../handlers/pending-changes.ts';
 import type { Values } from '../../transactions/entity-graph.ts';
 import { classOf, groupsOf } from './reload-entities.ts';
@@ -73,16 +72,6 @@ export class Overwrites {
       return hasKey && properties.length > 0 ? [{ entity, original, properties }] : [];
     });
   }
-}
-
-/**
- * Whether an extra read could change the outcome of a transaction that the application has opened. On MySQL it would fix
- * the snapshot for later reads, and on a SQLite file the next write would fail instead of waiting for the lock.
- */
-export function isDisturbedByRead(em: EntityManager): boolean {
-  return (
-    em.isInTransaction() && databaseOf(em.getPlatform()) !== 'postgresql' && em.config.get('dbName') !== ':memory:'
-  );
 }
 
 /** Reads through the driver, which runs no hooks or filters, and on the connection that the flush is about to use. */

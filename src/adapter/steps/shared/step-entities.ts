@@ -18,10 +18,11 @@ import {
   rowKeyOf,
   type Values,
 } from '../../transactions/entity-graph.ts';
+import { isDisturbedByRead } from '../../transactions/open-transaction.ts';
 import type { ModeParts } from '../mode-parts.ts';
 import { DetachedEntities } from './detached-entities.ts';
 import { EntityWarnings } from './entity-warnings.ts';
-import { isDisturbedByRead, Overwrites } from './overwrites.ts';
+import { Overwrites } from './overwrites.ts';
 import { reloadEntities, wholeCollections } from './reload-entities.ts';
 import { SiblingFlushes } from './sibling-flushes.ts';
 
