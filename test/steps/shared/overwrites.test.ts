@@ -167,15 +167,21 @@ forEachDatabase(
     });
 
     test.each<[string, (job: Flow, wallet: Wallet) => Promise<unknown>]>([
-      ['a refreshed entity', job => job.step('a', async () => (await load(job.em, { refresh: true })).credit++)],
-      ['another property', (job, wallet) => job.step('a', () => (wallet.memo = 'seen'))],
-      ['a raw() value', (job, wallet) => job.step('a', () => void (wallet.credit = raw('credit + 1')))],
+      [
+        'a refreshed entity',
+        job => job.transactionalStep('a', async () => (await load(job.em, { refresh: true })).credit++),
+      ],
+      ['another property', (job, wallet) => job.transactionalStep('a', async () => (wallet.memo = 'seen'))],
+      [
+        'a raw() value',
+        (job, wallet) => job.transactionalStep('a', async () => void (wallet.credit = raw('credit + 1'))),
+      ],
       [
         'a property that the attempt has written, and the database may have rounded',
         async (job, wallet) => {
-          await job.step('a', () => (wallet.price = '2.40'));
+          await job.transactionalStep('a', async () => (wallet.price = '2.40'));
           await job.em.execute('update wallet set price = round(price)');
-          await job.step('b', () => (wallet.price = '3.00'));
+          await job.transactionalStep('b', async () => (wallet.price = '3.00'));
         },
       ],
       [
