@@ -7,15 +7,16 @@ import { workflowSchemas, workflowSubscribers } from './workflow-model.ts';
 const seeds: Array<[feature: string, seed: number]> = [
   ['with a soft delete', 1],
   ['with a retried step', 28],
-  ['with a compensation', 54],
+  ['with a compensation', 10],
   ['with a refused misuse', 63],
+  ['with a refused misuse', 118],
   ['with parallel branches', 93],
 ];
 
 forEachDatabase(
   world => {
     test.each(seeds)(
-      "a generated workflow %s leaves plain MikroORM's rows however it is interrupted",
+      "a generated workflow %s (seed %i) leaves plain MikroORM's rows however it is interrupted",
       async (feature, seed) => {
         const checker = new WorkflowChecker(world.orm);
 
