@@ -173,6 +173,18 @@ forEachDatabase(
         expect(outcome).toEqual(once);
       });
 
+      test("the removal of an earlier step's entity stays pending if a transactional step clears it", async () => {
+        const outcome = await run(shared, async job => {
+          let paper!: Paper;
+          await job.step('a', async () => void (paper = await job.em.findOneOrFail(Paper, 1)));
+          job.em.remove(paper);
+          await job.transactionalStep('b', async em => em.clear());
+          await job.transactionalStep('c', visit);
+        });
+
+        expect(outcome).toEqual(once);
+      });
+
       test.each<[string, (job: Flow) => Promise<unknown>]>([
         ['job.transactional()', job => job.transactional(visit)],
         ['em.transactional()', job => job.em.transactional(visit)],

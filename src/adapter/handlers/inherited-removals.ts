@@ -1,4 +1,5 @@
 import {
+  helper,
   RequestContext,
   TransactionContext,
   type EntityManager,
@@ -52,14 +53,14 @@ class InheritedRemovals implements EventSubscriber {
   readonly #written = new Set<object>();
   /** The removals that the transaction began with, until its first flush. */
   readonly #inherited: object[];
-  readonly #managedAtStart: ReadonlySet<object>;
+  readonly #storeAtStart: object;
 
   constructor(parent: EntityManager, transaction: EntityManager, pending: readonly object[]) {
     this.#parent = parent;
     this.#transaction = transaction;
     this.#pending = pending;
     this.#inherited = pending.filter(entity => isRemoved(transaction, entity));
-    this.#managedAtStart = new Set(entitiesOf(transaction));
+    this.#storeAtStart = this.#store();
   }
 
   afterFlush({ em }: FlushEventArgs): void {
@@ -69,12 +70,18 @@ class InheritedRemovals implements EventSubscriber {
 
     // A `beforeFlush` subscriber cancels the removal that it replaces. `em.clear()` does too, but also drops the entity.
     const managed = new Set(this.#inherited.length > 0 ? entitiesOf(em) : []);
-    const isCleared = (entity: object) => this.#managedAtStart.has(entity) && !managed.has(entity) && isStored(entity);
+    const isCleared = (entity: object) =>
+      this.#store() !== this.#storeAtStart && !managed.has(entity) && isStored(entity);
     const replaced = this.#inherited.splice(0).filter(entity => !isCleared(entity));
     for (const entity of [...replaced, ...this.#pending.filter(each => isRemoved(em, each))]) this.#written.add(entity);
   }
 
   committed(): void {
     unschedule(this.#parent, [...this.#written]);
+  }
+
+  /** `em.clear()` replaces the identity map's stores. A missing entity proves nothing, because an earlier step's was never there. */
+  #store(): object {
+    return this.#transaction.getUnitOfWork(false).getIdentityMap().getStore(helper(this.#pending[0]!).__meta.root);
   }
 }
