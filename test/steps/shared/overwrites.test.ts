@@ -42,6 +42,7 @@ class Period {
 
 class Bank {
   id!: number;
+  opensAt?: string;
 }
 
 class Wallet {
@@ -56,7 +57,10 @@ const schemas = [
     embeddable: true,
     properties: { dayCount: { type: 'integer' }, startsAt: { type: 'datetime' } },
   }),
-  new EntitySchema<Bank>({ class: Bank, properties: { id: { type: 'integer', primary: true } } }),
+  new EntitySchema<Bank>({
+    class: Bank,
+    properties: { id: { type: 'integer', primary: true }, opensAt: { type: 'time', nullable: true } },
+  }),
   new EntitySchema({
     class: Wallet,
     hooks: { onLoad: [() => void hookCalls++], onInit: [() => void hookCalls++] },
@@ -170,6 +174,21 @@ forEachDatabase(
       [
         'a refreshed entity',
         job => job.transactionalStep('a', async () => (await load(job.em, { refresh: true })).credit++),
+      ],
+      [
+        'any property after em.refresh()',
+        (job, wallet) =>
+          job.transactionalStep('a', async em => {
+            await em.refresh(wallet);
+            em.assign(wallet, valuesOf(3) as never);
+          }),
+      ],
+      [
+        'an upserted entity, whose values the database may have rounded',
+        async job => {
+          const bank = await job.em.upsert(Bank, { id: 4, opensAt: '09:00' });
+          await job.transactionalStep('a', async () => (bank.opensAt = '10:00'));
+        },
       ],
       ['another property', (job, wallet) => job.transactionalStep('a', async () => (wallet.memo = 'seen'))],
       [

@@ -47,6 +47,10 @@ export class Overwrites {
     }
   }
 
+  upserted(entity: object): void {
+    this.#written.set(entity, Object.keys(helper(entity).__meta.properties));
+  }
+
   #firstUpdates(unitOfWork: UnitOfWork, isChecked: (entity: object) => boolean): Update[] {
     return unitOfWork.getChangeSets().flatMap(({ entity, type, meta, payload, originalEntity }) => {
       const isUpdate = type === ChangeSetType.UPDATE || type === ChangeSetType.UPDATE_EARLY;
@@ -99,7 +103,7 @@ async function compareWithRows(em: EntityManager, updates: readonly Update[]): P
   return undefined;
 }
 
-/** A snapshot and a row can hold one value in different forms, such as JSON as a string and as an object. */
+/** A snapshot and a row can hold one value in different forms, such as JSON as a string, or a date as a number. */
 function differs(em: EntityManager, { entity, original }: Update, property: EntityProperty, stored: unknown): boolean {
   const { name, customType } = property;
   const known = original[name];
@@ -107,8 +111,11 @@ function differs(em: EntityManager, { entity, original }: Update, property: Enti
   if (stored === undefined || isKnown(stored)) {
     return false;
   }
-  if (!customType || stored === null || known === null) {
+  if (stored === null || known === null) {
     return true;
+  }
+  if (!customType) {
+    return property.runtimeType !== 'Date' || new Date(known as Date).getTime() !== new Date(stored as Date).getTime();
   }
 
   const platform = em.getPlatform();

@@ -129,6 +129,7 @@ export class StepEntities<Em extends EntityManager> {
         this.#detached.flushing(flush.uow);
         return this.#checkOverwrites(flush);
       },
+      afterUpsert: ({ entity }) => this.#overwrites.upserted(entity as object),
       beforeFlush: flush => {
         // Whether MikroORM undoes a deletion depends on what is loaded, and so on whether the attempt was resumed.
         if (this.#deleted.length > 0 && flush.em === em.getContext(false)) {
