@@ -90,6 +90,16 @@ forEachDriver(driver => {
     await expectMasked([{}, { page: 'jobs' }, { page: 'failed' }], [['list'], ['status']]);
   });
 
+  test('the note of a job with an unlisted step masks its suffix', async () => {
+    await run(secretOf(32), (job, token) => job.step(`a:${token}`, () => {}).then(failing('503')));
+    await on.jobs.resurrect('j');
+    const renamed = defineWorkflow<object>()({ name: 'sync', steps: ['b'] });
+    await on.jobs.executor({ lease: false, handlers: [on.jobs.handler(renamed, () => {})] }).runUntilIdle();
+
+    expect((await on.jobs.get('j'))!.progressMessage).toMatch(remnant);
+    await expectMasked([{ page: 'jobs' }], [['list']]);
+  });
+
   test('`show` masks the suffix of a redone step in the audit log', async () => {
     await run(secretOf(32), (job, token) => job.step(`a:${token}`, failing('503'), once));
     await on.jobs.resurrect('j', { redo: [`a:${secretOf(32)}`], actor: 'ann' });

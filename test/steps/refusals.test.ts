@@ -23,6 +23,7 @@ const retried: Case[] = [
   ['an unlisted name', job => job.step('x:1' as 'a', ignore), 'STEP', 'Add "x" to the definition\'s `steps`'],
   ["a signal's name for a step", job => job.step('go' as 'a', ignore), 'STEP', "isn't listed"],
   ['a name used twice', job => job.step('a', ignore).then(() => job.step('a', ignore)), 'STEP', 'add a suffix'],
+  ['a suffix used twice', job => job.step('a:1', ignore).then(() => job.step('a:1', ignore)), 'STEP', 'with the same suffix'],
   ['a name used twice at once', job => Promise.all([job.step('a', ignore), job.step('a', ignore)]), 'STEP', 'used twice'],
   ['a wait beside a step', job => Promise.all([job.step('a', ignore), job.sleep('nap', '1h')]), 'STEP', 'one after the other'],
   ['a step beside a wait', job => Promise.all([job.sleep('nap', '1h'), job.step('a', ignore)]), 'STEP', 'one after the other'],

@@ -16,7 +16,10 @@ import {
 
 const limitAdvice = 'Use `job.iterate()` or a batch for many items, or continue in a follow-up job.';
 
-/** The job's stored steps don't fit the deployed definition, so the job waits for other code. */
+/**
+ * The job's stored steps don't fit the deployed definition, so the job waits for other code. Its message may quote a
+ * suffix, because it becomes a note, which the dashboard and the command line mask.
+ */
 class StepMismatchError extends StepError {}
 
 export function isMismatch(error: unknown): boolean {
@@ -72,7 +75,7 @@ export class StepHistory {
       return parsePayload(value!, schema === true ? undefined : schema);
     } catch (error) {
       const why = (error as Error).message.replace('The stored payload', 'Its stored value').replace(/\.$/, '');
-      throw new StepMismatchError(name, `The signal "${listedName(name)}" can't be read. ${why}.`);
+      throw new StepMismatchError(name, `The signal "${name}" can't be read. ${why}.`);
     }
   }
 
@@ -86,7 +89,7 @@ export class StepHistory {
     if (name !== undefined) {
       throw new StepMismatchError(
         name,
-        `The job has the stored step "${listedName(name)}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
+        `The job has the stored step "${name}", which its definition doesn't list. Keep "${listedName(name)}" in ` +
           '`steps` while such jobs exist, or give the changed definition a new `version`.',
       );
     }
@@ -98,7 +101,10 @@ export class StepHistory {
     if (this.#called.has(name)) {
       throw new StepError(
         name,
-        `The step "${listedName(name)}" was used twice in one attempt. In a loop, add a suffix: \`${listedName(name)}:\${id}\`.`,
+        name === listedName(name)
+          ? `The step "${name}" was used twice in one attempt. In a loop, add a suffix: \`${name}:\${id}\`.`
+          : `The step "${listedName(name)}" was used twice in one attempt, with the same suffix. Remove duplicates from ` +
+              "the loop's items, or build the suffix from a unique id.",
       );
     }
 
