@@ -111,6 +111,28 @@ forEachShop(world => {
     expect(written).toEqual(['notice_copy 7']);
   });
 
+  test.each<[string, (em: Em) => Promise<Tag>]>([
+    ['has cleared', em => em.findOneOrFail(Tag, 1).finally(() => em.clear())],
+    ['has loaded without the identity map', em => em.findOneOrFail(Tag, 1, { disableIdentityMap: true })],
+  ])('a plain step commits a persisted entity that it %s', async (_, load) => {
+    const result = await run(world, job =>
+      job.step('a', async () => {
+        const tag = await load(job.em);
+        tag.amount++;
+        job.em.persist(tag);
+      }),
+    );
+
+    expect(result).toMatchObject({ ...succeeded, written: ['tag 1,1'] });
+  });
+
+  test('a plain step commits a changed primary key', async () => {
+    await world.orm.em.fork().insert(Tag, { id: 8, amount: 0 });
+    const result = await run(world, job => job.step('a', async () => ((await job.em.findOneOrFail(Tag, 8)).id = 9)));
+
+    expect(result).toMatchObject({ ...succeeded, written: ['tag 9,0'], gone: ['tag 8,0'] });
+  });
+
   test("a plain step's removals commit with its checkpoint", async () => {
     const { gone } = await run(world, job => job.step('a', () => void job.em.remove(job.em.getReference(Notice, 1))));
 

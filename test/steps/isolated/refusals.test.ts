@@ -180,6 +180,37 @@ forEachShop(world => {
     expect(await world.settled('j')).toMatchObject({ state: 'failed' });
   });
 
+  test("a step that doesn't await its flush is not stored", async () => {
+    let flush: Promise<void> | undefined;
+    const { state, errors } = await run(world, job =>
+      job
+        .step('a', async () => {
+          (await job.em.findOneOrFail(Tag, 1)).amount++;
+          flush = job.em.flush().catch(ignore);
+        })
+        .finally(() => flush),
+    );
+
+    expect(state).toBe('failed');
+    expect(errors.map(String)).toEqual([expect.stringContaining('Await each flush')]);
+    expect(await world.history('j')).toEqual([]);
+  });
+
+  test('a step that repeats a rolled-back change on a newer row is not stored without it', async () => {
+    const { state, errors } = await run(world, job =>
+      job.step('a', async () => {
+        const tag = await job.em.findOneOrFail(Tag, 1);
+        await job.em.transactional(() => ((tag.amount = 5), fail())).catch(ignore);
+        await job.em.nativeUpdate(Tag, 1, { amount: 2 });
+        await job.em.refresh(tag);
+        tag.amount = 5;
+      }),
+    );
+
+    expect(state).toBe('failed');
+    expect(errors.map(String)).toEqual([expect.stringContaining('Call `job.em.clear()`')]);
+  });
+
   test('a handler that ends with an unflushed change fails', async () => {
     expect(await refused(async job => (await cartOf(job.em)).amount++)).toContain('unflushed change to an entity Cart');
   });

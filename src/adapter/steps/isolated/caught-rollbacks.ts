@@ -1,6 +1,6 @@
-import type { EntityManager } from '@mikro-orm/core';
+import { helper, Utils, type EntityManager } from '@mikro-orm/core';
 import { PendingChanges } from '../../handlers/pending-changes.ts';
-import { entitiesOf } from '../../transactions/entity-graph.ts';
+import { entitiesOf, isStored, snapshotOf, type Values } from '../../transactions/entity-graph.ts';
 
 /**
  * Follows the flushes and transactions of a plain step that roll back. MikroORM leaves their changes in the entities, so
@@ -11,6 +11,7 @@ export class CaughtRollbacks {
   readonly #atStart = new WeakMap<EntityManager, PendingChanges>();
   /** With whether each had changes from before the transaction, which the step still expects to be written. */
   readonly #affected = new Map<object, boolean>();
+  readonly #snapshots = new WeakMap<object, Values>();
   #atRollback: PendingChanges | undefined;
 
   /** @param em the step's */
@@ -31,6 +32,7 @@ export class CaughtRollbacks {
 
     for (const entity of [...now.since(before), ...lost]) {
       if (!this.#affected.has(entity)) this.#affected.set(entity, earlier.has(entity));
+      if (isStored(entity)) this.#snapshots.set(entity, rowOf(entity));
       this.#atRollback = now;
     }
   }
@@ -54,9 +56,21 @@ export class CaughtRollbacks {
     });
     const isMixed =
       remaining.length !== pending.size ||
-      remaining.some(([, wasPending]) => wasPending) ||
+      remaining.some(([entity, wasPending]) => wasPending || this.#isReloaded(entity)) ||
       now.since(this.#atRollback).length > 0;
 
     return remaining[0] && { entity: remaining[0][0], isMixed };
   }
+
+  /** After a refresh, a change that equals the rolled-back one is the step's second try. */
+  #isReloaded(entity: object): boolean {
+    const before = this.#snapshots.get(entity);
+    return before !== undefined && !Utils.equals(before, rowOf(entity));
+  }
+}
+
+/** A copy of the values that were last read or written. A snapshot lacks the version. */
+function rowOf(entity: object): Values {
+  const { versionProperty } = helper(entity).__meta;
+  return { ...snapshotOf(entity), [versionProperty]: (entity as Values)[versionProperty] };
 }

@@ -17,6 +17,7 @@ import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
 import type { ModeParts } from '../mode-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
+import { hasHiddenChanges } from './hidden-changes.ts';
 import * as refusals from './refusals.ts';
 import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
@@ -65,7 +66,11 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #subscriber: EventSubscriber = {
     onInit: ({ em, entity }) => this.#created(em, entity as object),
     beforeFlush: flush => this.#scope.get()?.beforeFlush(flush),
-    onFlush: ({ uow }) => this.#refuse(this.#owners.checkFlush(this.#scope.get()?.owner ?? this.#owners.outside, uow)),
+    onFlush: flush => {
+      const scope = this.#scope.get();
+      scope?.onFlush(flush);
+      this.#refuse(this.#owners.checkFlush(scope?.owner ?? this.#owners.outside, flush.uow));
+    },
     afterFlush: flush => this.#scope.get()?.afterFlush(flush),
     beforeTransactionStart: ({ em }) => this.#scope.get()?.rollbacks?.started(em),
     afterTransactionRollback: ({ em, transaction }) => {
@@ -102,7 +107,8 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
         throw error;
       });
       scope.rollbacks = undefined;
-      if (scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
+      scope.hasReturned = true;
+      if (scope.hasOpenTransaction() || scope.isFlushing) this.#refuse(refusals.leftOpen(name));
       scope.forgetDeleted();
 
       if (this.#hasChanges(scope, rollbacks)) {
@@ -192,10 +198,10 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   #hasChanges({ name, em, mayHideChanges }: StepScope, rollbacks: CaughtRollbacks): boolean {
     const leftOver = rollbacks.leftOver();
     if (leftOver === undefined) {
-      return mayHideChanges || hasUnflushed(em);
+      return mayHideChanges || hasUnflushed(em) || hasHiddenChanges(em);
     }
 
-    if (leftOver.isMixed) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
+    if (leftOver.isMixed || hasHiddenChanges(em)) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
     this.#warn('rolledBack', { step: name, entity: classOf(leftOver.entity) });
     return false;
   }

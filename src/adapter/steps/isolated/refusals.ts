@@ -71,7 +71,7 @@ export function unflushedOutsideSteps(entity: object): StepError {
 export function leftOpen(step: string | undefined): StepError {
   return refusal(
     step,
-    `${subject(step)} ended with an open transaction, which is rolled back. Commit it, or use ` +
+    `${subject(step)} ended with an open transaction or a running flush. Await each flush and commit, or use ` +
       '`job.transactionalStep()`.',
   );
 }

@@ -5,6 +5,7 @@ import { takeOverRemovals } from '../../handlers/inherited-removals.ts';
 import { isNew } from '../../transactions/entity-graph.ts';
 import type { ModeParts } from '../mode-parts.ts';
 import { ConnectionTurns } from './connection-turns.ts';
+import { persistedDetached } from './hidden-changes.ts';
 
 /** Writes the checkpoints of isolated steps with their changes. Each `check` runs after the flush, and may throw. */
 export class StepCommits<Em extends EntityManager> {
@@ -62,8 +63,9 @@ export class StepCommits<Em extends EntityManager> {
         signal,
         work: async transaction => {
           hasBegun = true;
-          // In MikroORM 6, a transaction doesn't take over the new entities that have no primary key yet.
+          // In MikroORM 6, a transaction takes over only the identity map, which lacks new entities without a key.
           transaction.persist([...em.getUnitOfWork(false).getPersistStack()].filter(isNew));
+          transaction.persist(persistedDetached(em));
           takeOverRemovals(em, transaction);
         },
         checkpoint: async ({ steps }) => {

@@ -5,6 +5,7 @@ import { deletedBy } from '../../transactions/entity-graph.ts';
 import { HookEntities } from '../dropped-changes.ts';
 import type { CaughtRollbacks } from './caught-rollbacks.ts';
 import { Owner } from './entity-owners.ts';
+import { leftOpen } from './refusals.ts';
 
 /** Bounds the memory of a step that deletes and flushes in a loop. */
 const maxDeleted = 10_000;
@@ -27,6 +28,9 @@ export class StepScope<Em extends EntityManager = EntityManager> {
   refusal: StepError | undefined;
   /** A load may have marked a changed many-to-many collection as clean. A flush can still write its inverse side. */
   mayHideChanges = false;
+  /** Whether the callback of a plain step has returned. */
+  hasReturned = false;
+  #isFlushUnfinished = false;
   #deleted: object[] = [];
 
   constructor(name: string, em: Em, others: readonly EntityManager[]) {
@@ -37,8 +41,22 @@ export class StepScope<Em extends EntityManager = EntityManager> {
     this.hasOpenTransaction = watchTransactions([em, ...others]);
   }
 
+  /** No event announces a failed flush, but it leaves no change sets. */
+  get isFlushing(): boolean {
+    const unitOfWork = this.em.getUnitOfWork(false);
+    return this.#isFlushUnfinished && unitOfWork.getChangeSets().length + unitOfWork.getCollectionUpdates().length > 0;
+  }
+
   beforeFlush({ em }: FlushEventArgs): void {
     if (this.#deleted.length > 0 && this.#isOwn(em)) forgetDeleted(em, this.#deleted);
+  }
+
+  /** A flush beside the step's commit would write the same changes. It doesn't throw, because nobody awaits it. */
+  onFlush({ em }: FlushEventArgs): void {
+    if (em !== this.em) return;
+
+    this.#isFlushUnfinished = true;
+    if (this.hasReturned && this.isFlushing) this.refusal ??= leftOpen(this.name);
   }
 
   afterFlush({ em, uow }: FlushEventArgs): void {
@@ -46,7 +64,10 @@ export class StepScope<Em extends EntityManager = EntityManager> {
 
     const deleted = deletedBy(uow);
     this.hookEntities.flushed(em);
-    if (em === this.em) this.rollbacks?.flushed();
+    if (em === this.em) {
+      this.#isFlushUnfinished = false;
+      this.rollbacks?.flushed();
+    }
     unschedule(this.em, deleted);
     this.#deleted = this.#deleted.concat(deleted);
     if (this.#deleted.length > maxDeleted) this.forgetDeleted(em);
