@@ -167,7 +167,7 @@ forEachShop(world => {
       let [hasBegun, hasFailed] = [false, false];
       await Promise.all([
         job.step('b', () => until(() => hasBegun).then(() => fail())).catch(() => (hasFailed = true)),
-        job.step('c', () => until(() => (hasBegun = true) && hasFailed).then(() => void job.em.remove(kept))),
+        job.step('c', () => until(() => ((hasBegun = true), hasFailed)).then(() => void job.em.remove(kept))),
       ]);
     });
   });
