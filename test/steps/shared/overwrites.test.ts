@@ -193,7 +193,12 @@ forEachDatabase(
       ['another property', (job, wallet) => job.transactionalStep('a', async () => (wallet.memo = 'seen'))],
       [
         'a raw() value',
-        (job, wallet) => job.transactionalStep('a', async () => void (wallet.credit = raw('credit + 1'))),
+        // On MySQL, MikroORM 6 can't read such a value back for an entity with the wallet's key.
+        async job => {
+          const bank = await job.em.findOneOrFail(Bank, 1);
+          await job.em.execute("update bank set opens_at = '08:00'");
+          await job.transactionalStep('a', async () => void (bank.opensAt = raw("coalesce(opens_at, '09:00')")));
+        },
       ],
       [
         'a property that the attempt has written, and the database may have rounded',
