@@ -58,11 +58,19 @@ export class Replay implements StepReplay {
 
     for (let siblings = running(); siblings.length > 0; siblings = running()) {
       if (siblings.some(step => this.#slowSteps.has(step))) return;
-      if (!(await settlesWithin(Promise.race(siblings), siblingWaitMs))) {
+      if (!(await settlesInTime(Promise.race(siblings)))) {
         siblings.forEach(step => this.#slowSteps.add(step));
       }
     }
 
     if (steps.interrupt()) this.#isInterrupted = true;
   }
+}
+
+/** Jest's fake timers stop `setTimeout`, and `AbortSignal.timeout()` alone wouldn't keep the process alive. */
+function settlesInTime(step: Promise<unknown>): Promise<boolean> {
+  return new Promise(resolve => {
+    AbortSignal.timeout(siblingWaitMs).addEventListener('abort', () => resolve(false));
+    void settlesWithin(step, siblingWaitMs).then(resolve);
+  });
 }

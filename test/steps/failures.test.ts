@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { failedStepsOf, withFailedSteps } from '../../src/core/job/step-failures.ts';
 import { PermanentError, RetryAfterError, StepFailedError } from '../../src/index.ts';
-import { turns } from '../executor/support/latch.ts';
+import { MemoryJobs } from '../../src/memory/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { latch, turns } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { forSeeds } from '../support/property.ts';
 import { aDay, errorOf, fail, flow, given, hour, ignore, member, type Flow } from './flow.ts';
@@ -454,3 +456,25 @@ test("an attempt's error gives back the steps that were appended to it, and no d
     expect(() => failedStepsOf(random.mutate(stored, pieces))).not.toThrow();
   });
 });
+
+test.each([false, true])(
+  'a replayed step may wait for another branch under fake timers (legacy: %s)',
+  async isLegacy => {
+    const jobs = new MemoryJobs();
+    const handler = jobs.handler(flow, async job => {
+      const ended = latch();
+      await job.parallel([
+        () => job.step('a', () => ended.opened),
+        () => job.step('b', ignore).then(() => ended.open()),
+      ]);
+    });
+
+    jest.useFakeTimers(isLegacy ? { legacyFakeTimers: true } : {});
+    try {
+      await jobs.submit(flow.create(null));
+      expect(await testJobs(jobs).drain({ handlers: [handler], replay: true })).toEqual({ succeeded: 1, failed: 0 });
+    } finally {
+      jest.useRealTimers();
+    }
+  },
+);

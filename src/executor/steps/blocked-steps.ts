@@ -21,13 +21,14 @@ export class BlockedSteps {
 
   /** Call when steps or branches overlap. Sequential steps need no timer. */
   start(): void {
-    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.#warn(), blockedAfterMs).unref();
-    this.progressed();
+    // Jest's legacy fake timers have no `refresh()`.
+    clearTimeout(this.#timer);
+    if (!this.#isStopped) this.#timer = setTimeout(() => this.#warn(), blockedAfterMs).unref();
   }
 
   /** Call when a step, page or branch begins or ends. */
   progressed(): void {
-    if (!this.#isStopped) this.#timer?.refresh();
+    if (this.#timer !== undefined) this.start();
   }
 
   stop(): void {
