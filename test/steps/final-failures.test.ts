@@ -8,10 +8,13 @@ import { forEachStore, inMemory } from './support.ts';
 type Outcome = 'fails' | 'warns' | 'succeeds';
 
 const bad = (job: Flow, name: 'a' | 'b' = 'a'): Promise<unknown> => job.step(name, fail, once);
+const refuse = () => fail(new PermanentError('could not ship'));
 const good = (job: Flow) => job.step('c', ignore);
 const wrapped = async (step: Promise<unknown>) => void (await step);
 const complete = (job: Flow) => job.transactional(async () => {});
 const afterAnother = async (first: Promise<unknown>, second: Promise<unknown>) => [await first, await second];
+const catchInCompletion = (job: Flow, step: Promise<unknown>) =>
+  good(job).then(() => job.transactional(async () => void (await step.catch(ignore))));
 
 // prettier-ignore
 const handlers: Array<[what: string, shared: Outcome, isolated: Outcome, (job: Flow) => unknown]> = [
@@ -21,14 +24,16 @@ const handlers: Array<[what: string, shared: Outcome, isolated: Outcome, (job: F
   ['not awaited before `transactional()`', 'fails', 'fails', job => (void bad(job), good(job).then(() => complete(job)))],
   ['not awaited after a caught one', 'fails', 'fails', job => bad(job, 'b').catch(() => void bad(job))],
   ['given only a `then()`', 'fails', 'fails', job => (void bad(job).then(ignore), good(job))],
-  ['in `forEach(async …)`', 'fails', 'fails', job => [good, bad].forEach(step => void wrapped(step(job)))],
-  ['in an unawaited `Promise.all()`', 'fails', 'fails', job => void Promise.all([good(job), bad(job)])],
-  ['in an unawaited `Promise.any()`', 'fails', 'fails', job => void Promise.any([bad(job), bad(job, 'b')])],
+  ['in `forEach(async …)`', 'warns', 'fails', job => [good, bad].forEach(step => void wrapped(step(job)))],
+  ['in an unawaited `Promise.all()`', 'warns', 'fails', job => void Promise.all([good(job), bad(job)])],
+  ['in an unawaited `Promise.any()`', 'warns', 'fails', job => void Promise.any([bad(job), good(job)])],
   ['in an unawaited `parallel()`', 'fails', 'fails', job => void job.parallel([() => bad(job)])],
   ['in an unawaited `parallel()` that ends', 'fails', 'fails', job => (void job.parallel([() => bad(job)]), turns(10))],
   ['in `forEach(async …)` before a step', 'warns', 'fails', job => (void wrapped(bad(job)), good(job))],
   ['in a race of async functions', 'warns', 'fails', job => Promise.any([bad(job), good(job)].map(wrapped))],
   ['to be awaited after one that throws', 'warns', 'fails', job => afterAnother(bad(job, 'b'), bad(job)).catch(ignore)],
+  ['in an unawaited function with a `catch()`', 'warns', 'fails', job => void wrapped(bad(job)).catch(ignore)],
+  ['first awaited in `transactional()`', 'succeeds', 'fails', job => catchInCompletion(job, bad(job))],
   ['given only a `catch()`', 'warns', 'warns', job => void bad(job).catch(ignore)],
   ['given a chain with a `catch()`', 'warns', 'warns', job => void bad(job).then(ignore).finally(ignore).catch(ignore)],
   ['in `Promise.any()`', 'succeeds', 'succeeds', job => Promise.any([bad(job), good(job)])],
@@ -48,7 +53,7 @@ inMemory(world =>
       expect(world.log.of('step_failure_ignored')).toMatchObject(outcome === 'warns' ? [{ steps: ['a'] }] : []);
     });
 
-    test('a job does not succeed without a `transactional()` that has waited for a failure', async () => {
+    test('an unawaited `transactional()` completes a job whose optional step has failed', async () => {
       let hasRun = false;
       const state = await saga.run(async job => {
         void bad(job).catch(ignore);
@@ -56,7 +61,13 @@ inMemory(world =>
         void job.transactional(async () => void (hasRun = true));
       });
 
-      expect(state).toBe(hasRun ? 'succeeded' : 'failed');
+      expect([state, hasRun]).toEqual(['succeeded', true]);
+    });
+
+    test('a `Promise.all()` around the whole attempt is no reason to refuse `transactional()`', async () => {
+      const states = await Promise.all([saga.run(job => bad(job).catch(() => complete(job)))]);
+
+      expect(states).toEqual(['succeeded']);
     });
 
     test.each<[string, (a: Promise<unknown>) => () => Promise<unknown>]>([
@@ -98,6 +109,56 @@ forEachStore(world =>
 
       expect([state, saga.errors.at(-1)]).toEqual(['failed', expect.any(StepFailedError)]);
     });
+
+    test('`transactional()` in a branch does not keep the `catch` from compensating', async () => {
+      let refunds = 0;
+      const state = await saga.run(job =>
+        Promise.all([bad(job), good(job).then(() => complete(job))]).catch(() =>
+          job.step('b', () => ++refunds).then(refuse),
+        ),
+      );
+
+      expect([state, refunds]).toEqual(['failed', 1]);
+    });
+
+    test('a branch without an async stack trace does not commit while a failure is held back', async () => {
+      const state = await saga.run(job =>
+        Promise.all([
+          bad(job).catch(refuse),
+          new Promise(resolve => void good(job).then(() => resolve(complete(job)))),
+        ]),
+      );
+
+      expect(state).toBe('failed');
+    });
+
+    if (saga.isIsolated) {
+      test.each(['before', 'after'])(
+        'a branch that calls `transactional()` %s the `catch` leaves the job to it',
+        async when => {
+          const effects: string[] = [];
+          const state = await saga.run(async job => {
+            const [caught, ended] = [latch(), latch()];
+            const book = async () => {
+              await good(job);
+              if (when === 'after') await caught.opened;
+              await job.transactional(async () => void effects.push('book')).finally(() => ended.open());
+            };
+
+            try {
+              await Promise.all([wrapped(bad(job)), book()]);
+            } catch (error) {
+              caught.open();
+              await ended.opened;
+              await job.step('b', () => effects.push('refund'));
+              throw error;
+            }
+          });
+
+          expect([state, effects, saga.errors.at(-1)]).toEqual(['failed', ['refund'], expect.any(StepFailedError)]);
+        },
+      );
+    }
 
     describe('beside a step that has failed the attempt, a step', () => {
       function afterSibling(job: Flow, sibling: () => unknown, work: () => unknown, maxAttempts: number) {
@@ -141,13 +202,12 @@ forEachStore(world =>
       });
     });
 
-    const refuse = () => fail(new PermanentError('could not ship'));
-
     // prettier-ignore
     test.each<[string, number, (job: Flow, step: Promise<unknown>) => Promise<unknown>]>([
       ['threw a `PermanentError` instead', 2, (_, step) => step.catch(refuse)],
       ['threw a retried error instead', 2, (_, step) => step.catch(() => fail())],
       ['went on without awaiting it', 2, job => turns(10).then(() => good(job))],
+      ['awaited other work before it threw', saga.isIsolated ? 2 : 1, (_, step) => step.catch(() => turns(1).then(refuse))],
       ['compensated', 1, (job, step) => step.catch(() => good(job).then(refuse))],
       ['compensated in `once()`', 1, (job, step) => step.catch(() => job.once('k', { ttl: '1d' }, async () => 1).then(refuse))],
       ['compensated in `transactional()`', 1, (job, step) => step.catch(() => job.transactional(refuse))],

@@ -196,7 +196,7 @@ export class AttemptSteps {
   #complete<T>(transactional: Transactional, work: (em: unknown) => Promise<T>): Promise<T> {
     const checkedWork = async (em: unknown) => {
       const value = await work(em);
-      this.#sequence.throwIfFailed();
+      await this.#sequence.beforeCompletion();
       return value;
     };
 

@@ -12,7 +12,7 @@ export interface FinalFailure {
   readonly observers: Observers;
   /** The failures that were known when its promise rejected; null until then. */
   deliveredAmong: readonly FinalFailure[] | null;
-  /** Whether the handler has called a step, `once()` or `transactional()` since it was held back or delivered. */
+  /** Whether the handler may have acted on it, as in a step, `once()` or `transactional()`. */
   isFollowed: boolean;
   /** Whether a step may have compensated for it, so that it must stay final. */
   isCompensated: boolean;
@@ -24,9 +24,13 @@ export class FinalFailures {
   readonly #all: FinalFailure[] = [];
   #mayHaveRaced = false;
 
-  /** @param isStrict false for the shared mode, whose released programs must not fail on a suspicion */
+  /** @param isStrict false for the shared mode, whose released programs must not fail on a suspicion. They have no branches */
   constructor(isStrict: boolean) {
     this.#isStrict = isStrict;
+  }
+
+  get isEmpty(): boolean {
+    return this.#all.length === 0;
   }
 
   get uncompensated(): FinalFailure[] {
@@ -101,9 +105,10 @@ export class FinalFailures {
     const isBesideReceived = this.#all.some(other => isReceived(other) && other.deliveredAmong!.includes(failure));
     if ((isBesideReceived && !isEmpty) || (isInRace && this.#mayHaveRaced)) return 'handled';
 
-    // `await a; await b` never reaches `b` if `a` throws, and a race of async functions looks like `forEach(async …)`.
-    const mayBeIntended = isEmpty ? isBesideReceived : this.#mayHaveRaced;
-    return hasCatch || (mayBeIntended && !this.#isStrict) ? 'doubtful' : 'unawaited';
+    // `await a; await b` never reaches `b` if `a` throws, and `helper().catch(log)` looks like `forEach(async …)`.
+    const mayBeIntended = !isEmpty || isBesideReceived;
+    const isStrict = this.#isStrict || failure.branch !== undefined;
+    return hasCatch || (mayBeIntended && !isStrict) ? 'doubtful' : 'unawaited';
   }
 }
 

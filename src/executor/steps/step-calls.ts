@@ -1,6 +1,6 @@
 import { AmbientTransactionError, AttemptSettledError } from '../../core/basics/errors.ts';
 import type { FailedStep } from '../../core/job/step-failures.ts';
-import { listedName, StepError } from '../../core/job/steps.ts';
+import { listedName, permanentStepError, StepError } from '../../core/job/steps.ts';
 import type { SteppedAttempt } from './step-parts.ts';
 import type { Observers } from './step-promise.ts';
 
@@ -42,6 +42,13 @@ export function refuseEnded(call: Call, hasHandlerEnded: boolean, run: SteppedAt
 export function lateCallError(call: Call): StepError {
   const message = `${methodOf(call)} was called after the handler had returned. Await every step in the handler.`;
   return new StepError(String(call.name ?? ''), message);
+}
+
+export function branchCompletionError(): StepError {
+  return permanentStepError(
+    '',
+    `${methodOf(completion)} was called in a branch of \`Promise.all()\` after a step had failed. Call it after the branches have ended.`,
+  );
 }
 
 /** Refuses these calls even if no other step is running, because that depends on timing, and differs in a replay. */

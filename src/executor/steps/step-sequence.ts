@@ -5,12 +5,14 @@ import { shortened, storable } from '../../core/basics/text.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { isPermanentStepError, type StepError, type StoredStep } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
-import { nextTurn } from '../../core/loops/waiting.ts';
+import { flushMicrotasks, nextTurn } from '../../core/loops/waiting.ts';
+import { isInPromiseAll } from './async-stack.ts';
 import { BlockedSteps } from './blocked-steps.ts';
 import { FinalFailures, type FinalFailure } from './final-failures.ts';
 import { HeldFailures } from './held-failures.ts';
 import { checkBranches, ParallelCalls } from './parallel-calls.ts';
 import {
+  branchCompletionError,
   completion,
   explainRefusal,
   lateCallError,
@@ -69,6 +71,7 @@ export class StepSequence {
   readonly finalFailures: FinalFailures;
   readonly #run: SteppedAttempt;
   readonly #parts: StepParts;
+  readonly #isIsolated: boolean;
   readonly #blocked: BlockedSteps;
   readonly #inFlight = new Map<StepCall, Promise<unknown>>();
   #phase: 'handling' | 'ending' | 'ended' = 'handling';
@@ -84,8 +87,6 @@ export class StepSequence {
     hasFailed: () => this.hasFailed,
     branchEnded: () => this.#blocked.start(),
   });
-  /** Resolves when a `job.transactional()` that waits for held failures may begin. */
-  #completionTurn: Promise<void> | undefined;
   /** By error, because the calls that a failure refuses reject with the same one. */
   readonly #failedCalls = new Map<unknown, StepCall>();
   #suspension: Suspension | null = null;
@@ -99,6 +100,7 @@ export class StepSequence {
     this.finalFailures = new FinalFailures(isIsolated);
     this.#run = run;
     this.#parts = parts;
+    this.#isIsolated = isIsolated;
     this.#blocked = new BlockedSteps(run, parts.logger, () => this.#blockingSteps());
   }
 
@@ -151,7 +153,8 @@ export class StepSequence {
     try {
       value = await new Promise<T | undefined>((resolve, reject) => {
         this.#leaveHandler = () => resolve(undefined);
-        Promise.resolve(handler()).then(resolve, reject);
+        // The arrow function ends the async stack trace, so that `isInPromiseAll()` doesn't see the handler's callers.
+        Promise.resolve(handler()).then(returned => resolve(returned), reject);
       });
     } catch (error) {
       this.#errors.add(error);
@@ -256,20 +259,54 @@ export class StepSequence {
 
   /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
+    if (this.#isBranchAfterFailure()) return this.#refuseBranch();
+
     this.finalFailures.follow();
     const begin = (): Promise<T> => {
-      this.#failingOnError(() => this.#throwIfUnawaited());
-      if (!this.#heldFailures.isHolding || this.finalFailures.doubtful.length === 0) return transactional();
+      // In the shared mode, the callback may be the first to await a step.
+      if (this.#isIsolated) this.#failingOnError(() => this.#throwIfUnawaited());
+      if (this.finalFailures.doubtful.length === 0 || !isInPromiseAll()) return transactional();
 
-      // The caller may be one branch of a `Promise.all()` that a held failure is about to reject.
-      this.#completionTurn = this.#heldFailures.released.then(() => nextTurn());
-      return this.#completionTurn.then(() => this.#admitted(completion, begin));
+      // The `catch` around the branches couldn't call a step during the transaction.
+      return this.#afterHeldFailures().then(() => this.#admitted(completion, transactional));
     };
     const isLate = this.#phase === 'ended' || this.#run.isOver || this.#run.isCompleting;
     const result = isLate && this.suspension === null ? transactional() : this.#admitted(completion, begin);
     result.catch(() => {});
 
     return result;
+  }
+
+  /** Call when the callback of `job.transactional()` has returned. @throws if the job must not succeed */
+  async beforeCompletion(): Promise<void> {
+    // A held failure may be about to reject the handler, if the caller is a branch that `isInPromiseAll()` missed.
+    if (this.finalFailures.doubtful.length > 0) await this.#afterHeldFailures();
+
+    this.throwIfFailed();
+    this.#failingOnError(() => this.#throwIfUnawaited());
+  }
+
+  #isBranchAfterFailure(): boolean {
+    const isRefusedAnyway = this.enclosing !== undefined || this.#parallelCalls.isRunning;
+    return this.#isIsolated && !this.finalFailures.isEmpty && !isRefusedAnyway && isInPromiseAll();
+  }
+
+  /** Rejects after the failed steps, and doesn't fail the attempt, so that the handler can compensate for them. */
+  #refuseBranch(): Promise<never> {
+    const result = this.#afterHeldFailures().then(() => {
+      if (this.suspension !== null) return never<never>();
+
+      this.throwIfFailed();
+      throw branchCompletionError();
+    });
+    result.catch(() => {});
+
+    return result;
+  }
+
+  async #afterHeldFailures(): Promise<void> {
+    await this.#heldFailures.released;
+    await nextTurn();
   }
 
   /**
@@ -398,7 +435,14 @@ export class StepSequence {
     if (this.#phase !== 'handling') return never();
 
     this.throwIfFailed();
+    if (!this.#isIsolated) void this.#followIfHandlerWaits(ended.failure);
     throw this.finalFailures.deliver(ended.failure);
+  }
+
+  /** A handler of the shared mode may compensate outside a step. One that only rewords the error needs no I/O. */
+  async #followIfHandlerWaits(failure: FinalFailure): Promise<void> {
+    await flushMicrotasks();
+    if (this.#phase === 'handling') failure.isFollowed = true;
   }
 
   /** A callback that waited as the handler does would keep the attempt from ending, and a failure from being released. */
@@ -452,8 +496,8 @@ export class StepSequence {
 
   async #end(): Promise<void> {
     this.#phase = 'ending';
-    if (this.#inFlight.size > 0 || this.#parallelCalls.isRunning || this.#completionTurn !== undefined) {
-      await Promise.allSettled([...this.#inFlight.values(), this.#completionTurn]);
+    if (this.#inFlight.size > 0 || this.#parallelCalls.isRunning) {
+      await Promise.allSettled(this.#inFlight.values());
       // Code that follows a step which the handler didn't await gets a turn, so that its next step is noticed.
       await nextTurn();
     }
