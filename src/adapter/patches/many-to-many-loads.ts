@@ -27,13 +27,17 @@ const patched = new WeakSet<object>();
  *
  * Upstream: in MikroORM 6.6 to 7.2, such a load drops the unflushed changes of the collections that share an item with
  * it. No event precedes it, so this observes the driver. All calls pass through unchanged.
+ *
+ * @returns a function that removes the listener, so that a short-lived `em` is cheaper to collect
  */
-export function beforeManyToManyLoad(em: EntityManager, listener: Listener): void {
+export function beforeManyToManyLoad(em: EntityManager, listener: Listener): () => void {
   listeners.set(em, listener);
   if (!patched.has(em.getDriver())) {
     patched.add(em.getDriver());
     observe(em.getDriver() as unknown as Driver, em.name);
   }
+
+  return () => listeners.delete(em);
 }
 
 function observe(driver: Driver, contextName: string): void {

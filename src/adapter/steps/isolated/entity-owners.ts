@@ -101,6 +101,8 @@ export class EntityOwners {
 
   /** @returns the error, if an entity has changed since its step ended */
   checkEnded(step?: string): StepError | undefined {
+    if (this.#rounds.size === 0) return undefined;
+
     const isLaterRound = step !== undefined && this.#rounds.has(listedName(step));
     const rounds = [...this.#rounds.values()].flatMap(({ first, latest }) => [first, latest]);
 
@@ -113,6 +115,8 @@ export class EntityOwners {
 
   /** Begins to watch the entities of a step that has ended. @param forks its EntityManagers */
   ended(owner: Owner, forks: readonly EntityManager[]): void {
+    if (owner.sample.length === 0 && this.#rounds.size === 0) return;
+
     const own = new Set(forks.flatMap(entitiesOf).filter(entity => this.#owners.get(entity) === owner));
     const others = owner.sample.splice(0).filter(entity => !own.has(entity));
     // An entity that differs already, as after a rollback or a hook, can't show a later change.

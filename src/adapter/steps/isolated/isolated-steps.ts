@@ -91,9 +91,8 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   /** Even an entity that is only read would be outdated after a step has changed its row, but current after a retry. */
   beforeCall(name: string): void {
-    for (const em of [this.#parts.em, ...this.#current()]) {
-      const unitOfWork = em.getUnitOfWork(false);
-      const [entity] = [...unitOfWork.getPersistStack(), ...unitOfWork.getRemoveStack(), ...entitiesOf(em)];
+    for (const em of new Set([this.#parts.em, ...this.#current()])) {
+      const entity = firstHeld(em);
       this.#refuse(entity && refusals.heldOutsideSteps(name, entity));
     }
   }
@@ -162,7 +161,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
       const scope = new StepScope(name, em as Em, others);
       const checkForeign = this.#owners.watchDuring(name);
       const check = () => this.#refuse(scope.refusal ?? checkForeign() ?? this.#checkUnwritten(scope));
-      beforeManyToManyLoad(scope.em, relation => this.#warnOfManyToMany(scope, relation));
+      const stopListening = beforeManyToManyLoad(scope.em, relation => this.#warnOfManyToMany(scope, relation));
 
       try {
         return await this.#scope.run(scope, () => work(scope, check));
@@ -171,6 +170,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
         this.#refuse(this.#owners.checkEnded(name));
         throw error;
       } finally {
+        stopListening();
         this.#owners.ended(scope.owner, [scope.em, ...others]);
       }
     });
@@ -198,7 +198,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   #hasChanges({ name, em, mayHideChanges }: StepScope, rollbacks: CaughtRollbacks): boolean {
     const leftOver = rollbacks.leftOver();
     if (leftOver === undefined) {
-      return mayHideChanges || hasUnflushed(em) || hasHiddenChanges(em);
+      return firstHeld(em) !== undefined && (mayHideChanges || hasUnflushed(em) || hasHiddenChanges(em));
     }
 
     if (leftOver.isMixed || hasHiddenChanges(em)) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
@@ -256,6 +256,14 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (scope !== undefined) scope.refusal ??= error;
     throw this.#parts.attempt.fail((this.#refusal ??= error));
   }
+}
+
+function firstHeld(em: EntityManager): object | undefined {
+  const unitOfWork = em.getUnitOfWork(false);
+  const stacks = [unitOfWork.getPersistStack(), unitOfWork.getRemoveStack(), unitOfWork.getOrphanRemoveStack()];
+  const [entity] = stacks.find(stack => stack.size > 0) ?? entitiesOf(em);
+
+  return entity;
 }
 
 function firstUnflushed(em: EntityManager): object | undefined {
