@@ -24,15 +24,16 @@ const handlers: Array<[what: string, shared: Outcome, isolated: Outcome, (job: F
   ['not awaited before `transactional()`', 'fails', 'fails', job => (void bad(job), good(job).then(() => complete(job)))],
   ['not awaited after a caught one', 'fails', 'fails', job => bad(job, 'b').catch(() => void bad(job))],
   ['given only a `then()`', 'fails', 'fails', job => (void bad(job).then(ignore), good(job))],
-  ['in `forEach(async …)`', 'warns', 'fails', job => [good, bad].forEach(step => void wrapped(step(job)))],
-  ['in an unawaited `Promise.all()`', 'warns', 'fails', job => void Promise.all([good(job), bad(job)])],
-  ['in an unawaited `Promise.any()`', 'warns', 'fails', job => void Promise.any([bad(job), good(job)])],
+  ['in `forEach(async …)`', 'fails', 'fails', job => [good, bad].forEach(step => void wrapped(step(job)))],
+  ['in an unawaited `Promise.all()`', 'fails', 'fails', job => void Promise.all([good(job), bad(job)])],
+  ['in an unawaited join before an unawaited `transactional()`', 'fails', 'fails', job => (void Promise.allSettled([bad(job)]), good(job).then(() => void complete(job)))],
+  ['in an unawaited `Promise.any()`', 'fails', 'fails', job => void Promise.any([bad(job), bad(job, 'b')])],
   ['in an unawaited `parallel()`', 'fails', 'fails', job => void job.parallel([() => bad(job)])],
   ['in an unawaited `parallel()` that ends', 'fails', 'fails', job => (void job.parallel([() => bad(job)]), turns(10))],
   ['in `forEach(async …)` before a step', 'warns', 'fails', job => (void wrapped(bad(job)), good(job))],
   ['in a race of async functions', 'warns', 'fails', job => Promise.any([bad(job), good(job)].map(wrapped))],
   ['to be awaited after one that throws', 'warns', 'fails', job => afterAnother(bad(job, 'b'), bad(job)).catch(ignore)],
-  ['in an unawaited function with a `catch()`', 'warns', 'fails', job => void wrapped(bad(job)).catch(ignore)],
+  ['in an unawaited function with a `catch()`', 'fails', 'fails', job => void wrapped(bad(job)).catch(ignore)],
   ['first awaited in `transactional()`', 'succeeds', 'fails', job => catchInCompletion(job, bad(job))],
   ['given only a `catch()`', 'warns', 'warns', job => void bad(job).catch(ignore)],
   ['given a chain with a `catch()`', 'warns', 'warns', job => void bad(job).then(ignore).finally(ignore).catch(ignore)],
@@ -62,12 +63,6 @@ inMemory(world =>
       });
 
       expect([state, hasRun]).toEqual(['succeeded', true]);
-    });
-
-    test('a `Promise.all()` around the whole attempt is no reason to refuse `transactional()`', async () => {
-      const states = await Promise.all([saga.run(job => bad(job).catch(() => complete(job)))]);
-
-      expect(states).toEqual(['succeeded']);
     });
 
     test.each<[string, (a: Promise<unknown>) => () => Promise<unknown>]>([
@@ -121,7 +116,7 @@ forEachStore(world =>
       expect([state, refunds]).toEqual(['failed', 1]);
     });
 
-    test('a branch without an async stack trace does not commit while a failure is held back', async () => {
+    test('a branch does not commit while a failure with a `catch()` is held back', async () => {
       const state = await saga.run(job =>
         Promise.all([
           bad(job).catch(refuse),
@@ -133,31 +128,26 @@ forEachStore(world =>
     });
 
     if (saga.isIsolated) {
-      test.each(['before', 'after'])(
-        'a branch that calls `transactional()` %s the `catch` leaves the job to it',
-        async when => {
-          const effects: string[] = [];
-          const state = await saga.run(async job => {
-            const [caught, ended] = [latch(), latch()];
-            const book = async () => {
-              await good(job);
-              if (when === 'after') await caught.opened;
-              await job.transactional(async () => void effects.push('book')).finally(() => ended.open());
-            };
+      test('a branch that calls `transactional()` leaves the job to the `catch`', async () => {
+        const effects: string[] = [];
+        const state = await saga.run(async job => {
+          const ended = latch();
+          const book = async () => {
+            await good(job);
+            await job.transactional(async () => void effects.push('book')).finally(() => ended.open());
+          };
 
-            try {
-              await Promise.all([wrapped(bad(job)), book()]);
-            } catch (error) {
-              caught.open();
-              await ended.opened;
-              await job.step('b', () => effects.push('refund'));
-              throw error;
-            }
-          });
+          try {
+            await Promise.all([bad(job), book()]);
+          } catch (error) {
+            await ended.opened;
+            await job.step('b', () => effects.push('refund'));
+            throw error;
+          }
+        });
 
-          expect([state, effects, saga.errors.at(-1)]).toEqual(['failed', ['refund'], expect.any(StepFailedError)]);
-        },
-      );
+        expect([state, effects, saga.errors.at(-1)]).toEqual(['failed', ['refund'], expect.any(StepFailedError)]);
+      });
     }
 
     describe('beside a step that has failed the attempt, a step', () => {

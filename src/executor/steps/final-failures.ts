@@ -29,8 +29,9 @@ export class FinalFailures {
     this.#isStrict = isStrict;
   }
 
-  get isEmpty(): boolean {
-    return this.#all.length === 0;
+  /** Whether a `Promise.all()` or `Promise.allSettled()` is still waiting for a failure. */
+  get isHeldForJoin(): boolean {
+    return this.#all.some(failure => failure.observers.isInJoin && this.#verdictOn(failure) !== 'handled');
   }
 
   get uncompensated(): FinalFailure[] {
@@ -105,8 +106,8 @@ export class FinalFailures {
     const isBesideReceived = this.#all.some(other => isReceived(other) && other.deliveredAmong!.includes(failure));
     if ((isBesideReceived && !isEmpty) || (isInRace && this.#mayHaveRaced)) return 'handled';
 
-    // `await a; await b` never reaches `b` if `a` throws, and `helper().catch(log)` looks like `forEach(async …)`.
-    const mayBeIntended = !isEmpty || isBesideReceived;
+    // `await a; await b` never reaches `b` if `a` throws, and a race of async functions looks like `forEach(async …)`.
+    const mayBeIntended = isEmpty ? isBesideReceived : this.#mayHaveRaced;
     const isStrict = this.#isStrict || failure.branch !== undefined;
     return hasCatch || (mayBeIntended && !isStrict) ? 'doubtful' : 'unawaited';
   }

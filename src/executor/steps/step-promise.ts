@@ -35,6 +35,11 @@ export class Observers {
     return this.#resolvers.some(resolve => resolverUses.get(resolve)! > 1);
   }
 
+  /** Whether it was passed to `Promise.all()` or `Promise.allSettled()`, or returned from an async function. */
+  get isInJoin(): boolean {
+    return this.#resolvers.length > 0 && !this.isInRace;
+  }
+
   addAwait(): void {
     this.branches.push(currentBranch.get());
   }

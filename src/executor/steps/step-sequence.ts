@@ -6,7 +6,6 @@ import { attemptFields } from '../../core/events/events.ts';
 import { isPermanentStepError, type StepError, type StoredStep } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { flushMicrotasks, nextTurn } from '../../core/loops/waiting.ts';
-import { isInPromiseAll } from './async-stack.ts';
 import { BlockedSteps } from './blocked-steps.ts';
 import { FinalFailures, type FinalFailure } from './final-failures.ts';
 import { HeldFailures } from './held-failures.ts';
@@ -87,6 +86,8 @@ export class StepSequence {
     hasFailed: () => this.hasFailed,
     branchEnded: () => this.#blocked.start(),
   });
+  /** Resolves when a `job.transactional()` that waits for held failures may begin. */
+  #completionTurn: Promise<void> | undefined;
   /** By error, because the calls that a failure refuses reject with the same one. */
   readonly #failedCalls = new Map<unknown, StepCall>();
   #suspension: Suspension | null = null;
@@ -153,8 +154,7 @@ export class StepSequence {
     try {
       value = await new Promise<T | undefined>((resolve, reject) => {
         this.#leaveHandler = () => resolve(undefined);
-        // The arrow function ends the async stack trace, so that `isInPromiseAll()` doesn't see the handler's callers.
-        Promise.resolve(handler()).then(returned => resolve(returned), reject);
+        Promise.resolve(handler()).then(resolve, reject);
       });
     } catch (error) {
       this.#errors.add(error);
@@ -259,16 +259,19 @@ export class StepSequence {
 
   /** Runs `job.transactional()`, which must not complete a job that is suspended, or has a failed or running step. */
   complete<T>(transactional: () => Promise<T>): Promise<T> {
-    if (this.#isBranchAfterFailure()) return this.#refuseBranch();
+    // The caller may be a branch of the `Promise.all()` that a held failure is about to reject.
+    const mayBeBranch = this.finalFailures.isHeldForJoin && this.enclosing === undefined;
+    if (mayBeBranch && this.#isIsolated) return this.#refuseBranch();
 
     this.finalFailures.follow();
     const begin = (): Promise<T> => {
       // In the shared mode, the callback may be the first to await a step.
       if (this.#isIsolated) this.#failingOnError(() => this.#throwIfUnawaited());
-      if (this.finalFailures.doubtful.length === 0 || !isInPromiseAll()) return transactional();
+      if (!mayBeBranch) return transactional();
 
       // The `catch` around the branches couldn't call a step during the transaction.
-      return this.#afterHeldFailures().then(() => this.#admitted(completion, transactional));
+      this.#completionTurn = this.#afterHeldFailures();
+      return this.#completionTurn.then(() => this.#admitted(completion, transactional));
     };
     const isLate = this.#phase === 'ended' || this.#run.isOver || this.#run.isCompleting;
     const result = isLate && this.suspension === null ? transactional() : this.#admitted(completion, begin);
@@ -279,16 +282,11 @@ export class StepSequence {
 
   /** Call when the callback of `job.transactional()` has returned. @throws if the job must not succeed */
   async beforeCompletion(): Promise<void> {
-    // A held failure may be about to reject the handler, if the caller is a branch that `isInPromiseAll()` missed.
+    // A held failure may be about to reject the handler through an async function.
     if (this.finalFailures.doubtful.length > 0) await this.#afterHeldFailures();
 
     this.throwIfFailed();
     this.#failingOnError(() => this.#throwIfUnawaited());
-  }
-
-  #isBranchAfterFailure(): boolean {
-    const isRefusedAnyway = this.enclosing !== undefined || this.#parallelCalls.isRunning;
-    return this.#isIsolated && !this.finalFailures.isEmpty && !isRefusedAnyway && isInPromiseAll();
   }
 
   /** Rejects after the failed steps, and doesn't fail the attempt, so that the handler can compensate for them. */
@@ -496,8 +494,8 @@ export class StepSequence {
 
   async #end(): Promise<void> {
     this.#phase = 'ending';
-    if (this.#inFlight.size > 0 || this.#parallelCalls.isRunning) {
-      await Promise.allSettled(this.#inFlight.values());
+    if (this.#inFlight.size > 0 || this.#parallelCalls.isRunning || this.#completionTurn !== undefined) {
+      await Promise.allSettled([...this.#inFlight.values(), this.#completionTurn]);
       // Code that follows a step which the handler didn't await gets a turn, so that its next step is noticed.
       await nextTurn();
     }
