@@ -26,7 +26,6 @@ const handlers: Array<[what: string, shared: Outcome, isolated: Outcome, (job: F
   ['given only a `then()`', 'fails', 'fails', job => (void bad(job).then(ignore), good(job))],
   ['in `forEach(async …)`', 'fails', 'fails', job => [good, bad].forEach(step => void wrapped(step(job)))],
   ['in an unawaited `Promise.all()`', 'fails', 'fails', job => void Promise.all([good(job), bad(job)])],
-  ['in an unawaited join before an unawaited `transactional()`', 'fails', 'fails', job => (void Promise.allSettled([bad(job)]), good(job).then(() => void complete(job)))],
   ['in an unawaited `Promise.any()`', 'fails', 'fails', job => void Promise.any([bad(job), bad(job, 'b')])],
   ['in an unawaited `parallel()`', 'fails', 'fails', job => void job.parallel([() => bad(job)])],
   ['in an unawaited `parallel()` that ends', 'fails', 'fails', job => (void job.parallel([() => bad(job)]), turns(10))],
@@ -52,6 +51,16 @@ inMemory(world =>
       expect(await saga.run(handle)).toBe(outcome === 'fails' ? 'failed' : 'succeeded');
       expect(saga.errors).toMatchObject(outcome === 'fails' ? [{ code: 'STEP_FAILED', step: 'a' }] : []);
       expect(world.log.of('step_failure_ignored')).toMatchObject(outcome === 'warns' ? [{ steps: ['a'] }] : []);
+    });
+
+    test('a job does not succeed without an unawaited `transactional()` that has waited for a failure', async () => {
+      const state = await saga.run(async job => {
+        void Promise.allSettled([bad(job)]);
+        await good(job);
+        void complete(job);
+      });
+
+      expect(state).toBe('failed');
     });
 
     test('an unawaited `transactional()` completes a job whose optional step has failed', async () => {

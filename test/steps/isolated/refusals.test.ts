@@ -133,6 +133,16 @@ forEachShop(world => {
     expect(message).toContain('after that step had ended');
   });
 
+  test("a round of a short loop that changes a middle round's entity is not stored", async () => {
+    await refused(async job => {
+      const carts: Cart[] = [];
+      for (const round of [1, 2, 3]) await job.step(`a:${round}`, async () => carts.push(await cartOf(job.em)));
+      await job.step('a:4', () => carts[1]!.amount++);
+    });
+
+    expect(await world.history('j')).toHaveLength(3);
+  });
+
   test('a step that catches its refusal is not stored', async () => {
     await refused(async job => {
       const kept = await keep(job);

@@ -6,6 +6,8 @@ import { changedAfterStep, foreignRelation, foreignWrite } from './refusals.ts';
 
 /** Bounds the entities of one owner that are compared repeatedly, or kept after they have left their identity map. */
 const sampleSize = 1000;
+/** How many entities of its middle rounds a loop compares in each round. It covers a short loop as a whole. */
+const middleSampleSize = 200;
 
 /** One run of a step, page or final transaction, or the code outside them. */
 export class Owner {
@@ -37,7 +39,7 @@ export class EntityOwners {
   readonly #owners = new WeakMap<object, Owner>();
   /** The entities of ended steps, by listed name. */
   readonly #rounds = new Map<string, { readonly first: object[]; latest: object[] }>();
-  /** The earliest entities of other rounds, which are compared when a loop or the attempt has ended. */
+  /** The earliest entities of other rounds, all of which are compared when a loop or the attempt has ended. */
   readonly #middle: object[] = [];
 
   constructor(em: EntityManager) {
@@ -105,8 +107,11 @@ export class EntityOwners {
 
     const isLaterRound = step !== undefined && this.#rounds.has(listedName(step));
     const rounds = [...this.#rounds.values()].flatMap(({ first, latest }) => [first, latest]);
+    const groups = isLaterRound
+      ? [...rounds.map(each => each.slice(0, sampleSize)), this.#middle.slice(0, middleSampleSize)]
+      : [...rounds, this.#middle];
 
-    for (const entities of isLaterRound ? rounds.map(each => each.slice(0, sampleSize)) : [...rounds, this.#middle]) {
+    for (const entities of groups) {
       const changed = entities.find(entity => this.#isChanged(entity));
       if (changed !== undefined) return changedAfterStep(step, changed, this.#stepOf(changed)!);
     }
