@@ -153,9 +153,9 @@ export class WorkflowRun {
     const cart = unit.readsCart ? await em.findOne(Cart, section + 1) : null;
     insertedRemarks.clear();
     await work(em);
-    this.flushedRemarks.push(...insertedRemarks);
     if (unit.writesReceipt) em.create(Receipt, { step: index, amount: input });
     if (unit === kept?.user) await this.#useKept(em, attempt.kept);
+    this.flushedRemarks.push(...insertedRemarks);
 
     return mix(input, index + (cart?.amount ?? 0));
   }
