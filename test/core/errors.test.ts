@@ -124,8 +124,8 @@ describe('each error of the library', () => {
       ])
       .map(([, name]) => name);
 
-    // `Refused` only rolls back a step's transaction, and the handler receives the reason instead.
-    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual(['Refused']);
+    // These only end a step's transaction, and the handler receives the reason instead.
+    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual(['Refused', 'CommitFailed']);
   });
 
   test.each(examples)('%s', (error, code, says) => {

@@ -77,7 +77,7 @@ interface HasResult<Output> {
 /** @throws InvalidOptionError unless the value was created by `defineJob` */
 export function checkDefinition(definition: AnyDefinition): void {
   if (!isDefinition(definition)) {
-    throw new InvalidOptionError('definition', 'be created by `defineJob` or `defineWorkflow`', definition);
+    throw new InvalidOptionError('definition', 'be created by `defineJob`', definition);
   }
 }
 

@@ -50,7 +50,7 @@ export function failureFields(own: FailureJobOptions, onFailure: unknown): objec
     throw new InvalidOptionError('onFailure', 'be a definition that has no `onFailure` itself', nested.name);
   }
   if (options === undefined) {
-    throw new InvalidOptionError('onFailure', 'be a definition created by `defineJob` or `defineWorkflow`', onFailure);
+    throw new InvalidOptionError('onFailure', 'be a definition created by `defineJob`', onFailure);
   }
   if (options.name === own.name && options.version === own.version) {
     throw new InvalidOptionError('onFailure', 'have another name or version than the job itself', options.name);
