@@ -258,8 +258,8 @@ forEachShop(world => {
   test('loading a many-to-many relation that has unflushed changes warns', async () => {
     await run(world, job =>
       job.transactionalStep('a', async em => {
-        (await cartOf(em, 2)).tags.add(em.getReference(Tag, 2));
-        await cartOf(em, 1);
+        (await em.findOneOrFail(Cart, 1, { populate: ['tags'] })).tags.remove(tag => tag.id === 2);
+        await em.findOne(Cart, 2, { populate: ['tags'] });
       }),
     );
 
