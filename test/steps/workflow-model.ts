@@ -1,5 +1,5 @@
 import { ChangeSetType, Collection, EntitySchema, type EventArgs, type EventSubscriber } from '@mikro-orm/core';
-import { Remark, row, shopSchemas } from './shop-model.ts';
+import { Coupon, Remark, row, shopSchemas } from './shop-model.ts';
 import type { Em } from './support.ts';
 
 /** The message of every error that a generated workflow throws on purpose. */
@@ -74,7 +74,7 @@ const softDeletion: EventSubscriber = {
 };
 
 export const insertedRemarks = new Set<number>();
-/** MikroORM inserts a deleted entity again if a later flush still reaches it through a relation. */
+/** MikroORM inserts a deleted entity, or a new one that a cascade has removed, if a flush still reaches it. */
 export const reinserted = new Set<object>();
 const deleted = new WeakSet<object>();
 
@@ -82,7 +82,10 @@ export const workflowSubscribers: EventSubscriber[] = [
   softDeletion,
   {
     afterDelete: ({ entity }) => void deleted.add(entity as object),
-    beforeCreate: ({ entity }) => void (deleted.has(entity as object) && reinserted.add(entity as object)),
+    beforeCreate: ({ entity, em }) => {
+      const isOfRemovedCart = entity instanceof Coupon && em.getUnitOfWork(false).getRemoveStack().has(entity.cart!);
+      if (deleted.has(entity as object) || isOfRemovedCart) reinserted.add(entity as object);
+    },
     afterCreate: ({ entity }) => void (entity instanceof Remark && insertedRemarks.add(entity.id)),
   },
 ];
