@@ -1,6 +1,7 @@
 // Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
 //   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix|programs|servers] <its arguments>…]
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
 import { installMikroOrm } from './install-mikro-orm.mjs';
@@ -20,11 +21,11 @@ const suites = {
   },
   oldest: args => {
     ['6.6.0', '7.0.0'].forEach(installMikroOrm);
-    runWithEachMajor(() => [jest, '-c', 'jest.oldest.config.mjs', ...args]);
+    return runWithEachMajor(() => [jest, '-c', 'jest.oldest.config.mjs', ...args]);
   },
   mysql: args => {
     installMikroOrm('6');
-    runWithEachMajor(() => [jest, '-c', 'jest.mysql.config.mjs', ...args]);
+    return runWithEachMajor(() => [jest, '-c', 'jest.mysql.config.mjs', ...args]);
   },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
   'mysql-all': args => {
@@ -50,7 +51,7 @@ const suites = {
     process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
     await (await import('../test/support/global-setup.mjs')).default();
     const hooks = major => (major === '6' ? ['--import', './test/support/mikro-orm-hooks.mjs'] : []);
-    runWithEachMajor(major => [...hooks(major), 'test/steps/long-run.ts', ...args]);
+    await runWithEachMajor(major => [...hooks(major), 'test/steps/long-run.ts', ...args]);
     await (await import('../test/support/global-teardown.mjs')).default();
   },
   matrix: args => runProgram('test/matrix/main.ts', args),
@@ -64,10 +65,12 @@ if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suit
 writeAssets();
 await suites[suite](args);
 
-function runWithEachMajor(argumentsFor) {
+/** It must not block: a server that this process has started stalls when nothing reads its log. */
+async function runWithEachMajor(argumentsFor) {
   for (const major of process.env.MIKRO_ORM_MAJOR ? [process.env.MIKRO_ORM_MAJOR] : ['7', '6']) {
     const command = [...process.execArgv, ...argumentsFor(major)];
     const env = { ...process.env, MIKRO_ORM_MAJOR: major };
-    if (spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit', env }).status !== 0) process.exitCode = 1;
+    const [status] = await once(spawn(process.execPath, command, { cwd: root, stdio: 'inherit', env }), 'exit');
+    if (status !== 0) process.exitCode = 1;
   }
 }
