@@ -24,7 +24,7 @@ export class FinalFailures {
   readonly #all: FinalFailure[] = [];
   #mayHaveRaced = false;
 
-  /** @param isStrict false for the shared mode, whose released programs must not fail on a suspicion. They have no branches */
+  /** @param isStrict false for the shared mode, whose released programs must not fail on a suspicion */
   constructor(isStrict: boolean) {
     this.#isStrict = isStrict;
   }
@@ -108,6 +108,7 @@ export class FinalFailures {
 
     // `await a; await b` never reaches `b` if `a` throws, and a race of async functions looks like `forEach(async …)`.
     const mayBeIntended = isEmpty ? isBesideReceived : this.#mayHaveRaced;
+    // No program of 1.1 calls `job.parallel()`, so its branches are strict in both modes.
     const isStrict = this.#isStrict || failure.branch !== undefined;
     return hasCatch || (mayBeIntended && !isStrict) ? 'doubtful' : 'unawaited';
   }

@@ -18,6 +18,9 @@ interface ParallelAttempt {
   branchEnded(): void;
 }
 
+/** Of the errors of several branches, the one with the lowest rank is thrown. */
+const ranks = { transient: 0, afterFinalFailure: 1, permanent: 2, stepFailed: 3 } as const;
+
 /** Implements `job.parallel()` for one attempt. */
 export class ParallelCalls {
   readonly #attempt: ParallelAttempt;
@@ -75,11 +78,11 @@ export class ParallelCalls {
    * continue that branch after the compensation. A failed attempt can't compensate, so there the array's order decides.
    */
   #rankOf({ branch, error }: BranchFailure): number {
-    if (error instanceof StepFailedError) return 3;
-    if (this.#attempt.hasFailed()) return 0;
-    if (classify(error, 0).kind === 'permanent') return 2;
+    if (error instanceof StepFailedError) return ranks.stepFailed;
+    if (this.#attempt.hasFailed()) return ranks.transient;
+    if (classify(error, 0).kind === 'permanent') return ranks.permanent;
 
-    return branch.hasFinalFailure ? 1 : 0;
+    return branch.hasFinalFailure ? ranks.afterFinalFailure : ranks.transient;
   }
 }
 

@@ -74,7 +74,7 @@ export class StepRetries {
       throw error;
     }
 
-    const used = (stored === undefined ? 0 : failureOf(stored).used) + 1;
+    const used = attemptsUsedBy(stored) + 1;
     const isFinal = used >= policy.maxAttempts || asked.kind === 'permanent';
     const deadline = isFinal ? null : this.#retryAt(policy, used, asked);
     const step: Checkpoint = {
@@ -117,7 +117,7 @@ export class StepRetries {
     const stored = await this.#parts.checkpoints.read(name);
     if (stored?.state === 'done') throw error;
 
-    const used = (stored === undefined ? 0 : failureOf(stored).used) + 1;
+    const used = attemptsUsedBy(stored) + 1;
     if (used < policy.maxAttempts && classify(error, this.#parts.clock.now()).kind === 'transient') {
       return this.failed(name, stored, policy, error);
     }
@@ -138,6 +138,10 @@ export class StepRetries {
       ? throttledUntil(asked, backoff, used, context)
       : context.now + microsOfMs(retryDelayMs(backoff, used, context.random));
   }
+}
+
+function attemptsUsedBy(stored: Checkpoint | undefined): number {
+  return stored === undefined ? 0 : failureOf(stored).used;
 }
 
 function describe(error: unknown, used: number): StepFailure {

@@ -60,7 +60,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #connections: HeldConnections;
   readonly #hasOpenTransaction: () => boolean;
   readonly #warned = new Set<keyof typeof warnings>();
-  /** Only the first is reported: later checks find the same change again, and know less about it. */
+  /** Only the first refusal is reported: later checks find the same change again, and know less about it. */
   #refusal: StepError | undefined;
 
   readonly #subscriber: EventSubscriber = {
@@ -125,7 +125,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   async complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T> {
-    // This throws. A new context would hide the handler's transaction from it.
+    // `transactional` refuses to run in the handler's own transaction, which a new context would hide.
     if (this.#hasOpenTransaction()) return transactional(em => work(em as Em));
 
     this.beforeCall(refusals.finalTransaction);
