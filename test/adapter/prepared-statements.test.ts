@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals';
+import { RequestContext } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import net from 'node:net';
 import pg from 'pg';
@@ -243,6 +244,24 @@ forEachDriver(driver => {
           expect(rows.flat()).toEqual([{ name: 'shop' }, { name: 'shop' }, { name: 'shop' }]);
         },
       );
+
+      test("with `sessionContext: 'connection'`, each submit() has the session variables of its caller", async () => {
+        const jobs = await jobsWith({}, { sessionContext: 'connection' });
+        await orm.em
+          .fork()
+          .execute("alter table durable_job add tenant text default current_setting('app.tenant', true)");
+        const tenants = ['a', 'b', 'c'];
+
+        for (const tenant of tenants) {
+          await RequestContext.create(orm.em, () => {
+            orm.em.setSessionContext({ variables: { 'app.tenant': tenant } });
+            return jobs.submit(sendMail.create({}, { id: tenant }));
+          });
+        }
+
+        const rows = await orm.em.fork().execute('select tenant from durable_job order by id');
+        expect(rows).toEqual(tenants.map(tenant => ({ tenant })));
+      });
 
       test('closing a reopened ORM ends its pool, also if it has only sent prepared statements', async () => {
         const jobs = await jobsWith();

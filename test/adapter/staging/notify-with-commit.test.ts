@@ -233,6 +233,21 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     expect(rows).toEqual([{ n: 7 }]);
   });
 
+  test("in pg's pipeline mode, a statement that is sent before the commit's reply gets its own result", async () => {
+    const mode = { pipeline: true };
+    const app = await application({ orm: { driverOptions: mikroOrmMajor === 6 ? { connection: mode } : mode } });
+    let next: Promise<pg.QueryResult> | undefined;
+    await instrument(app.orm, (client, send) => {
+      queueMicrotask(() => void (next = client.query('select 7 as n')));
+      return send();
+    });
+
+    await app.stage('a');
+
+    expect((await next!).rows).toEqual([{ n: 7 }]);
+    await until(() => notified.includes('a'));
+  });
+
   test('a commit that exceeds query_timeout fails with that error, and later statements get their own results', async () => {
     const timeout = { query_timeout: 1000 };
     const app = await application({ orm: { driverOptions: mikroOrmMajor === 6 ? { connection: timeout } : timeout } });

@@ -203,6 +203,18 @@ forEachDriver(driver => {
 
       await expect(commit).rejects.toThrow(`${text} the job "a"`);
     });
+
+    test('a savepoint that fails after the rollback of its parent undoes no job', async () => {
+      await transaction(async em => {
+        let child!: Awaited<ReturnType<typeof openNested>>;
+        await stage('a')(em);
+        await besideRollback(em, nothing, async parent => (child = await openNested(parent)));
+        await stage('b')(em);
+        await child.rollBack();
+      });
+
+      expect(await jobIds(host)).toEqual(['a', 'b']);
+    });
   }
 
   const schedule = { cron: '0 0 * * *', job: mail.create({}) };
