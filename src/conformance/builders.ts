@@ -7,6 +7,7 @@ import type { ClaimRequest, ExecutorRegistration, ProgressReport } from '../core
 import type { OnInterrupt } from '../core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../core/job/submission.ts';
 import type { Micros } from '../core/basics/clock.ts';
+import { storedOptionsOf } from '../core/job/stored-options.ts';
 
 // Builders with defaults for a store's inputs, so that a conformance test specifies only the fields that matter.
 
@@ -138,13 +139,18 @@ export function runningOf(attempt: Attempt, executorId: string, onInterrupt: OnI
 }
 
 function templateOf(submission: Submission): RecurringUpsert['template'] {
-  const { scope, name, version, payload, queue, priority, maxAttempts, onInterrupt, timeoutMs, retryPolicy } =
-    submission;
-  const { lifetimeMs, metadata } = submission;
-
+  const { scope, name, version, payload, timeoutMs, retryPolicy, lifetimeMs, metadata } = submission;
   return {
-    scope, name, version, payload, queue, priority, maxAttempts, onInterrupt, timeoutMs, retryPolicy, lifetimeMs, metadata,
-  }; // prettier-ignore
+    scope,
+    name,
+    version,
+    payload,
+    ...storedOptionsOf(submission),
+    timeoutMs,
+    retryPolicy,
+    lifetimeMs,
+    metadata,
+  };
 }
 
 let count = 1;

@@ -3,6 +3,7 @@ import type { FailureReason, OnInterrupt } from '../job/states.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../job/retry-policy.ts';
 import type { Micros } from '../basics/clock.ts';
+import type { StoredOptions } from '../job/stored-options.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 
 /** Identifies one attempt: its job, its number and its fencing token. */
@@ -17,17 +18,13 @@ export interface AttemptRef extends JobKey {
 }
 
 /** A started attempt, with everything that its executor needs. Times are in microseconds. */
-export interface Attempt extends AttemptRef {
+export interface Attempt extends AttemptRef, StoredOptions {
   readonly name: string;
   readonly version: string;
-  readonly queue: string;
-  readonly priority: number;
   /** The JSON payload to run: an operator's replacement (`repair()`) if there is one, otherwise the submitted one. */
   readonly payload: string;
-  readonly maxAttempts: number;
   readonly attemptLimit: number;
   readonly failureCount: number;
-  readonly onInterrupt: OnInterrupt;
   /** The attempt's timeout in milliseconds; null if the definition's timeout applies. */
   readonly timeoutMs: number | null;
   /** Null if the retry policy of the job's definition applies. */

@@ -4,6 +4,7 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/clock.ts';
+import type { StoredOptions } from '../job/stored-options.ts';
 
 /**
  * Whether an occurrence (a time that the cron expression matches) enqueues its job (`queue`) or is skipped (`skip`)
@@ -18,10 +19,7 @@ export type JobTemplate = Pick<
   | 'name'
   | 'version'
   | 'payload'
-  | 'queue'
-  | 'priority'
-  | 'maxAttempts'
-  | 'onInterrupt'
+  | keyof StoredOptions
   | 'timeoutMs'
   | 'retryPolicy'
   | 'lifetimeMs'

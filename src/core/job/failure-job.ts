@@ -1,6 +1,7 @@
 import { InvalidOptionError } from '../basics/errors.ts';
-import type { FailureReason, OnInterrupt } from './states.ts';
+import type { FailureReason } from './states.ts';
 import type { Keep } from './option-checks.ts';
+import { storedOptionsOf, type StoredOptions } from './stored-options.ts';
 
 /** Which job a failure job (`onFailure`) was enqueued for, and how that job ended. It is in the same scope. */
 export interface JobFailure {
@@ -16,13 +17,9 @@ export interface JobFailure {
 }
 
 /** The options that a failure job takes from its definition when it is inserted. */
-export interface FailureJobOptions {
+export interface FailureJobOptions extends StoredOptions {
   readonly name: string;
   readonly version: string;
-  readonly queue: string;
-  readonly priority: number;
-  readonly maxAttempts: number;
-  readonly onInterrupt: OnInterrupt;
   readonly keep: Keep;
   readonly lifetimeMs: number | null;
 }
@@ -41,8 +38,8 @@ type WithFailureFields = Partial<Record<typeof ownOptions | typeof failureOption
  */
 export function failureFields(own: FailureJobOptions, onFailure: unknown): object {
   if (onFailure === undefined) {
-    const { name, version, queue, priority, maxAttempts, onInterrupt, keep, lifetimeMs } = own;
-    return { [ownOptions]: { name, version, queue, priority, maxAttempts, onInterrupt, keep, lifetimeMs } };
+    const { name, version, keep, lifetimeMs } = own;
+    return { [ownOptions]: { name, version, ...storedOptionsOf(own), keep, lifetimeMs } };
   }
 
   const { [ownOptions]: options, [failureOptions]: nested } = Object(onFailure) as WithFailureFields;

@@ -1,17 +1,17 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Dedupe } from './dedupe.ts';
 import type { JobFailure } from './failure-job.ts';
-import type { AttemptState, FailureReason, JobState, OnInterrupt } from './states.ts';
+import type { AttemptState, FailureReason, JobState } from './states.ts';
 import type { Keep } from './option-checks.ts';
+import type { StoredOptions } from './stored-options.ts';
 import type { TraceContext } from './trace-context.ts';
 
 /** A frozen snapshot of a job, without its payload. */
-export interface JobSnapshot extends JobKey {
+export interface JobSnapshot extends JobKey, StoredOptions {
   readonly name: string;
   readonly version: string;
   /** The current queue; an operator may have moved the job. */
   readonly queue: string;
-  readonly priority: number;
   readonly state: JobState;
   /** The number of attempts so far. */
   readonly attemptCount: number;
@@ -23,7 +23,6 @@ export interface JobSnapshot extends JobKey {
   readonly maxAttempts: number;
   /** The current attempt limit. A snooze adds one; `resurrect` grants `maxAttempts` new attempts. */
   readonly attemptLimit: number;
-  readonly onInterrupt: OnInterrupt;
   /** The progress of the current or last attempt, 0 to 100. */
   readonly progress: number;
   readonly progressMessage: string | null;

@@ -27,6 +27,7 @@ import type { KeysOf, LimitKeys } from './limit.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import type { StageResult } from './snapshot.ts';
 import type { OnInterrupt } from './states.ts';
+import type { StoredOptions } from './stored-options.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
 /** The options of a submission. Omitted options come from the definition. */
@@ -100,16 +101,12 @@ export type Identity =
  * A request for one job, created by a definition's `create`. It is frozen, and its payload is already serialized.
  * Submitting the same object again is idempotent while the job is stored.
  */
-export interface Submission<Name extends string = string> extends JobKey, LimitKeys {
+export interface Submission<Name extends string = string> extends JobKey, StoredOptions, LimitKeys {
   readonly name: Name;
   readonly version: string;
   /** The JSON string, exactly as it is stored and compared. */
   readonly payload: string;
-  readonly queue: string;
-  readonly priority: number;
-  readonly maxAttempts: number;
   readonly notBefore: Date | null;
-  readonly onInterrupt: OnInterrupt;
   /** What is kept of the job after it succeeds. Absent means `'everything'`. */
   readonly keep?: Keep;
   /** The timeout in milliseconds; null unless the submission overrides its definition. */
@@ -127,13 +124,9 @@ export interface Submission<Name extends string = string> extends JobKey, LimitK
 }
 
 /** The defaults that a definition applies to its submissions. */
-export interface SubmissionDefaults<Name extends string = string> {
+export interface SubmissionDefaults<Name extends string = string> extends StoredOptions {
   readonly name: Name;
   readonly version: string;
-  readonly queue: string;
-  readonly priority: number;
-  readonly maxAttempts: number;
-  readonly onInterrupt: OnInterrupt;
   readonly keep: Keep;
   readonly hasSteps?: boolean;
   readonly hasSignals?: boolean;

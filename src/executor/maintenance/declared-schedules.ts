@@ -4,6 +4,7 @@ import { compareTexts } from '../../core/basics/text.ts';
 import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { RecurringBatchReads } from '../../core/contracts/store.ts';
+import { storedOptionsOf } from '../../core/job/stored-options.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
@@ -140,8 +141,8 @@ function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {
 
 /** The settings that a decorator and its definition determine, in a form that can be compared. */
 function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSchedule): string {
-  const { name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs } = template;
-  const job = [name, version, payload, queue, priority, maxAttempts, onInterrupt, lifetimeMs];
+  const { name, version, payload, lifetimeMs } = template;
+  const job = [name, version, payload, storedOptionsOf(template), lifetimeMs];
 
   return JSON.stringify([cron, timeZone, missed, overlap, job, template.limitKey, template.failureLimitKey]);
 }

@@ -1,7 +1,7 @@
 import { v4 as uuidV4 } from 'uuid';
 import type { Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
+import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { LimitedDefinition, TurnOrders, TurnsRequest } from '../../core/contracts/limits.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
@@ -19,7 +19,7 @@ import {
 } from '../../core/stores/limit-keys.ts';
 import { attemptKeyOf, groupBy, keyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredJob } from '../tables/rows.ts';
+import { attemptOf, type StoredJob } from '../tables/rows.ts';
 import { isActive } from './attempts.ts';
 
 type Request = QueueClaimRequest & Required<TurnsRequest>;
@@ -165,58 +165,6 @@ function startJob(database: MemoryDatabase, job: StoredJob, executorId: string, 
   });
 
   return attemptOf(started, token, now);
-}
-
-/** The fields of a running job that are needed to recover it after its executor is gone. */
-export function runningAttemptOf({
-  scope,
-  id,
-  attemptCount,
-  token,
-  name,
-  version,
-  queue,
-  executorId,
-  onInterrupt,
-}: StoredJob): RunningAttempt {
-  return Object.freeze({
-    scope,
-    id,
-    attempt: attemptCount,
-    token: token!,
-    name,
-    version,
-    queue,
-    executorId: executorId!,
-    onInterrupt,
-  });
-}
-
-function attemptOf(job: StoredJob, token: string, startedAt: Micros): Attempt {
-  return Object.freeze({
-    scope: job.scope,
-    id: job.id,
-    attempt: job.attemptCount,
-    token,
-    name: job.name,
-    version: job.version,
-    queue: job.queue,
-    priority: job.priority,
-    payload: job.payloadOverride ?? job.payload,
-    maxAttempts: job.maxAttempts,
-    attemptLimit: job.attemptLimit,
-    failureCount: job.failureCount,
-    onInterrupt: job.onInterrupt,
-    timeoutMs: job.timeoutMs,
-    retryPolicy: job.retryPolicy,
-    retryUntil: job.retryUntil,
-    scheduledFor: job.nextRunAt,
-    metadata: job.metadata,
-    trace: job.trace,
-    startedAt,
-    ...(isCrash(job.failureReason) && { isAfterCrash: true }),
-    ...(job.failure !== undefined && { failure: job.failure }),
-  });
 }
 
 /** Tracks how many more jobs each queue may start under its concurrency limit, during one call that starts jobs. */

@@ -1,7 +1,7 @@
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
-import type { AttemptRef } from '../../core/contracts/attempt.ts';
+import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import type { JobTemplate, RecurringJob, RecurringUpsert } from '../../core/contracts/recurring-store.ts';
@@ -11,14 +11,16 @@ import { isRealKey, limitKeysOf, type LimitKeys, type LimitOverride } from '../.
 import type { Keep } from '../../core/job/option-checks.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
-import type { AttemptState, FailureReason, JobState, OnInterrupt } from '../../core/job/states.ts';
+import type { AttemptState, FailureReason, JobState } from '../../core/job/states.ts';
+import { storedOptionsOf, type StoredOptions } from '../../core/job/stored-options.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { TraceContext } from '../../core/job/trace-context.ts';
+import { isCrash } from '../../core/stores/claim-rules.ts';
 import { problemsField } from '../../core/stores/executor-metadata.ts';
 import { uniqueKeyOf } from './table.ts';
 
 /** The row of a job: a frozen, plain object with timestamps in microseconds. */
-export interface StoredJob extends JobKey, LimitKeys {
+export interface StoredJob extends JobKey, StoredOptions, LimitKeys {
   readonly name: string;
   readonly version: string;
   readonly payload: string;
@@ -27,11 +29,8 @@ export interface StoredJob extends JobKey, LimitKeys {
    * compared with `payload`, never with this.
    */
   readonly payloadOverride: string | null;
-  readonly queue: string;
   /** The queue as submitted, if an operator has moved the job since. */
   readonly initialQueue: string | null;
-  readonly priority: number;
-  readonly maxAttempts: number;
   readonly attemptLimit: number;
   readonly notBefore: Micros | null;
   readonly nextRunAt: Micros;
@@ -41,7 +40,6 @@ export interface StoredJob extends JobKey, LimitKeys {
   /** The fencing token; set while the job is running. */
   readonly token: string | null;
   readonly executorId: string | null;
-  readonly onInterrupt: OnInterrupt;
   readonly keep?: Keep;
   readonly timeoutMs: number | null;
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
@@ -219,18 +217,14 @@ export function recurringJobOf(stored: StoredRecurringJob, last: StoredJob | und
 
 /** Copies the template without per-job fields, because the caller may pass a whole submission. */
 function templateOf(template: JobTemplate, scope: string): JobTemplate {
-  const { name, version, payload, queue, priority, maxAttempts, onInterrupt, timeoutMs, lifetimeMs } = template;
-  const { retryPolicy, metadata } = template;
+  const { name, version, payload, timeoutMs, lifetimeMs, retryPolicy, metadata } = template;
 
   return Object.freeze({
     scope,
     name,
     version,
     payload,
-    queue,
-    priority,
-    maxAttempts,
-    onInterrupt,
+    ...storedOptionsOf(template),
     timeoutMs,
     lifetimeMs,
     retryPolicy: retryPolicy === null || retryPolicy === false ? retryPolicy : Object.freeze({ ...retryPolicy }),
@@ -305,6 +299,58 @@ export function detailsOf(job: StoredJob): JobDetails {
     retryUntil: dateOrNull(job.retryUntil),
     executorId: job.executorId,
     ...((job.keep === 'job' || job.keep === 'nothing') && { keep: job.keep }),
+    ...(job.failure !== undefined && { failure: job.failure }),
+  });
+}
+
+/** The fields of a running job that are needed to recover it after its executor is gone. */
+export function runningAttemptOf({
+  scope,
+  id,
+  attemptCount,
+  token,
+  name,
+  version,
+  queue,
+  executorId,
+  onInterrupt,
+}: StoredJob): RunningAttempt {
+  return Object.freeze({
+    scope,
+    id,
+    attempt: attemptCount,
+    token: token!,
+    name,
+    version,
+    queue,
+    executorId: executorId!,
+    onInterrupt,
+  });
+}
+
+export function attemptOf(job: StoredJob, token: string, startedAt: Micros): Attempt {
+  return Object.freeze({
+    scope: job.scope,
+    id: job.id,
+    attempt: job.attemptCount,
+    token,
+    name: job.name,
+    version: job.version,
+    queue: job.queue,
+    priority: job.priority,
+    payload: job.payloadOverride ?? job.payload,
+    maxAttempts: job.maxAttempts,
+    attemptLimit: job.attemptLimit,
+    failureCount: job.failureCount,
+    onInterrupt: job.onInterrupt,
+    timeoutMs: job.timeoutMs,
+    retryPolicy: job.retryPolicy,
+    retryUntil: job.retryUntil,
+    scheduledFor: job.nextRunAt,
+    metadata: job.metadata,
+    trace: job.trace,
+    startedAt,
+    ...(isCrash(job.failureReason) && { isAfterCrash: true }),
     ...(job.failure !== undefined && { failure: job.failure }),
   });
 }

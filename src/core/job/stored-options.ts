@@ -1,0 +1,14 @@
+import type { OnInterrupt } from './states.ts';
+
+/** The options that are stored with every job: the submission's values, or else those of its definition. */
+export interface StoredOptions {
+  readonly queue: string;
+  readonly priority: number;
+  readonly maxAttempts: number;
+  readonly onInterrupt: OnInterrupt;
+}
+
+/** Copies the stored options, and no other fields, from a submission, a template or a definition's defaults. */
+export function storedOptionsOf({ queue, priority, maxAttempts, onInterrupt }: StoredOptions): StoredOptions {
+  return { queue, priority, maxAttempts, onInterrupt };
+}
