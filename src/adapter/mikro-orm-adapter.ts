@@ -5,7 +5,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
-import { dueHint, type NotificationChannel } from '../core/stores/notification-channel.ts';
+import type { NotificationChannel } from '../core/stores/notification-channel.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
 import { emitStaged, resolvedEmitter, type EventStream } from '../core/events/event-stream.ts';
 import type { DedupeKey } from '../core/job/dedupe.ts';
@@ -37,17 +37,15 @@ import {
   type CallerDeps,
 } from './staging/stage.ts';
 import { stageAndFlush, type StageIn } from './staging/stage-and-flush.ts';
-import { Continuations } from './store/continuations.ts';
+import { observeTransactions } from './staging/transaction-lifecycle.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/job-store.ts';
 import { MikroOrmOutboxStore } from './store/outbox-store.ts';
 import { mikroOrmStores, type MikroOrmStores } from './store/stores.ts';
 import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits.ts';
-import { followCommit, followInsert } from './patches/follow-up.ts';
-import { guardTransactions } from './patches/guard-transactions.ts';
+import { followInsert } from './patches/follow-up.ts';
 import { missingPatches } from './patches/missing-patches.ts';
-import { refuseLostCommits } from './patches/refuse-after-rollback.ts';
 import { warnOfNewContext } from './patches/warn-of-new-context.ts';
 
 export interface AdapterOptions<Em> {
@@ -109,10 +107,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     const dialect = sqlDialectOf(em);
     assertSameOrmCopy(em);
     warnIfOrmOutdated(em, dialect, logger);
-    refuseLostCommits(em);
-    if (dialect.mayEndTransaction !== undefined) {
-      guardTransactions(em, dialect.mayEndTransaction);
-    }
+    observeTransactions(em, dialect);
     const session = new OwnSession(
       new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
       random,
@@ -138,19 +133,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     this.stores = mikroOrmStores(parts);
 
     const afterCommit = this.#sessionWithTimeout('The dependency check or merge after a commit');
-    const commits = new CommitWatch(
-      em,
-      async (work, tables) => {
-        const { awaiting, ended, unmerged, released, lanes } = work;
-        if (awaiting.length + ended.length + unmerged.length + released.length > 0) {
-          await new Continuations({ ...parts, session: afterCommit.on(tables) }).afterCommit(work);
-        } else if (lanes === 'anywhere' || lanes.length > 0) {
-          hints.send(dueHint(lanes));
-        }
-      },
-      (transaction, lanes) =>
-        remote?.isReady ? followCommit(em, transaction, () => remote.followUpFor(lanes)) : undefined,
-    );
+    const commits = new CommitWatch({ em, parts: { ...parts, session: afterCommit }, remote });
     this.#callers = { em, parts, commits, events };
     this.environment = this.#handlerEnvironment();
     this.testBench = new MikroOrmTestBench({

@@ -1,8 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
 import type { Row, Statement } from '../sql/statement.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 import { nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+import { interceptCommands } from './transaction-commands.ts';
 
 /** A statement that follows a commit on the same connection, in a transaction of its own. Nobody waits for it. */
 export interface FollowUp {
@@ -55,7 +56,6 @@ interface Pool {
 const commitText = consistingOf(/commit/);
 const insertText = startingWith(/insert /);
 
-const patched = new WeakSet<DriverTransaction>();
 /**
  * Whether a client talks to the server itself, which a pooler's made-up backend PID rules out. Some poolers hand the
  * server to another client after the first reply, and that client would get the second.
@@ -64,32 +64,26 @@ const isDirect = new WeakMap<Client, boolean>();
 
 /**
  * Sends a statement in the round trip of this transaction's commit. `pg` 8 sends a query only after the reply to the
- * previous one, and neither Kysely nor knex can add a statement to a commit. Does nothing if a target is missing.
+ * previous one, and neither Kysely nor knex can add a statement to a commit. Does nothing if a target is missing, or
+ * if the commit has a follow-up already.
  */
 export async function followCommit(
   em: EntityManager,
   transaction: DriverTransaction,
   followUpOf: FollowUpOf,
 ): Promise<void> {
-  const commit = transaction.commit?.bind(transaction);
-  if (commit === undefined || patched.has(transaction)) {
-    return;
-  }
-
-  patched.add(transaction);
+  const record = recordOf(transaction);
   const pool = await poolOf(em);
   const sendCommit = <T>(send: () => T) => sendFollowed(pool, commitText, followUpOf, send);
   if (pool?.used !== undefined) {
-    transaction.commit = value => sendCommit(() => commit(value));
-    return;
+    record.shared.aroundCommit ??= sendCommit;
+    return interceptCommands(record);
   }
 
   const connection = pool && (await connectionOf(transaction as Kysely));
   if (connection !== undefined) {
-    transaction.commit = () => {
-      const command = commit() as { execute(): Promise<unknown> };
-      return { execute: () => whileIntercepting(connection, sendCommit, () => command.execute()) };
-    };
+    record.shared.aroundCommit ??= commit => whileIntercepting(connection, sendCommit, commit);
+    interceptCommands(record);
   }
 }
 

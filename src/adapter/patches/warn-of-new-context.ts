@@ -1,9 +1,8 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
-import { isOpen, parentOf, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 
 const maxCallSites = 1000;
-const loggers = new WeakMap<DriverTransaction, Logger>();
 const reportedCallSites = new WeakMap<Logger, Set<string>>();
 let isPatched = false;
 
@@ -15,7 +14,7 @@ let isPatched = false;
  * calls pass through unchanged.
  */
 export function warnOfNewContext(em: EntityManager, logger: Logger): void {
-  loggers.set(em.getTransactionContext<DriverTransaction>()!, logger);
+  recordOf(em.getTransactionContext<DriverTransaction>()!).logger = logger;
   if (isPatched) {
     return;
   }
@@ -39,12 +38,13 @@ function loggerIfLeaving(fork: EntityManager): Logger | undefined {
     return undefined;
   }
 
-  let transaction = current.getTransactionContext<DriverTransaction>();
-  while (transaction !== undefined && !loggers.has(transaction)) {
-    transaction = parentOf(transaction);
+  const transaction = current.getTransactionContext<DriverTransaction>();
+  let record = transaction && recordOf(transaction);
+  while (record !== undefined && record.logger === undefined) {
+    record = record.parent;
   }
 
-  return transaction !== undefined && isOpen(transaction) ? loggers.get(transaction) : undefined;
+  return record?.isOpen ? record.logger : undefined;
 }
 
 /** Omits Node's own frames, which differ between calls from the same place. */

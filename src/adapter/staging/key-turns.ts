@@ -1,6 +1,6 @@
 import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Tables } from '../sql/tables.ts';
-import type { DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 
 /**
  * How long one insert may hold up those behind it. It may be waiting for a lock of one of their transactions, and the
@@ -10,14 +10,11 @@ const maxTurnMs = 1000;
 
 /** For each unique key hash whose insert is running, the functions that wake the inserts behind it. */
 const linesByTables = new WeakMap<Tables, Map<string, Array<() => void>>>();
-/** The hashes that each outermost transaction has tried to insert, and so holds a lock on. */
-const lockedBy = new WeakMap<DriverTransaction, Set<string>>();
 
 /**
  * Sends the inserts of a unique key to InnoDB one at a time. If two of them wait there for a transaction that has staged
  * the key and then rolls back, each gets a lock on the index gap, and they deadlock. Inserts of several keys don't wait.
  *
- * @param transaction the outermost transaction
  * @param hashes the unique key hashes of the inserted jobs
  */
 export async function insertInTurn<T>(
@@ -26,10 +23,9 @@ export async function insertInTurn<T>(
   hashes: readonly string[],
   insert: () => Promise<T>,
 ): Promise<T> {
-  const locked = lockedBy.get(transaction) ?? new Set<string>();
+  const locked = (recordOf(transaction).shared.lockedKeys ??= new Set());
   const hash = hashes.length === 1 && !locked.has(hashes[0]!) ? hashes[0] : undefined;
   hashes.forEach(each => locked.add(each));
-  lockedBy.set(transaction, locked);
   if (hash === undefined) {
     return insert();
   }

@@ -1,0 +1,213 @@
+// The only file that replaces a `commit`, `rollback` or savepoint method of MikroORM, Kysely or knex. Each method is wrapped
+// once, and the transaction's record says which of the wrapper's steps apply.
+import type { EntityManager } from '@mikro-orm/core';
+import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { pendingCalls, serialize } from '../transactions/pending-calls.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+
+export interface BeginOptions {
+  readonly ctx?: DriverTransaction;
+  readonly isolationLevel?: string;
+}
+
+interface OrmConnection {
+  begin(options?: BeginOptions): Promise<DriverTransaction>;
+  commit(transaction: DriverTransaction, ...rest: unknown[]): Promise<void>;
+  rollback(transaction: DriverTransaction, ...rest: unknown[]): Promise<void>;
+}
+
+type Method = 'savepoint' | 'releaseSavepoint' | 'rollbackToSavepoint' | 'commit' | 'rollback';
+type KyselyTransaction = Record<Method, (name: string) => { execute(): Promise<unknown> }> & {
+  getExecutor(): { provideConnection(use: () => Promise<void>): Promise<void> };
+};
+
+type Send<T = unknown> = () => Promise<T>;
+
+interface ConnectionWrappers {
+  readonly begin?: (options: BeginOptions | undefined, send: Send<DriverTransaction>) => Promise<DriverTransaction>;
+  readonly commit?: (record: TransactionRecord, send: Send<void>) => Promise<void>;
+  readonly rollback?: (record: TransactionRecord, send: Send<void>) => Promise<void>;
+}
+
+const wrapped = new WeakSet<OrmConnection>();
+
+/** Wraps methods of MikroORM's connection, which emit the transaction events and call the driver. Acts once per ORM. */
+export function wrapConnection(em: EntityManager, wrappers: ConnectionWrappers): void {
+  const connection = em.getConnection('write') as unknown as OrmConnection;
+  if (wrapped.has(connection)) {
+    return;
+  }
+
+  wrapped.add(connection);
+  const { begin } = wrappers;
+  if (begin !== undefined) {
+    const original = connection.begin.bind(connection);
+    connection.begin = options => begin(options, () => original(options));
+  }
+  for (const method of ['commit', 'rollback'] as const) {
+    const wrapper = wrappers[method];
+    const original = connection[method].bind(connection);
+    if (wrapper !== undefined) {
+      connection[method] = (transaction, ...rest) =>
+        wrapper(recordOf(transaction), () => original(transaction, ...rest));
+    }
+  }
+}
+
+/** Wraps the methods of the driver's transaction or savepoint that send its commands. Acts once per object. */
+export function interceptCommands(record: TransactionRecord): void {
+  if (record.isIntercepted) {
+    return;
+  }
+
+  record.isIntercepted = true;
+  if ('isCompleted' in record.transaction) {
+    interceptKnex(record);
+  } else {
+    interceptKysely(record);
+  }
+}
+
+/** Makes the library see the end of a knex savepoint and its ancestors, for which MikroORM 6 emits no event. */
+export function watchSavepoint(transaction: DriverTransaction): void {
+  if (transaction.parentTransaction !== undefined) {
+    interceptCommands(recordOf(transaction));
+    watchSavepoint(transaction.parentTransaction);
+  }
+}
+
+/** Both ends of a savepoint wait for the library's pending calls, which they would otherwise cut off between two statements. */
+function interceptKnex(record: TransactionRecord): void {
+  const transaction = record.transaction as Required<DriverTransaction>;
+  const commit = transaction.commit.bind(transaction) as (value: unknown) => Promise<unknown>;
+  if (record.parent === undefined) {
+    transaction.commit = value => sendCommit(record, () => commit(value));
+    return;
+  }
+
+  const rollback = transaction.rollback.bind(transaction);
+  transaction.commit = async value => {
+    await pendingCalls(transaction);
+    return commit(value);
+  };
+  transaction.rollback = async error => {
+    record.hasBegunRollback = true;
+    await pendingCalls(transaction);
+    return rollback(error);
+  };
+}
+
+function interceptKysely(record: TransactionRecord): void {
+  const transaction = record.transaction as KyselyTransaction;
+  const wrap = (method: Method, wrapper: (record: TransactionRecord, send: Send, name: string) => Promise<unknown>) => {
+    const command = transaction[method]?.bind(transaction);
+    if (command !== undefined) {
+      transaction[method] = name => ({ execute: () => wrapper(record, () => command(name).execute(), name) });
+    }
+  };
+
+  wrap('savepoint', sendSavepoint);
+  wrap('releaseSavepoint', sendRelease);
+  if (record.isSavepoint) {
+    wrap('rollbackToSavepoint', sendRollbackToSavepoint);
+  } else {
+    wrap('commit', sendCommit);
+    wrap('rollback', sendRollback);
+  }
+}
+
+/**
+ * Kysely's savepoint commands run between the library's calls, and are reported to the savepoint log.
+ *
+ * Upstream: in every version of MikroORM 7, the rollback of a nested transaction silently undoes the writes of parallel
+ * branches. Its events don't tell whether a statement ran before or after a savepoint command.
+ */
+function inTurn(record: TransactionRecord, command: Send): Promise<unknown> {
+  return record.shared.savepointLog === undefined ? command() : serialize(record.transaction, command);
+}
+
+function sendSavepoint(record: TransactionRecord, send: Send, name: string): Promise<unknown> {
+  const log = record.shared.savepointLog;
+
+  return inTurn(record, async () => {
+    assertNotLate(record);
+    const savepoint = await send();
+    log?.begin(name);
+
+    return savepoint;
+  });
+}
+
+function sendRelease(record: TransactionRecord, send: Send, name: string): Promise<unknown> {
+  // The application can also release a savepoint that it has created through Kysely.
+  const isOwn = name === record.transaction.savepointName;
+
+  return inTurn(record, async () => {
+    assertNotLate(record);
+    record.hasBegunCommit ||= isOwn;
+    const result = await send();
+    if (isOwn) record.shared.savepointLog?.release(name);
+
+    return result;
+  });
+}
+
+function sendRollbackToSavepoint(record: TransactionRecord, send: Send, name: string): Promise<unknown> {
+  if (name !== record.transaction.savepointName) {
+    return inTurn(record, send);
+  }
+
+  return inTurn(record, async () => {
+    const result = await sendRollback(record, send);
+    // After the parent's rollback, nothing was sent.
+    if (!record.parent?.isRolledBack) record.shared.savepointLog?.rollBackTo(name);
+
+    return result;
+  });
+}
+
+function sendCommit(record: TransactionRecord, send: Send): Promise<unknown> {
+  const { aroundCommit } = record.shared;
+  // A fixed Kysely refuses late statements itself, with its own error.
+  record.hasBegunCommit = record.refusesLateStatements;
+
+  return aroundCommit === undefined ? send() : aroundCommit(send);
+}
+
+async function sendRollback(record: TransactionRecord, send: Send): Promise<unknown> {
+  if (!record.refusesLateStatements) {
+    return send();
+  }
+
+  const { transaction, parent, root } = record;
+  record.hasBegunRollback = true;
+  // Kysely's rollback bypasses the queue, and could overtake a statement that has passed its check.
+  await (transaction as KyselyTransaction).getExecutor().provideConnection(async () => {});
+
+  // The connection's next transaction may have a savepoint of the same name.
+  const isGone = parent !== undefined && (parent.isRolledBack || root.hasBegunCommit);
+  return isGone ? transaction : send();
+}
+
+function assertNotLate(record: TransactionRecord): void {
+  if (record.refusesLateStatements) {
+    assertNotRolledBack(record);
+    assertNotCommitted(record);
+  }
+}
+
+export function assertNotRolledBack(record: TransactionRecord): void {
+  if (record.isRolledBack) {
+    throw rolledBackError();
+  }
+}
+
+export function assertNotCommitted(record: TransactionRecord): void {
+  if (record.root.hasBegunCommit) {
+    throw new TransactionEndedError('The statement was not executed. Await every nested `transactional()` call.');
+  }
+}
+
+export function rolledBackError(): TransactionEndedError {
+  return new TransactionEndedError('It was rolled back, so the statement was not executed.');
+}

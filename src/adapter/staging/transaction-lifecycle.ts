@@ -1,0 +1,230 @@
+// What the library does, in order, when a transaction of the ORM begins, opens a savepoint, commits or rolls back.
+//
+// A call such as `jobs.stage()` writes its rows at once, on the transaction's connection, and leaves the rest in the
+// transaction's record. The library sees each end of a transaction at three depths, as here for a commit:
+//
+//   em.commit(), or the end of em.transactional() or em.flush(); MikroORM has flushed by then
+//   └ connection.commit()               `aroundCommit`, with MikroORM 7
+//     ├ event beforeTransactionCommit   `beforeCommit`
+//     ├ the driver sends COMMIT         `patches/transaction-commands.ts`, only if a step below has asked for it
+//     └ event afterTransactionCommit    `afterCommit`
+//
+// A transaction that the library opens for a job, step or unit of work goes through all of this too.
+import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
+import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { followHandlerOrphans, removalsCommitted } from '../handlers/inherited-removals.ts';
+import { beginGuarded } from '../patches/guard-transactions.ts';
+import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
+import { interceptCommands, wrapConnection } from '../patches/transaction-commands.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import { assertNotAbortedInKysely } from '../transactions/open-transaction.ts';
+import {
+  assertNoSavepointConflict,
+  pendingCalls,
+  startSavepointLog,
+  throwUnhandled,
+} from '../transactions/pending-calls.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { runningSeriesOf } from './flush-series.ts';
+
+/** The transaction in which an EntityManager is opening a savepoint. */
+const parents = new WeakMap<EntityManager, TransactionRecord>();
+const subscribed = new WeakSet<object>();
+
+/** Called by `new Jobs()`. From then on, this file applies to every transaction of the ORM. */
+export function observeTransactions(em: EntityManager, { mayEndTransaction }: SqlDialect): void {
+  const isMikroOrm7 = !('getKnex' in em.getConnection('write'));
+  const commit = mayEndTransaction === undefined ? aroundCommit : aroundMysqlCommit;
+
+  wrapConnection(em, {
+    // MySQL autocommits after a deadlock. The guard then refuses every statement, COMMIT included, until the rollback.
+    ...(mayEndTransaction && { begin: (options, send) => beginGuarded(options, send, mayEndTransaction) }),
+    ...(isMikroOrm7 && { commit, rollback: aroundRollback }),
+  });
+
+  // Forks share the ORM's event manager, and transactions copy it. A fork with a fresh one reads the option.
+  subscribe(em);
+  const configured = [...em.config.get('subscribers')];
+  if (!configured.includes(subscriber)) {
+    em.config.set('subscribers', [...configured, subscriber]);
+  }
+}
+
+/** Subscribes to this EntityManager's event manager, which may have been created before the first `Jobs`. */
+export function subscribe(em: EntityManager): void {
+  // MikroORM 6.6.0 adds a subscriber again for each call.
+  const events = em.getEventManager();
+  if (!subscribed.has(events)) {
+    subscribed.add(events);
+    events.registerSubscriber(subscriber);
+  }
+}
+
+/**
+ * MikroORM can't remove a subscriber, so all `Jobs` instances share one, which refers to none of them.
+ *
+ * Only MikroORM 7 emits events for savepoints. With MikroORM 6, the library's first call in a savepoint makes its release
+ * and rollback wait for pending calls (`watchSavepoint`), and the checks are left to the outermost commit.
+ */
+class TransactionSubscriber implements EventSubscriber {
+  beforeTransactionStart(event: TransactionEventArgs): void {
+    return event.transaction ? beforeSavepoint(event.em, recordIn(event)) : beforeBegin(event.em);
+  }
+
+  afterTransactionStart(event: TransactionEventArgs): Promise<void> {
+    const record = recordIn(event);
+    return record.isSavepoint ? afterSavepoint(event.em, record) : afterBegin(record);
+  }
+
+  beforeTransactionCommit(event: TransactionEventArgs): Promise<void> {
+    const record = recordIn(event);
+    return record.isSavepoint ? beforeRelease(record) : beforeCommit(event.em, record);
+  }
+
+  afterTransactionCommit(event: TransactionEventArgs): Promise<void> | void {
+    const record = recordIn(event);
+    return record.isSavepoint ? afterRelease(record) : afterCommit(event.em, record);
+  }
+
+  beforeTransactionRollback(event: TransactionEventArgs): Promise<void> {
+    return beforeRollback(event.em, recordIn(event));
+  }
+
+  afterTransactionRollback(event: TransactionEventArgs): void {
+    afterRollback(recordIn(event));
+  }
+}
+
+const subscriber = new TransactionSubscriber();
+
+function recordIn({ transaction }: TransactionEventArgs): TransactionRecord {
+  return recordOf(transaction as DriverTransaction);
+}
+
+/** In a job handler, notes the orphan removals that the transaction inherits, so that `job.em` won't repeat them. */
+function beforeBegin(em: EntityManager): void {
+  followHandlerOrphans(em);
+}
+
+/** Keeps statements from escaping a later rollback, which Kysely before 0.29.7 and the `sqlite3` driver would allow. */
+async function afterBegin(record: TransactionRecord): Promise<void> {
+  await refuseAfterRollback(record);
+  await orderStatements(record.transaction);
+}
+
+/** From the first savepoint on, savepoint commands take turns with the library's calls, and both are logged for the commit. */
+function beforeSavepoint(em: EntityManager, parent: TransactionRecord): void {
+  parents.set(em, parent);
+  startSavepointLog(parent);
+  interceptCommands(parent);
+}
+
+/** Links the savepoint to its parent, and makes it refuse writes after its rollback, which the parent would commit. */
+async function afterSavepoint(em: EntityManager, savepoint: TransactionRecord): Promise<void> {
+  savepoint.parent = parents.get(em);
+  interceptCommands(savepoint);
+  await refuseAfterRollback(savepoint);
+}
+
+/** Waits for calls that weren't awaited, and fails the release if one in this savepoint has an unhandled rejection. */
+async function beforeRelease({ transaction }: TransactionRecord): Promise<void> {
+  await pendingCalls(transaction);
+  await throwUnhandled(transaction);
+}
+
+/** A release commits nothing, so events and notifications stay in the record until the outermost commit. */
+function afterRelease(savepoint: TransactionRecord): void {
+  savepoint.isClosed = true;
+}
+
+/** MikroORM 7's MySQL driver (seen up to 7.2.16) emits no events when it releases a savepoint. */
+async function aroundMysqlCommit(record: TransactionRecord, commit: () => Promise<void>): Promise<void> {
+  if (record.isSavepoint) await beforeRelease(record);
+  await aroundCommit(record, commit);
+  if (record.isSavepoint) afterRelease(record);
+}
+
+/**
+ * Fails a commit or release whose writes are lost. If Kysely's `isRolledBack` is set, MikroORM 7 (seen up to 7.2.16)
+ * reports success and emits no event, so that a callback can roll back and return. But Kysely 0.29.10 also sets it on the
+ * savepoints of a transaction that was rolled back, and on a transaction that SQLite has aborted.
+ */
+async function aroundCommit(record: TransactionRecord, commit: () => Promise<void>): Promise<void> {
+  if (record.transaction.isRolledBack && !record.isRollbackRequested) {
+    if (record.isSavepoint) {
+      throw new TransactionEndedError('The outer transaction was rolled back, so nothing was committed.');
+    }
+    // A transaction that never called the library keeps MikroORM's behaviour.
+    if (record.shared.isJoined) assertNotAbortedInKysely(record.transaction);
+  }
+
+  return commit();
+}
+
+/**
+ * An error here prevents the COMMIT. `em.transactional()` and `em.flush()` then roll back, and so must the caller of
+ * `em.commit()`. If the transaction never called the library, no step has anything to do.
+ */
+async function beforeCommit(em: EntityManager, { transaction, shared }: TransactionRecord): Promise<void> {
+  // 1. If this is the transaction of a flush, insert the jobs that `stageAndFlush()` has tied to that flush.
+  const series = runningSeriesOf(em);
+  if (series !== undefined) await series.committing();
+
+  // 2. On PostgreSQL, arrange that a NOTIFY of the due jobs follows the COMMIT in the same round trip. It is outside the
+  //    transaction, and can't fail it. This precedes step 3, so that a call that begins meanwhile is waited for too.
+  for (const changed of shared.changedJobs) {
+    await changed.notifyWithCommit(transaction);
+  }
+
+  // 3. Wait for calls such as `jobs.stage()` that weren't awaited, which could otherwise be half committed.
+  await pendingCalls(transaction);
+
+  // 4. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
+  await throwUnhandled(transaction);
+
+  // 5. Throw if a savepoint's rollback has undone the call of a parallel branch, or has missed one of its own.
+  await assertNoSavepointConflict(transaction);
+}
+
+/**
+ * The application's commit waits for this, because it may close the ORM next. Nothing here throws. If the process dies
+ * first, its events are lost, but polling finds the jobs and messages, and maintenance does the rest of step 3.
+ *
+ * The lists are emptied, because MikroORM 6.6.0 calls a subscriber twice if a fork has both inherited and registered it.
+ */
+async function afterCommit(em: EntityManager, { shared }: TransactionRecord): Promise<void> {
+  // 1. In a job handler, take the removals that were written off the pending changes of `job.em`.
+  removalsCommitted(em);
+
+  // 2. Emit events such as `staged`, and announce outbox messages, cancellations and changed schedules.
+  for (const { addedIn, callback } of shared.commitCallbacks.splice(0)) {
+    if (!addedIn.isRolledBack) callback();
+  }
+
+  // 3. Wake this process's executors, and send the NOTIFY if it didn't follow the COMMIT. Then, in new statements, merge the
+  //    jobs of `dedupe` keys and resolve dependencies, which must see what concurrent transactions have committed.
+  for (const changed of shared.changedJobs.splice(0)) {
+    await changed.afterCommit();
+  }
+}
+
+/** Tells `aroundCommit` that the rollback was asked for. MikroORM emits no event if Kysely has rolled back already. */
+function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>): Promise<void> {
+  record.isRollbackRequested = true;
+  return rollBack();
+}
+
+/** For transactions and savepoints. A statement sent after the rollback would autocommit, or join another transaction. */
+async function beforeRollback(em: EntityManager, record: TransactionRecord): Promise<void> {
+  // 1. If this is the transaction of a flush, make sure that the `stageAndFlush()` calls that wait for it are rejected.
+  runningSeriesOf(em)?.rollingBack();
+
+  // 2. Refuse the library's further statements, and wait for those in flight.
+  record.isClosed = true;
+  await pendingCalls(record.transaction);
+}
+
+/** The commit ignores a rolled-back savepoint's events and rejections. A rolled-back transaction's record is just dropped. */
+function afterRollback(record: TransactionRecord): void {
+  if (record.isSavepoint) record.hasBegunRollback = true;
+}

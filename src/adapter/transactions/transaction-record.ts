@@ -1,0 +1,131 @@
+import type { Logger } from '../../core/basics/logger.ts';
+import type { MysqlTransactionGuard } from './mysql-guard.ts';
+import type { SavepointLog } from './savepoint-log.ts';
+
+/** The driver's object for a transaction or savepoint: Kysely's with MikroORM 7, knex's with MikroORM 6. */
+export interface DriverTransaction {
+  /** Set by Kysely, but only on transactions, never on savepoints. */
+  readonly isCommitted?: boolean;
+  readonly isRolledBack?: boolean;
+  /** Present in knex, on both transactions and savepoints. */
+  isCompleted?(): boolean;
+  readonly savepointName?: string;
+  /** MikroORM 6 calls these to release or roll back a savepoint, and emits no event. */
+  commit?(value?: unknown): unknown;
+  rollback?(error?: unknown): unknown;
+  /** The parent of a savepoint. Set by knex only. */
+  readonly parentTransaction?: DriverTransaction;
+}
+
+const records = new WeakMap<DriverTransaction, TransactionRecord>();
+
+export function recordOf(transaction: DriverTransaction): TransactionRecord {
+  let record = records.get(transaction);
+  if (record === undefined) {
+    record = new TransactionRecord(transaction);
+    records.set(transaction, record);
+  }
+
+  return record;
+}
+
+/**
+ * All that the library knows about one transaction or savepoint of the driver. `staging/transaction-lifecycle.ts` shows
+ * when each part is used.
+ */
+export class TransactionRecord {
+  readonly transaction: DriverTransaction;
+  /** The parent of a savepoint. Kysely doesn't know it, so there it is taken from MikroORM's events. */
+  parent: TransactionRecord | undefined;
+  /** The library sends no more statements in it. Reset if the library rejects the application's `em.rollback()`. */
+  isClosed = false;
+  /** MikroORM was asked to roll it back, as opposed to a rollback by Kysely or the database. */
+  isRollbackRequested = false;
+  /** The driver has begun to roll it back. Recorded where the driver's own state doesn't tell. */
+  hasBegunRollback = false;
+  /** The driver has begun to commit or release it. Recorded only with `refusesLateStatements`. */
+  hasBegunCommit = false;
+  /** `interceptCommands` has replaced its methods. */
+  isIntercepted = false;
+  /** The library refuses statements after its end, because this version of Kysely would send them. */
+  refusesLateStatements = false;
+  /** MySQL and MariaDB. Read it with `guardOf`, because a savepoint may have only that of its root. */
+  mysqlGuard: MysqlTransactionGuard | undefined;
+  /** Set if the library opened it for application code. Gets the warning about code that leaves the transaction. */
+  logger: Logger | undefined;
+  #shared: SharedState | undefined;
+
+  constructor(transaction: DriverTransaction) {
+    this.transaction = transaction;
+    this.parent = transaction.parentTransaction && recordOf(transaction.parentTransaction);
+  }
+
+  /** The outermost transaction. */
+  get root(): TransactionRecord {
+    return this.parent?.root ?? this;
+  }
+
+  get shared(): SharedState {
+    return (this.root.#shared ??= new SharedState());
+  }
+
+  get isSavepoint(): boolean {
+    return this.transaction.savepointName !== undefined;
+  }
+
+  /** Whether the driver itself reports a commit or rollback. */
+  get hasEndedInDriver(): boolean {
+    const { transaction } = this;
+    return Boolean(transaction.isCommitted || transaction.isRolledBack || transaction.isCompleted?.());
+  }
+
+  get isOpen(): boolean {
+    return !this.isClosed && !this.hasBegunRollback && !this.hasEndedInDriver && (this.parent?.isOpen ?? true);
+  }
+
+  /** Whether this savepoint or an ancestor was rolled back, so that its writes are lost even if the root commits. */
+  get isRolledBack(): boolean {
+    return this.hasBegunRollback || (this.parent?.isRolledBack ?? false);
+  }
+}
+
+/** The part of the record that a transaction shares with its savepoints, which have its connection and its commit. */
+class SharedState {
+  /** The library has sent a statement in the transaction. */
+  isJoined = false;
+  /** The last call that `serialize` has queued. */
+  lastCall: Promise<unknown> | undefined;
+  /** Resolves when all calls that `trackCall` has tied to the transaction so far have settled. */
+  trackedCalls: Promise<unknown> | undefined;
+  /** The rejections of those calls. */
+  readonly rejections: Rejection[] = [];
+  /** Once set, a rejection can no longer prevent the commit. */
+  areRejectionsChecked = false;
+  savepointLog: SavepointLog | undefined;
+  /** MySQL and MariaDB: the unique key hashes that the transaction has tried to insert, and so holds a lock on. */
+  lockedKeys: Set<string> | undefined;
+  /** PostgreSQL: wraps the driver's commit, to send a notification in its round trip. */
+  aroundCommit: ((commit: () => Promise<unknown>) => Promise<unknown>) | undefined;
+  readonly commitCallbacks: CommitCallback[] = [];
+  readonly changedJobs: ChangedJobs[] = [];
+}
+
+interface Rejection {
+  readonly promise: { readonly isHandled: boolean };
+  readonly madeIn: TransactionRecord;
+  readonly error: unknown;
+}
+
+/** Emits an event or sends a notification after the commit. Must not throw. */
+interface CommitCallback {
+  readonly addedIn: TransactionRecord;
+  readonly callback: () => void;
+}
+
+/** The jobs that one `Jobs` instance has changed in one schema. Neither method rejects. */
+export interface ChangedJobs {
+  /** Lets the notification of due jobs share the round trip of the commit. Returns nothing if it can't. */
+  notifyWithCommit(transaction: DriverTransaction): Promise<void> | undefined;
+  /** Wakes executors, merges the jobs of `dedupe` keys, and resolves dependencies. */
+  afterCommit(): Promise<void>;
+}
