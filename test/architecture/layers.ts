@@ -55,17 +55,23 @@ export const layers: readonly Layer[] = [
 
   // MikroORM and SQL.
   folder('entities', ['core'], ['@mikro-orm/core']),
-  folder('adapter/sql', ['core', 'entities'], ['@mikro-orm/core', 'uuid']),
-  folder('adapter/transactions', ['core', 'adapter/sql'], ['@mikro-orm/core']),
-  folder('adapter/patches', ['core', 'adapter/sql', 'adapter/transactions'], ['@mikro-orm/core', 'node:async_hooks']),
+  // The shapes of the objects of MikroORM, its query builders and the database drivers.
+  folder('adapter/drivers', [], ['type @mikro-orm/core']),
+  folder('adapter/sql', ['core', 'entities', 'adapter/drivers'], ['@mikro-orm/core', 'uuid']),
+  folder('adapter/transactions', ['core', 'adapter/drivers', 'adapter/sql'], ['@mikro-orm/core']),
+  folder(
+    'adapter/patches',
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions'],
+    ['@mikro-orm/core', 'node:async_hooks'],
+  ),
   folder(
     'adapter/connection',
-    ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/patches'],
     ['@mikro-orm/core', 'node:async_hooks', 'node:crypto', 'node:timers/promises'],
   ),
   folder(
     'adapter/notifications',
-    ['core', 'adapter/sql', 'adapter/patches', 'adapter/connection'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/patches', 'adapter/connection'],
     ['@mikro-orm/core', 'node:crypto'],
   ),
   folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
@@ -75,6 +81,7 @@ export const layers: readonly Layer[] = [
     [
       'core',
       'control',
+      'adapter/drivers',
       'adapter/sql',
       'adapter/transactions',
       'adapter/patches',
@@ -213,7 +220,7 @@ export const layers: readonly Layer[] = [
   // The CLI: a separate program, which nothing imports.
   folder(
     'cli',
-    ['index.ts', 'core/input', 'core/monitoring', 'dashboard', 'entities', 'adapter/patches'],
+    ['index.ts', 'core/input', 'core/monitoring', 'dashboard', 'entities', 'adapter/drivers', 'adapter/patches'],
     [
       '@mikro-orm/core',
       'node:fs',

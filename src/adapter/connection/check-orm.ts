@@ -1,6 +1,7 @@
 import { EntityManager } from '@mikro-orm/core';
 import { EntityManagerMismatchError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { hasHiddenPool } from '../patches/native-client.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 
@@ -22,8 +23,8 @@ export function assertSameOrmCopy(em: EntityManager): void {
 
 /** Warns of the faults of MikroORM 7.0 and 7.1 that the library can't work around. */
 export function warnIfOrmOutdated(em: EntityManager, dialect: SqlDialect, logger: Logger): void {
-  const connection = em.getConnection('write');
-  if ('getKnex' in connection || 'getNativeClient' in connection || !('mapOptions' in connection)) {
+  const connection = ormConnectionOf(em);
+  if (connection.getClient === undefined || connection.getNativeClient || !connection.mapOptions) {
     return;
   }
 

@@ -3,25 +3,19 @@ import { AsyncResource } from 'node:async_hooks';
 import { uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { ormClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { logSideFailuresTo } from '../patches/side-logins.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
 import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
-import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
 import { OpenCalls } from './open-calls.ts';
-import { PostgresqlPreparedStatements, type PreparedStatements } from './prepared-statements.ts';
+import { PostgresqlPreparedStatements } from './postgresql-prepared-statements.ts';
+import type { PreparedStatements } from './prepared-statements.ts';
 import { hiding, isHiddenCall, unlogged } from './query-log.ts';
+import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
-
-/** The connection API common to MikroORM 6 and 7. It skips EntityManager events, because nothing is flushed. */
-interface Connections {
-  transactional<T>(work: (transaction: unknown) => Promise<T>, options: object): Promise<T>;
-  /** The underlying client. A reopened ORM has a new one. */
-  getClient?(): object;
-  getKnex?(): object;
-}
 
 /**
  * Sends statements and transactions to the database. Shared by every `OwnSession`, which runs the library's SQL outside
@@ -108,7 +102,8 @@ export class OwnConnections {
       return this.#sessionTransactions.run(work, onAcquired);
     }
 
-    return this.#connections.transactional(
+    // The connection's method skips EntityManager events, because nothing is flushed.
+    return ormConnectionOf(this.em).transactional(
       async transaction => {
         onAcquired?.();
         const run = runOn(this.em, transaction, this.prepared);
@@ -134,12 +129,7 @@ export class OwnConnections {
   }
 
   get #client(): object {
-    const connections = this.#connections;
-    return (connections.getClient ?? connections.getKnex)!.call(connections);
-  }
-
-  get #connections(): Connections {
-    return this.em.getConnection('write') as unknown as Connections;
+    return ormClientOf(ormConnectionOf(this.em));
   }
 }
 

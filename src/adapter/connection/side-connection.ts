@@ -1,21 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime } from '../../core/basics/clock.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';
+import { hasPlainOptions, ormClientOf, ormConnectionOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 import { beforeClose } from '../patches/before-close.ts';
-import { isPlainOptions } from '../patches/native-client.ts';
 import { logSideFailure } from '../patches/side-logins.ts';
 import type { Row, Statement } from '../sql/statement.ts';
 import { runOn } from './run.ts';
-
-/** The connection API of MikroORM: `getClient` in version 7, `getKnex` in version 6. */
-interface Connection {
-  readonly constructor: new (config: unknown, options: object, type: 'read') => Connection;
-  readonly options: { readonly driverOptions?: unknown };
-  ensureConnection(): Promise<void>;
-  close(): Promise<void>;
-  getClient?(): object;
-  getKnex(): { readonly client: object };
-}
 
 /** A read can wait forever: behind an `alter table` that waits for the caller's transaction. */
 const timeoutMs = 5000;
@@ -32,13 +22,13 @@ const sides = new WeakMap<object, SideConnection>();
  * @returns null if there is no such connection, or the read has failed
  */
 export async function readAside(em: EntityManager, statement: Statement): Promise<Row[] | null> {
-  const main = em.getConnection('write') as unknown as Connection;
+  const main = ormConnectionOf(em);
   // If the application supplies its own Kysely or knex, the ORM's options needn't describe its database.
-  if (!isPlainOptions(main.options.driverOptions ?? em.config.get('driverOptions'))) {
+  if (!hasPlainOptions(em)) {
     return null;
   }
 
-  const client = main.getClient?.() ?? main.getKnex();
+  const client = ormClientOf(main);
   const side = sides.get(client) ?? new SideConnection(em, main);
   sides.set(client, side);
 
@@ -46,7 +36,7 @@ export async function readAside(em: EntityManager, statement: Statement): Promis
 }
 
 interface Opened {
-  readonly connection: Connection;
+  readonly connection: OrmConnection;
   readonly at: number;
   /** Reads take turns, so that the pool of `connection` opens only one. */
   last: Promise<unknown>;
@@ -54,11 +44,11 @@ interface Opened {
 
 class SideConnection {
   readonly #em: EntityManager;
-  readonly #main: Connection;
+  readonly #main: OrmConnection;
   #opened: Opened | undefined;
   #isClosed = false;
 
-  constructor(em: EntityManager, main: Connection) {
+  constructor(em: EntityManager, main: OrmConnection) {
     this.#em = em.fork({ disableContextResolution: true });
     this.#main = main;
     beforeClose(em, async () => {
@@ -101,10 +91,10 @@ class SideConnection {
   }
 
   /** MikroORM's driver takes a client in the place of a transaction. */
-  async #send(connection: Connection, statement: Statement): Promise<Row[]> {
+  async #send(connection: OrmConnection, statement: Statement): Promise<Row[]> {
     await connection.ensureConnection();
     const client = connection.getClient?.() ?? {
-      client: Object.assign(Object.create(connection.getKnex().client) as object, { transacting: true }),
+      client: Object.assign(Object.create(connection.getKnex!().client) as object, { transacting: true }),
     };
 
     return runOn(this.#em, client, null)(statement);

@@ -1,26 +1,18 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { nativeClientOf, type Kysely } from '../patches/native-client.ts';
+import type { Kysely } from '../drivers/kysely.ts';
+import { kyselyConnectionOf, type Connection7 } from '../drivers/mikro-orm.ts';
+import type { CompiledStatement, SqliteDatabase } from '../drivers/sqlite.ts';
+import { nativeClientOf } from '../patches/native-client.ts';
 import type { Row, Statement, Value } from '../sql/statement.ts';
 import {
   isUnchangedByOnQuery,
-  kyselyConnectionOf,
   maxStatements,
-  onConnection,
-  type KyselyConnection,
   type PreparedStatements,
   type SendOptions,
 } from './prepared-statements.ts';
+import { onConnection } from './raw-queries.ts';
 
-/** The part of better-sqlite3 that the library uses. libsql has the same API. */
-interface Database {
-  prepare(sql: string): CompiledStatement;
-}
-
-interface CompiledStatement {
-  readonly reader: boolean;
-  all(values: readonly unknown[]): Row[];
-  run(values: readonly unknown[]): unknown;
-}
+type Compiler = Pick<SqliteDatabase, 'prepare'>;
 
 /**
  * Caches compiled better-sqlite3 statements on MikroORM 7.2 and later, because SQLite takes longer to compile them than
@@ -28,11 +20,11 @@ interface CompiledStatement {
  */
 export class SqlitePreparedStatements implements PreparedStatements {
   readonly #em: EntityManager;
-  readonly #connection: KyselyConnection | null;
+  readonly #connection: Connection7 | null;
   /** Keyed by database object, because a closed ORM may reconnect with a new one. */
-  readonly #compiled = new WeakMap<Database, Map<string, CompiledStatement>>();
+  readonly #compiled = new WeakMap<Compiler, Map<string, CompiledStatement>>();
   /** The database of each open transaction, which saves an asynchronous lookup per statement. */
-  readonly #databases = new WeakMap<Kysely, Database>();
+  readonly #databases = new WeakMap<Kysely, Compiler>();
 
   constructor(em: EntityManager) {
     this.#em = em;
@@ -58,9 +50,9 @@ export class SqlitePreparedStatements implements PreparedStatements {
     );
   }
 
-  async #findDatabase(transaction: Kysely | undefined): Promise<Database | null> {
+  async #findDatabase(transaction: Kysely | undefined): Promise<Compiler | null> {
     const client = await nativeClientOf(this.#em);
-    if (!isDatabase(client)) {
+    if (!canCompile(client)) {
       return null;
     }
     if (transaction !== undefined) {
@@ -70,7 +62,7 @@ export class SqlitePreparedStatements implements PreparedStatements {
     return client;
   }
 
-  #compile(database: Database, sql: string): CompiledStatement {
+  #compile(database: Compiler, sql: string): CompiledStatement {
     const known = this.#compiled.get(database) ?? new Map<string, CompiledStatement>();
     let compiled = known.get(sql);
 
@@ -92,7 +84,7 @@ function execute(compiled: CompiledStatement, { params }: Statement): Row[] {
   return compiled.reader ? compiled.all(values) : (compiled.run(values), []);
 }
 
-function isDatabase(client: Partial<Database> | undefined): client is Database {
+function canCompile(client: Partial<Compiler> | undefined): client is Compiler {
   return typeof client?.prepare === 'function';
 }
 

@@ -1,21 +1,18 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { nativeClientOf, type RawConnection } from '../patches/native-client.ts';
+import type { RawConnection } from '../drivers/kysely.ts';
+import { kyselyConnectionOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
+import type { PgCallback, PgPool, PgResult } from '../drivers/pg.ts';
+import { nativeClientOf } from '../patches/native-client.ts';
 import type { RunBatch } from '../sql/session.ts';
 import type { Row, Statement } from '../sql/statement.ts';
-import { kyselyConnectionOf, onConnection, sendQuery, type PreparedStatements } from './prepared-statements.ts';
+import type { PreparedStatements } from './prepared-statements.ts';
 import { hiding, isHiddenCall } from './query-log.ts';
+import { onConnection, sendQuery, sqlAfterOnQuery } from './raw-queries.ts';
 import { runOn, withErrorMapping } from './run.ts';
 
 interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
   /** @param onAcquired called once a connection is acquired. If it throws, nothing is sent. */
   run(build: () => readonly Statement[], onAcquired?: () => void): Promise<Row[]>;
-}
-
-type QueryCallback = (error: Error | null, results: ReadonlyArray<{ readonly rows: Row[] }>) => void;
-
-/** The part of a `pg` pool used here. */
-interface Pool {
-  readonly Client?: { readonly Query?: new (query: { text: string; callback: QueryCallback }) => object };
 }
 
 /**
@@ -24,7 +21,7 @@ interface Pool {
  * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
  */
 export async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
-  if (!('getClient' in em.getConnection('write'))) {
+  if (ormConnectionOf(em).getClient === undefined) {
     // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
     const run: SendBatch['run'] = (build, onAcquired) => {
       onAcquired?.();
@@ -35,7 +32,7 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
   }
 
   const connection = kyselyConnectionOf(em);
-  const Query = ((await nativeClientOf(em)) as Pool | undefined)?.Client?.Query;
+  const Query = ((await nativeClientOf(em)) as PgPool | undefined)?.Client?.Query;
   if (connection === null || Query === undefined) {
     return null;
   }
@@ -44,17 +41,18 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
   const send = (raw: RawConnection, { sql, params }: Statement) => {
     const text = em.getPlatform().formatQuery(sql, params);
     return new Promise<Row[]>((resolve, reject) => {
-      const callback: QueryCallback = (error, results) => (error ? reject(error) : resolve(results.at(-1)!.rows));
+      const callback: PgCallback<PgResult[]> = (error, results) =>
+        error ? reject(error) : resolve(results.at(-1)!.rows);
       sendQuery(raw, new Query({ text, callback }), reject);
     });
   };
 
   const run: SendBatch['run'] = (build, onAcquired) => {
     let statements: readonly Statement[];
-    const batch = () => ({
-      ...afterOnQuery(em, joined((statements = build()))),
-      isHidden: isHiddenCall(em, onAcquired),
-    });
+    const batch = () => {
+      const whole = joined((statements = build()));
+      return { ...whole, sql: sqlAfterOnQuery(em, whole), isHidden: isHiddenCall(em, onAcquired) };
+    };
 
     return withErrorMapping(() =>
       onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
@@ -70,9 +68,4 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
 
 function joined(statements: readonly Statement[]): Statement {
   return { sql: statements.map(({ sql }) => sql).join(';'), params: statements.flatMap(({ params }) => params) };
-}
-
-function afterOnQuery(em: EntityManager, { sql, params }: Statement): Statement {
-  const onQuery = em.config.get('onQuery' as never) as unknown as (sql: string, params: readonly unknown[]) => string;
-  return { sql: onQuery(sql, params), params };
 }

@@ -2,12 +2,13 @@ import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../core/basics/logger.ts';
 import { Backoff, nextTurn, sleep, WakeUp } from '../../core/loops/waiting.ts';
-import { clientPoolOf, unusedPoolOf, type ClientPool, type PostgresqlClient } from '../patches/client-pool.ts';
+import type { PgClient } from '../drivers/pg.ts';
+import { clientPoolOf, unusedPoolOf, type ClientPool } from '../patches/client-pool.ts';
 
 interface ListenerDeps {
   readonly channel: () => Promise<string>;
   /** Returns null if the driver can't provide a connection to listen on. */
-  readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
+  readonly connect: (stopped: AbortSignal) => Promise<PgClient | null>;
   /** Sends a NOTIFY to the channel from another connection. Rejects if it can't be sent. */
   readonly sendHeartbeat: (channel: string) => Promise<void>;
   readonly onNotification: (payload: string | undefined) => void;
@@ -81,7 +82,7 @@ export class Listener {
    *
    * @throws if listening couldn't start
    */
-  async #listenOn(client: PostgresqlClient, stopped: AbortSignal): Promise<void> {
+  async #listenOn(client: PgClient, stopped: AbortSignal): Promise<void> {
     const ended = new AbortController();
     const done = AbortSignal.any([stopped, ended.signal]);
     const received = new WakeUp();
@@ -107,7 +108,7 @@ export class Listener {
     }
   }
 
-  async #subscribe(client: PostgresqlClient): Promise<void> {
+  async #subscribe(client: PgClient): Promise<void> {
     // Disable `idle_session_timeout`, which some servers set. The setting doesn't exist before PostgreSQL 14.
     await client.query(
       `select set_config(name, '0', false) from pg_settings where name = 'idle_session_timeout'; ` +
@@ -179,7 +180,7 @@ export async function connectListener(
   em: EntityManager,
   connectionString: string | null,
   stopped: AbortSignal,
-): Promise<PostgresqlClient | null> {
+): Promise<PgClient | null> {
   const pool = (await clientPoolOf(em)) ?? (connectionString === null ? null : await unusedPoolOf(em));
 
   return pool === null ? null : connect(await clientOf(pool, connectionString), stopped);
@@ -189,7 +190,7 @@ export async function connectListener(
  * Settings missing from the connection string come from the pool, because a string can't hold a rotating password or a
  * certificate authority.
  */
-async function clientOf({ Client, settings }: ClientPool, connectionString: string | null): Promise<PostgresqlClient> {
+async function clientOf({ Client, settings }: ClientPool, connectionString: string | null): Promise<PgClient> {
   const given = await settings();
   const { password, ssl } = given;
   const own = { keepAliveInitialDelayMillis: keepAliveMs, ...given, password, keepAlive: true };
@@ -205,7 +206,7 @@ async function clientOf({ Client, settings }: ClientPool, connectionString: stri
   return client;
 }
 
-async function connect(client: PostgresqlClient, stopped: AbortSignal): Promise<PostgresqlClient> {
+async function connect(client: PgClient, stopped: AbortSignal): Promise<PgClient> {
   stopped.throwIfAborted();
   const destroy = () => client.connection.stream.destroy();
   // Without a listener, an error would crash the process, even while connecting.
@@ -224,7 +225,7 @@ async function connect(client: PostgresqlClient, stopped: AbortSignal): Promise<
 const disconnectTimeoutMs = 1000;
 
 /** Closes the connection, and destroys the socket if the server doesn't respond in time. Never rejects. */
-export async function disconnect(client: PostgresqlClient): Promise<void> {
+export async function disconnect(client: PgClient): Promise<void> {
   const timer = setTimeout(() => client.connection.stream.destroy(), disconnectTimeoutMs);
   await client.end().catch(() => {});
   clearTimeout(timer);

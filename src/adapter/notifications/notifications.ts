@@ -10,10 +10,10 @@ import { mergedLanes } from '../../core/stores/claim-rules.ts';
 import { dueHint, NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { isConnected } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
-import type { PostgresqlClient } from '../patches/client-pool.ts';
+import type { PgClient, PgPool } from '../drivers/pg.ts';
 import type { FollowUp } from '../patches/follow-up.ts';
 import { nativeClientOf } from '../patches/native-client.ts';
-import { runnerOf, sql, type Row, type Run, type Statement } from '../sql/statement.ts';
+import { runnerOf, sql, type Run, type Statement } from '../sql/statement.ts';
 import { connectListener, Listener } from './listener.ts';
 
 /** State shared by all `Jobs` instances on one ORM, so that a commit through one wakes the executors of the others. */
@@ -24,12 +24,6 @@ interface LocalHints {
 }
 
 const localHints = new WeakMap<object, LocalHints>();
-
-interface Pool {
-  /** Whether `end()` has been called. */
-  readonly ending: boolean;
-  query(sql: string): Promise<{ readonly rows: Row[] }>;
-}
 
 /**
  * Creates the channel for an ORM's hints: best-effort notifications that wake executors and outbox relays. They reach
@@ -82,7 +76,7 @@ function localHintsOf(em: EntityManager): LocalHints {
  */
 function onPool(em: EntityManager, otherwise: Run): Run {
   return runnerOf(async statement => {
-    const pool = (await nativeClientOf(em)) as Pool | undefined;
+    const pool = (await nativeClientOf(em)) as PgPool | undefined;
 
     if (pool === undefined) {
       return otherwise(statement);
@@ -109,7 +103,7 @@ interface NotificationsDeps {
   readonly format: (statement: Statement) => string;
   /** Returns a function that sends statements on the library's own connections, or null if the ORM is closed. */
   readonly run: () => Run | null;
-  readonly connect: (stopped: AbortSignal) => Promise<PostgresqlClient | null>;
+  readonly connect: (stopped: AbortSignal) => Promise<PgClient | null>;
   /** The payload's `from`. Shared by the `Jobs` instances on one ORM, which notify each other without the database. */
   readonly sender: string;
   /** Receives the hints (wake-up notifications) from other processes. */

@@ -1,43 +1,15 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { isKnexTransaction, isTarnPool, type KnexTransaction } from '../drivers/knex.ts';
+import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
+import { knexClientOf } from '../drivers/mikro-orm.ts';
+import { isThreadClient, isThreadPool, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
+import { isPgPool, type PgClient } from '../drivers/pg.ts';
 import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
 import { clientPoolOf } from './client-pool.ts';
-import {
-  busyMsOf,
-  isThreadClient,
-  isThreadPool,
-  killQueries,
-  type ThreadClient,
-  type ThreadPool,
-} from './mysql-clients.ts';
-import { nativeClientOf } from './native-client.ts';
-import { logSideFailure, withCurrentPassword, type KnexClient } from './side-logins.ts';
-
-interface Command {
-  execute(): Promise<unknown>;
-}
-
-/** A transaction or savepoint of MikroORM 7. */
-interface KyselyTransaction {
-  readonly isCommitted: boolean;
-  readonly savepointName?: string;
-  getExecutor(): { provideConnection(work: () => Promise<unknown>): Promise<unknown> };
-  rollback(): Command;
-}
-
-/** A transaction of MikroORM 6. */
-interface KnexTransaction {
-  readonly client: {
-    acquireConnection(): Promise<{ readonly readyForQuery?: boolean }>;
-  };
-  isCompleted(): boolean;
-  raw(sql: string): PromiseLike<unknown>;
-  rollback(): Promise<unknown>;
-}
-
-interface KnexConnection {
-  getKnex(): { readonly client: KnexClient & { cancelQuery(connection: object): Promise<unknown> } };
-}
+import { busyMsOf, killQueries } from './mysql-clients.ts';
+import { driverPoolOf } from './native-client.ts';
+import { logSideFailure, withCurrentPassword } from './side-logins.ts';
 
 /**
  * Rolls back the open transactions of a job handler when it is abandoned (still running after its timeout and the
@@ -82,10 +54,9 @@ export class AbandonableTransactions implements EventSubscriber {
   #rollBackAll(): void {
     for (const [transaction, em] of this.#open) {
       markEnded(transaction);
-      const rolledBack =
-        transaction.isCompleted === undefined
-          ? rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason)
-          : rollBackKnex(transaction as KnexTransaction, em);
+      const rolledBack = isKnexTransaction(transaction)
+        ? rollBackKnex(transaction, em)
+        : rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason);
       // A rollback fails if the transaction has just ended or its connection is broken. Neither case holds locks.
       rolledBack.catch(() => {});
     }
@@ -113,7 +84,7 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   const fail = () => {
     throw reason;
   };
-  const skip = (): Command => ({ execute: async () => {} });
+  const skip = (): KyselyCommand => ({ execute: async () => {} });
 
   Object.assign(transaction.getExecutor(), { executeQuery: fail, stream: fail, withPlugin: fail });
   Object.assign(transaction, { savepoint: fail, releaseSavepoint: fail, commit: fail });
@@ -128,9 +99,9 @@ function disconnect(transaction: KyselyTransaction, reason: unknown): void {
  */
 async function rollBackKnex(transaction: KnexTransaction, em: EntityManager): Promise<void> {
   const connection = await transaction.client.acquireConnection();
-  const isBusy = isThreadClient(connection) ? busyMsOf(connection) !== null : connection.readyForQuery === false;
+  const isBusy = isThreadClient(connection) ? busyMsOf(connection) !== null : isBusyPgClient(connection);
   const cancel = async () => {
-    const client = await withCurrentPassword((em.getConnection('write') as unknown as KnexConnection).getKnex().client);
+    const client = await withCurrentPassword(knexClientOf(em)!);
     // During the wait for the password, the connection may have returned to the pool.
     if (!transaction.isCompleted()) await client.cancelQuery(connection);
   };
@@ -155,26 +126,12 @@ const allowedMs = 1000;
 const slowMs = allowedMs - 100;
 const cancelTimeoutMs = 10_000;
 
-type Client = PgClient | ThreadClient;
-
-interface PgClient {
-  readonly processID: number;
-  readonly readyForQuery?: boolean;
-}
-
-interface Pool {
-  /** Checks out a client of a `pg` pool (MikroORM 7). Returns nothing if it is given a callback. */
-  connect?: (...args: unknown[]) => Promise<Client> | undefined;
-  /** MikroORM 6 */
-  acquire?: () => { readonly promise: Promise<Client> };
-  /** The client is the listener's last argument. */
-  on(event: 'release', listener: (...args: unknown[]) => void): void;
-}
+type PooledClient = PgClient | ThreadClient;
 
 const current = new AsyncLocalStorage<AbandonableStatements>();
-const watched = new WeakSet<Pool>();
+const watched = new WeakSet<object>();
 const wrappers = new WeakSet<object>();
-const borrowers = new WeakMap<Client, AbandonableStatements>();
+const borrowers = new WeakMap<PooledClient, AbandonableStatements>();
 
 /**
  * Cancels the slow statements of an abandoned handler. The executor starts another job in its place, so
@@ -184,7 +141,7 @@ const borrowers = new WeakMap<Client, AbandonableStatements>();
 export class AbandonableStatements {
   readonly #em: EntityManager;
   readonly #abandoned: AbortSignal;
-  readonly #clients = new Set<Client>();
+  readonly #clients = new Set<PooledClient>();
   #hasHandlerEnded = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -196,14 +153,12 @@ export class AbandonableStatements {
 
   /** Patches the ORM's pool to track which handler holds each connection. Does nothing if no pool is exposed. */
   static async watchPool(em: EntityManager): Promise<void> {
-    const connection = em.getConnection('write') as { getKnex?(): { client: { pool?: object } } };
-    const pool = (connection.getKnex?.().client.pool ?? (await nativeClientOf(em))) as Pool | undefined;
-    if (pool?.on === undefined || watched.has(pool)) {
+    const pool = await driverPoolOf(em);
+    if (pool === undefined || watched.has(pool)) {
       return;
     }
 
-    const [connect, acquire] = [pool.connect?.bind(pool), pool.acquire?.bind(pool)];
-    const track = (client: Promise<Client> | undefined) => {
+    const track = <C extends PooledClient>(client: Promise<C> | undefined) => {
       const borrower = current.getStore();
       if (borrower !== undefined && !borrower.#hasHandlerEnded) {
         // The code that requested the connection handles the error.
@@ -214,17 +169,18 @@ export class AbandonableStatements {
 
     watched.add(pool);
     if (isThreadPool(pool)) {
-      return AbandonableStatements.#watchThreadPool(pool);
-    }
-
-    pool.on('release', (...args) => AbandonableStatements.#giveBack(args.at(-1) as Client));
-    if (acquire !== undefined) {
+      AbandonableStatements.#watchThreadPool(pool);
+    } else if (isTarnPool<PooledClient>(pool)) {
+      const acquire = pool.acquire.bind(pool);
+      pool.on('release', client => AbandonableStatements.#giveBack(client));
       pool.acquire = () => {
         const pending = acquire();
         void track(pending.promise);
         return pending;
       };
-    } else if (connect !== undefined) {
+    } else if (isPgPool(pool)) {
+      const connect = pool.connect.bind(pool);
+      pool.on('release', (_, client) => AbandonableStatements.#giveBack(client));
       pool.connect = (...args) => track(connect(...args));
     }
   }
@@ -263,7 +219,7 @@ export class AbandonableStatements {
     };
   }
 
-  static #giveBack(client: Client): void {
+  static #giveBack(client: PooledClient): void {
     const borrower = borrowers.get(client);
     if (borrower !== undefined) {
       borrowers.delete(client);
@@ -284,7 +240,7 @@ export class AbandonableStatements {
     this.#hasHandlerEnded = true;
   }
 
-  #borrow(client: Client): void {
+  #borrow(client: PooledClient): void {
     borrowers.set(client, this);
     this.#clients.add(client);
     if (this.#abandoned.aborted) {
@@ -317,7 +273,7 @@ export class AbandonableStatements {
   }
 }
 
-function isBusyPgClient(client: Client): client is PgClient {
+function isBusyPgClient(client: object): client is PgClient {
   return (client as PgClient).readyForQuery === false;
 }
 

@@ -1,31 +1,15 @@
 import type { EntityManager, EventSubscriber } from '@mikro-orm/core';
-import { hasHiddenPool, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
-import { baseClassOf, isThreadPool, type ThreadPool } from './mysql-clients.ts';
+import type { Kysely, RawConnection } from '../drivers/kysely.ts';
+import { ormConnectionOf } from '../drivers/mikro-orm.ts';
+import { baseClassOf, isThreadPool, type Mysql2Client, type ThreadPool } from '../drivers/mysql2.ts';
+import type { PgClient, PgPool } from '../drivers/pg.ts';
+import { hasHiddenPool, nativeClientOf } from './native-client.ts';
 import { logSideFailure, passwordFunctionOf } from './side-logins.ts';
 
-interface Pool {
-  readonly Client?: { readonly prototype: Client };
-  readonly options?: { readonly password?: unknown };
-}
-
-interface Client {
-  password: unknown;
-  connect: (this: Client, ...args: unknown[]) => unknown;
-  on(event: 'error', listener: () => void): void;
-}
-
-interface MysqlClient extends Client {
-  readonly config: { password: unknown };
-  pause(): void;
-  resume(): void;
-}
+type CancelClient = PgClient | Mysql2Client;
 
 /** @param onError the callback of `connect()`, which only `mysql2` is given */
-type SetPassword = (client: Client, onError: (error: unknown) => void) => void;
-
-interface CancellableConnection extends RawConnection {
-  cancelQuery?: (...args: unknown[]) => Promise<void>;
-}
+type SetPassword = (client: CancelClient, onError: (error: unknown) => void) => void;
 
 const guarded = new WeakSet<RawConnection>();
 /** Keyed by driver. */
@@ -45,11 +29,11 @@ const waitBeforeRollback: EventSubscriber = {
  * connection tells, so the first call borrows one.
  */
 export async function canCancel(em: EntityManager): Promise<boolean> {
-  const orm = em.getConnection('write') as unknown as { ensureConnection(): Promise<void>; getClient?(): Kysely };
+  const orm = ormConnectionOf(em);
   if (orm.getClient !== undefined && !cancelSupport.has(em.getDriver())) {
     await orm.ensureConnection();
     const executor = (em.getTransactionContext<Kysely>() ?? orm.getClient()).getExecutor();
-    await executor.provideConnection(async ({ cancelQuery }: CancellableConnection) => {
+    await executor.provideConnection(async ({ cancelQuery }) => {
       cancelSupport.set(em.getDriver(), cancelQuery !== undefined);
     });
   }
@@ -63,7 +47,7 @@ export async function canCancel(em: EntityManager): Promise<boolean> {
  * also gets the current password, and its failure is logged.
  */
 export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {
-  const pool = (await nativeClientOf(transaction)) as Pool | undefined;
+  const pool = (await nativeClientOf(transaction)) as PgPool | ThreadPool | undefined;
   const clients = isThreadPool(pool) ? threadClientsOf(pool) : pool?.Client?.prototype;
   if (clients === undefined) {
     return;
@@ -74,7 +58,7 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
   }
 
   const executor = transaction.getTransactionContext<Kysely>()!.getExecutor();
-  await executor.provideConnection(async (connection: CancellableConnection) => {
+  await executor.provideConnection(async connection => {
     if (connection.cancelQuery !== undefined && !guarded.has(connection)) {
       guarded.add(connection);
       // An empty fork, because the connection would keep the transaction's entities in memory.
@@ -88,12 +72,17 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
   });
 }
 
-function guardCancel(em: EntityManager, pool: Pool, clients: Client, connection: CancellableConnection): void {
+function guardCancel(
+  em: EntityManager,
+  pool: PgPool | ThreadPool,
+  clients: CancelClient,
+  connection: RawConnection,
+): void {
   const cancelQuery = connection.cancelQuery!.bind(connection);
   const setPassword: SetPassword = (client, onError) => {
-    if (isThreadPool(pool)) return refreshPassword(em, client as MysqlClient, onError);
+    if (isThreadPool(pool)) return refreshPassword(em, client as Mysql2Client, onError);
     // Kysely 0.29.2 (MikroORM 7.1.0) drops the pool's password, which isn't enumerable.
-    client.password ||= pool.options?.password ?? null;
+    (client as PgClient).password ||= pool.options?.password ?? null;
   };
 
   connection.cancelQuery = (...args) =>
@@ -107,7 +96,7 @@ function guardCancel(em: EntityManager, pool: Pool, clients: Client, connection:
  * Holds the handshake until the password function has answered. Kysely (seen up to 0.29.10) reuses the password of the
  * busy connection. Asking before `cancelQuery()` would delay that call, which could then cancel a later statement.
  */
-function refreshPassword(em: EntityManager, client: MysqlClient, onError: (error: unknown) => void): void {
+function refreshPassword(em: EntityManager, client: Mysql2Client, onError: (error: unknown) => void): void {
   const password = passwordFunctionOf(em);
   if (password !== undefined) {
     client.pause();
@@ -118,18 +107,18 @@ function refreshPassword(em: EntityManager, client: MysqlClient, onError: (error
   }
 }
 
-function threadClientsOf(pool: ThreadPool): Client | undefined {
+function threadClientsOf(pool: ThreadPool): Mysql2Client | undefined {
   const [pooled] = pool._allConnections.toArray();
-  return pooled && (baseClassOf(pooled).prototype as Client);
+  return pooled && baseClassOf(pooled).prototype;
 }
 
 /**
  * Patches `connect` for the duration of `cancel()`. Kysely doesn't expose the client, but connects it before its first
  * `await`, so the patch can't affect an application client.
  */
-function withListener<T>(clients: Client, setPassword: SetPassword, cancel: () => T): T {
+function withListener<T>(clients: CancelClient, setPassword: SetPassword, cancel: () => T): T {
   const { connect } = clients;
-  clients.connect = function (...args) {
+  clients.connect = function (this: CancelClient, ...args: unknown[]) {
     // The error can be ignored here, because the cancel request in flight rejects with it too.
     this.on('error', () => {});
     setPassword(this, args[0] as (error: unknown) => void);

@@ -1,41 +1,17 @@
 import type { EntityManager } from '@mikro-orm/core';
+import { isTarnPool, markDisposed } from '../drivers/knex.ts';
+import type { Kysely, RawConnection } from '../drivers/kysely.ts';
+import { ormConnectionOf, type Connection7, type OrmConnection } from '../drivers/mikro-orm.ts';
+import { isThreadClient, isThreadPool, type ThreadClient } from '../drivers/mysql2.ts';
+import { isPgPool, type PgCallback, type PgClient, type PgPool } from '../drivers/pg.ts';
+import { isSqlite, type SqliteDatabase, type SqliteState } from '../drivers/sqlite.ts';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { consistingOf } from '../sql/statement-patterns.ts';
 import { registerDatabase } from '../transactions/open-transaction.ts';
-import { isThreadClient, isThreadPool, watchThreadClient, type ThreadClient } from './mysql-clients.ts';
-import { hasHiddenPool, kyselyStatusOf, nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+import { watchThreadClient } from './mysql-clients.ts';
+import { driverPoolOf, hasHiddenPool, kyselyStatusOf } from './native-client.ts';
 import { servePriorityFirst } from './pool-priority.ts';
-
-interface Client extends CheckedOutClient {
-  once(event: 'end', listener: () => void): void;
-  on(event: 'error', listener: (error: Error) => void): void;
-}
-
-interface Pool {
-  readonly ending?: boolean;
-  /** All connections of a `pg` pool, idle or in use. */
-  readonly _clients?: readonly Client[];
-  on(event: 'error', listener: (error: Error) => void): void;
-  on(event: 'acquire' | 'connect', listener: (client: Client) => void): void;
-  /** The acquire event of MikroORM 6's pool. */
-  on(event: 'acquireSuccess', listener: (eventId: number, client: CheckedOutClient) => void): void;
-}
-
-interface Connection {
-  /** MikroORM 6 */
-  getKnex?(): { readonly client: { readonly pool?: object } };
-  /** MikroORM 7 */
-  getClient?(): Kysely;
-}
-
-/** The part of better-sqlite3 that the library uses. */
-interface SqliteDatabase {
-  readonly open: boolean;
-  readonly inTransaction: boolean;
-  exec(sql: string): unknown;
-  prepare(sql: string): unknown;
-}
 
 const begin = consistingOf(/begin/);
 const rollback = consistingOf(/rollback/);
@@ -62,8 +38,8 @@ const watched = new WeakSet<object>();
  * connection
  */
 export async function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> {
-  const connection = em.getConnection('write') as unknown as Connection;
-  const client = connection.getKnex === undefined ? await nativeClientOf(em) : connection.getKnex().client.pool;
+  const connection = ormConnectionOf(em);
+  const client = await driverPoolOf(em);
 
   if (client === undefined) {
     await watchApplicationSqlite(em, connection, transaction as Kysely | undefined);
@@ -85,7 +61,7 @@ function watchNativeClient(em: EntityManager, client: object, leaks: boolean): v
     const watch = (pooled: ThreadClient) => watchThreadClient(pooled, leaks);
     client._allConnections.toArray().forEach(watch);
     client.on('connection', watch);
-  } else if (isPool(client)) {
+  } else if (isPgPool(client)) {
     const watch = destroyWhenLost(leaks);
     client._clients?.forEach(watch);
     client.on('acquire', watch);
@@ -93,14 +69,15 @@ function watchNativeClient(em: EntityManager, client: object, leaks: boolean): v
       client.on('connect', created => client.ending && queueMicrotask(() => destroyClient(created)));
     }
     client.on('acquire', closeWhenReadOnly);
+    if (hasHiddenPool(em)) {
+      listenForErrors(em, client);
+    }
+  } else if (isTarnPool<PgClient | ThreadClient>(client)) {
     client.on('acquireSuccess', (_, acquired) => {
       if (isThreadClient(acquired)) return watchThreadClient(acquired, leaks);
       closeWhenReadOnly(acquired);
       closeAfterQueryTimeout(acquired);
     });
-    if (hasHiddenPool(em)) {
-      listenForErrors(em, client);
-    }
   } else if (isSqlite(client)) {
     letRollbacksSucceed(client);
     registerDatabase(em, client);
@@ -109,7 +86,7 @@ function watchNativeClient(em: EntityManager, client: object, leaks: boolean): v
 
 async function watchApplicationSqlite(
   em: EntityManager,
-  connection: Connection,
+  connection: OrmConnection,
   transaction: Kysely | undefined,
 ): Promise<void> {
   // MikroORM 6 has no `getClient`, and gets here only if the ORM is closed. With another database, `getClient` may start
@@ -118,12 +95,12 @@ async function watchApplicationSqlite(
 
   if (client !== undefined && !watched.has(client)) {
     watched.add(client);
-    registerDatabase(em, await WatchedTransactions.of(connection as Required<Connection>, transaction));
+    registerDatabase(em, await WatchedTransactions.of(connection as Connection7, transaction));
   }
 }
 
-function destroyWhenLost(leaks: boolean): (client: Client) => void {
-  const known = new WeakSet<Client>();
+function destroyWhenLost(leaks: boolean): (client: PgClient) => void {
+  const known = new WeakSet<PgClient>();
 
   return client => {
     if (!known.has(client)) {
@@ -134,7 +111,7 @@ function destroyWhenLost(leaks: boolean): (client: Client) => void {
   };
 }
 
-function destroyClient(client: Client): void {
+function destroyClient(client: PgClient): void {
   const { release } = client;
   // A pending query will release the client again. It should fail with its own error, not a double-release error.
   client.release = () => {};
@@ -147,9 +124,9 @@ function destroyClient(client: Client): void {
 }
 
 /** MikroORM 7.0 and early 7.1 releases add no `error` listener, so a broken connection would crash the process. */
-function listenForErrors(em: EntityManager, pool: Pool): void {
+function listenForErrors(em: EntityManager, pool: PgPool): void {
   const log = (error: Error) => em.config.getLogger().warn('info', `A PostgreSQL connection broke: ${error.message}`);
-  const listen = (client: Client) => client.on('error', log);
+  const listen = (client: PgClient) => client.on('error', log);
 
   pool.on('error', log);
   pool.on('connect', listen);
@@ -168,15 +145,6 @@ function letRollbacksSucceed(database: SqliteDatabase): void {
   };
 }
 
-function isPool(client: object): client is Pool {
-  return typeof (client as Partial<Pool>).on === 'function';
-}
-
-export function isSqlite(client: object): client is SqliteDatabase {
-  const { inTransaction, exec, prepare } = client as Partial<SqliteDatabase>;
-  return typeof inTransaction === 'boolean' && typeof exec === 'function' && typeof prepare === 'function';
-}
-
 /**
  * Tracks whether SQLite is in a transaction when the driver doesn't expose that, as before MikroORM 7.2, or
  * with an application-supplied dialect.
@@ -184,13 +152,13 @@ export function isSqlite(client: object): client is SqliteDatabase {
  * It watches the statements sent and, after an error, which may have aborted the transaction, probes with
  * `begin`. It also turns a rollback outside a transaction into a no-op.
  */
-class WatchedTransactions {
+class WatchedTransactions implements SqliteState {
   inTransaction = false;
-  readonly #connection: Required<Connection>;
+  readonly #connection: Connection7;
   readonly #client: Kysely;
 
   /** @param transaction the open transaction, if any. It holds the only connection, which is reached through it. */
-  static async of(connection: Required<Connection>, transaction: Kysely | undefined): Promise<WatchedTransactions> {
+  static async of(connection: Connection7, transaction: Kysely | undefined): Promise<WatchedTransactions> {
     const watched = new WatchedTransactions(connection);
     await (transaction ?? watched.#client).getExecutor().provideConnection(async sqlite => {
       watched.inTransaction = transaction !== undefined && !(await canBegin(sqlite));
@@ -200,7 +168,7 @@ class WatchedTransactions {
     return watched;
   }
 
-  private constructor(connection: Required<Connection>) {
+  private constructor(connection: Connection7) {
     this.#connection = connection;
     this.#client = connection.getClient();
   }
@@ -244,35 +212,26 @@ async function canBegin(sqlite: RawConnection): Promise<boolean> {
   return true;
 }
 
-/** The part of a checked-out `pg` client that the library uses. */
-interface CheckedOutClient {
-  /** Emits every error that the server sends. Missing in `pg-native`. */
-  readonly connection?: { on(event: 'errorMessage', listener: (error: DriverError) => void): void };
-  release?: (this: void, destroy: boolean) => void;
-  /** If set, knex (MikroORM 6) discards the connection and logs this value as the reason. */
-  __knex__disposed?: unknown;
-}
-
 /** A `pg` error. MikroORM copies its properties to the exception that wraps it, so a flag set here reaches callers. */
 interface DriverError {
   mayBeOldServer?: boolean;
 }
 
-const checkoutCounts = new WeakMap<CheckedOutClient, number>();
+const checkoutCounts = new WeakMap<PgClient, number>();
 
 /**
  * Discards a connection on release if the server rejected a write on it as read-only, so that the pool reconnects.
  * After a failover, the old primary may keep its connections open as read-only, and a busy pool never closes them.
  * This holds for `pg` 8 with MikroORM 6 and 7.
  */
-function closeWhenReadOnly(client: CheckedOutClient): void {
+function closeWhenReadOnly(client: PgClient): void {
   const checkouts = checkoutCounts.get(client) ?? 0;
   checkoutCounts.set(client, checkouts + 1);
   if (checkouts > 0) {
     return;
   }
 
-  client.connection?.on('errorMessage', error => {
+  client.connection?.on('errorMessage', (error: DriverError) => {
     if (isReadOnly(error)) {
       discardOnRelease(client, 'the server is read-only');
       error.mayBeOldServer = checkoutCounts.get(client)! > 1;
@@ -281,23 +240,15 @@ function closeWhenReadOnly(client: CheckedOutClient): void {
 }
 
 /** Makes the pool close this connection instead of reusing it. */
-function discardOnRelease(client: CheckedOutClient, reason: string): void {
+function discardOnRelease(client: PgClient, reason: string): void {
   const { release } = client;
   client.release = () => release?.(true);
-  client.__knex__disposed = reason;
+  markDisposed(client, reason);
 }
 
 /** Whether a write failed as read-only on a reused connection. A new connection may reach the new primary. */
 export function mayBeOldServer(error: unknown): boolean {
   return (error as DriverError | null)?.mayBeOldServer === true;
-}
-
-type Callback = (error: Error | null, result?: unknown) => void;
-
-/** The part of a `pg` client that sends queries. */
-interface QueryingClient extends CheckedOutClient {
-  readonly connectionParameters?: { readonly query_timeout?: unknown };
-  query?: (...args: unknown[]) => unknown;
 }
 
 /**
@@ -308,14 +259,14 @@ interface QueryingClient extends CheckedOutClient {
  *
  * @param onRollbackTimeout releases the connection, for the versions of Kysely that don't after a failed rollback
  */
-function closeAfterQueryTimeout(client: QueryingClient, onRollbackTimeout?: () => void): void {
+function closeAfterQueryTimeout(client: PgClient, onRollbackTimeout?: () => void): void {
   if (!client.connectionParameters?.query_timeout || watched.has(client)) {
     return;
   }
   watched.add(client);
   const ownQuery = Object.hasOwn(client, 'query') ? client.query : undefined;
 
-  client.query = (...args) => {
+  client.query = ((...args: unknown[]) => {
     const onError = (error: Error | null) => {
       if (error?.message === 'Query read timeout') {
         discardOnRelease(client, 'a query has timed out');
@@ -323,24 +274,28 @@ function closeAfterQueryTimeout(client: QueryingClient, onRollbackTimeout?: () =
       }
     };
     // Looked up for each call, because instrumentation may patch the prototype later.
-    const query = ownQuery ?? (Object.getPrototypeOf(client) as QueryingClient).query!;
+    const query = ownQuery ?? (Object.getPrototypeOf(client) as PgClient).query;
 
     return watchErrors(args, onError, given => query.apply(client, given));
-  };
+  }) as PgClient['query'];
 }
 
 /** A query reports its error to a callback argument (knex), its own `callback` (a `Query`), or a promise (Kysely). */
-function watchErrors(args: unknown[], onError: Callback, send: (args: unknown[]) => unknown): unknown {
-  const watching = (callback: Callback): Callback => {
+function watchErrors(
+  args: unknown[],
+  onError: (error: Error | null) => void,
+  send: (args: unknown[]) => unknown,
+): unknown {
+  const watching = (callback: PgCallback): PgCallback => {
     return (error, result) => {
       onError(error);
       callback(error, result);
     };
   };
-  const [config, last] = [args[0] as { submit?: unknown; callback?: Callback } | null | undefined, args.at(-1)];
+  const [config, last] = [args[0] as { submit?: unknown; callback?: PgCallback } | null | undefined, args.at(-1)];
 
   if (typeof last === 'function') {
-    return send([...args.slice(0, -1), watching(last as Callback)]);
+    return send([...args.slice(0, -1), watching(last as PgCallback)]);
   }
   if (config?.submit !== undefined && config.callback !== undefined) {
     config.callback = watching(config.callback);

@@ -1,7 +1,10 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { KnexClient } from '../drivers/knex.ts';
+import { hasPlainOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
+import type { ThreadPool } from '../drivers/mysql2.ts';
+import { isSqlite } from '../drivers/sqlite.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { isSqlite } from './free-lost-connections.ts';
-import { hasMethods, isPlainOptions, kyselyStatusOf, nativeClientOf } from './native-client.ts';
+import { hasMethods, kyselyStatusOf, nativeClientOf } from './native-client.ts';
 import { hasWaitQueue } from './pool-priority.ts';
 
 const consequences = {
@@ -18,29 +21,13 @@ interface MissingPatch {
   readonly remedy: string;
 }
 
-interface Connection {
-  readonly options?: { readonly driverOptions?: unknown };
-  ensureConnection(): Promise<void>;
-  getNativeClient?: unknown;
-  /** MikroORM 7 */
-  getClient?(): object;
-  /** MikroORM 6 */
-  getKnex?(): { readonly client: KnexClient };
-}
-
-interface KnexClient {
-  readonly pool?: object;
-  readonly driverName?: string;
-  readonly driver?: { readonly Database?: { readonly prototype: object } };
-}
-
 /**
  * The patches that a guarantee depends on, and that find no target in this ORM. They recognize their targets by shape,
  * so an upgrade of a dependency could otherwise disable them unnoticed. The other patches wrap public methods, and
  * throw if one is missing. Sends no statement.
  */
 export async function missingPatches(em: EntityManager): Promise<MissingPatch[]> {
-  const connection = em.getConnection('write') as unknown as Connection;
+  const connection = em.getConnection('write') as unknown as OrmConnection;
   await connection.ensureConnection();
   const knex = connection.getKnex?.().client;
   const missing = knex === undefined ? await missingInKysely(em, connection) : missingInKnex(em, knex);
@@ -52,7 +39,7 @@ export async function missingPatches(em: EntityManager): Promise<MissingPatch[]>
   }));
 }
 
-async function missingInKysely(em: EntityManager, connection: Connection): Promise<Patch[]> {
+async function missingInKysely(em: EntityManager, connection: OrmConnection): Promise<Patch[]> {
   const kysely = connection.getClient?.();
   const missing: Patch[] = kysely && (await kyselyStatusOf(kysely)) !== 'unknown' ? [] : ['transactions'];
   const client = await nativeClientOf(em);
@@ -65,9 +52,9 @@ async function missingInKysely(em: EntityManager, connection: Connection): Promi
 }
 
 /** False where no pool is expected: with PGlite, or a Kysely instance or dialect that the application supplies. */
-function isPoolMissing(em: EntityManager, connection: Connection, pool: object | undefined): boolean {
+function isPoolMissing(em: EntityManager, connection: OrmConnection, pool: object | undefined): boolean {
   const packages = em.getDriver().getDependencies();
-  if (!isPlainOptions(connection.options?.driverOptions ?? em.config.get('driverOptions'))) {
+  if (!hasPlainOptions(em)) {
     return false;
   }
   if (packages.includes('pg')) {
@@ -76,7 +63,7 @@ function isPoolMissing(em: EntityManager, connection: Connection, pool: object |
 
   // Before 7.2, MikroORM hides this pool, which `warnIfOrmOutdated` reports.
   const isExpected = packages.includes('mysql2') && 'getNativeClient' in connection;
-  const connections = (pool as { readonly _allConnections?: unknown } | undefined)?._allConnections;
+  const connections = (pool as Partial<ThreadPool> | undefined)?._allConnections;
   return (
     isExpected &&
     !(hasMethods(pool, ['on', 'getConnection']) && hasMethods(connections, ['toArray']) && hasWaitQueue(pool!))

@@ -1,32 +1,13 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
+import { markDisposed } from '../drivers/knex.ts';
+import { knexClientOf } from '../drivers/mikro-orm.ts';
+import { baseClassOf, type ThreadCallback, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
 import { isReadOnly } from '../sql/database-errors.ts';
 import { consistingOf } from '../sql/statement-patterns.ts';
 import { nativeClientOf } from './native-client.ts';
-import { passwordFunctionOf, withCurrentPassword, type KnexClient } from './side-logins.ts';
-
-type Callback = (error: Error | null, ...results: unknown[]) => void;
-
-/** A connection of `mysql2` or `mariadb`. The server knows it by its thread id. */
-export interface ThreadClient {
-  readonly threadId: number;
-  query: (...args: unknown[]) => unknown;
-  on(event: 'error', listener: () => void): void;
-  destroy(): void;
-  /** Returns it to the pool of `mysql2`. knex (MikroORM 6) has its own pool. */
-  release?: () => void;
-  /** If set, knex discards the connection and logs this value as the reason. */
-  __knex__disposed?: unknown;
-}
-
-/** The pool of `mysql2` (MikroORM 7.2 and later). */
-export interface ThreadPool {
-  readonly config: { readonly connectionLimit: number; readonly connectionConfig: object };
-  readonly _allConnections: { toArray(): ThreadClient[] };
-  getConnection: (callback: (error: Error | null, client?: ThreadClient) => void) => void;
-  on(event: 'connection', listener: (client: ThreadClient) => void): void;
-}
+import { passwordFunctionOf, withCurrentPassword } from './side-logins.ts';
 
 interface ClientState {
   /** When each statement that hasn't ended was sent, oldest first. Null for a commit or rollback. */
@@ -37,14 +18,6 @@ interface ClientState {
 
 const transactionEnd = consistingOf(/(commit|rollback)/);
 const states = new WeakMap<ThreadClient, ClientState>();
-
-export function isThreadPool(pool: object | undefined): pool is ThreadPool {
-  return pool !== undefined && 'getConnection' in pool && '_allConnections' in pool;
-}
-
-export function isThreadClient(client: object): client is ThreadClient {
-  return 'threadId' in client;
-}
 
 /**
  * Observes a connection's statements, because the drivers have no events for them. The connection is discarded if the
@@ -71,27 +44,27 @@ export function watchThreadClient(client: ThreadClient, leaks: boolean): void {
     };
   }
   client.query = (...args) => {
-    const callback = args.at(-1) as Callback;
+    const callback = args.at(-1) as ThreadCallback;
     if (typeof callback !== 'function') {
       return query(...args);
     }
 
-    const text = typeof args[0] === 'string' ? args[0] : String((args[0] as { sql?: unknown }).sql);
+    const text = typeof args[0] === 'string' ? args[0] : String(args[0].sql);
     const end = transactionEnd.exec(text)?.[1]?.toLowerCase();
     state.pending.push(end === undefined ? uptime.now() : null);
 
-    return query(...args.slice(0, -1), ((error, ...results) => {
+    return query(args[0], ...args.slice(1, -1), ((error, ...results) => {
       state.pending.shift();
       if (error && (end === 'rollback' || isReadOnly(error))) {
         state.mustClose = true;
-        client.__knex__disposed = end === 'rollback' ? 'a rollback has failed' : 'the server is read-only';
+        markDisposed(client, end === 'rollback' ? 'a rollback has failed' : 'the server is read-only');
         if (end === 'rollback' && leaks) client.release?.();
       }
       if (error && isReadOnly(error)) {
         Object.assign(error, { mayBeOldServer: state.isReused });
       }
       callback(error, ...results);
-    }) satisfies Callback);
+    }) satisfies ThreadCallback);
   };
 }
 
@@ -99,14 +72,6 @@ export function watchThreadClient(client: ThreadClient, leaks: boolean): void {
 export function busyMsOf(client: ThreadClient): number | null {
   const sentAt = states.get(client)?.pending[0] ?? null;
   return sentAt === null ? null : msBetween(sentAt, uptime.now());
-}
-
-type ClientClass = new (options: { readonly config: object }) => ThreadClient & {
-  connect(callback: (error: Error | null) => void): void;
-};
-
-interface Connection6 {
-  getKnex?(): { readonly client: KnexClient & { acquireRawConnection(): Promise<ThreadClient> } };
 }
 
 /**
@@ -132,15 +97,10 @@ export async function killQueries(em: EntityManager, clients: () => ThreadClient
   }
 }
 
-/** The class of `mysql2` that a pooled connection extends. */
-export function baseClassOf(pooled: ThreadClient): ClientClass {
-  return Object.getPrototypeOf(pooled.constructor) as ClientClass;
-}
-
 async function connect(em: EntityManager, sample: ThreadClient): Promise<ThreadClient> {
-  const knex = (em.getConnection('write') as Connection6).getKnex?.();
+  const knex = knexClientOf<ThreadClient>(em);
   if (knex !== undefined) {
-    return (await withCurrentPassword(knex.client)).acquireRawConnection();
+    return (await withCurrentPassword(knex)).acquireRawConnection();
   }
 
   const { config } = (await nativeClientOf(em)) as ThreadPool;
@@ -152,7 +112,9 @@ async function connect(em: EntityManager, sample: ThreadClient): Promise<ThreadC
   // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
   control.on('error', () => {});
 
-  return new Promise((resolve, reject) => control.connect(error => (error ? reject(error) : resolve(control))));
+  return new Promise((resolve, reject) =>
+    control.connect((error: Error | null) => (error ? reject(error) : resolve(control))),
+  );
 }
 
 function send(control: ThreadClient, sql: string, timeoutMs: number): Promise<void> {

@@ -1,57 +1,35 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { derivingMethods, type Kysely, type KyselyClass, type RawConnection } from '../drivers/kysely.ts';
+import { hasPlainOptions, knexClientOf, ormConnectionOf, type Connection7 } from '../drivers/mikro-orm.ts';
+import type { PgPool } from '../drivers/pg.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import type { Row } from '../sql/statement.ts';
-
-/** A Kysely instance or a MikroORM 7 transaction. */
-export interface Kysely {
-  getExecutor(): { provideConnection<T>(work: (connection: RawConnection) => Promise<T>): Promise<T> };
-}
-
-/** Kysely's wrapper of one database connection. It stays the same object, so it can key per-connection state. */
-export interface RawConnection {
-  executeQuery(
-    query: { readonly sql: unknown; readonly parameters: readonly unknown[] },
-    options?: object,
-  ): Promise<{ readonly rows: Row[] }>;
-}
 
 /**
  * The native client under MikroORM 7: a `pg` pool or, from 7.2 on, a `mysql2` pool or a better-sqlite3 database.
  * Undefined if the driver exposes none (MikroORM 6, an application-supplied Kysely) or can't provide it at the moment.
  */
 export async function nativeClientOf(em: EntityManager): Promise<object | undefined> {
-  const connection = em.getConnection('write') as unknown as { getNativeClient?(): Promise<object> };
-  const client = hasHiddenPool(em) ? hiddenPoolOf(em) : connection.getNativeClient?.();
+  const client = hasHiddenPool(em) ? hiddenPoolOf(em) : ormConnectionOf(em).getNativeClient?.();
 
   return client?.catch(() => undefined);
 }
 
-/** The PostgreSQL connection of MikroORM 7.0 and 7.1. */
-interface Connection {
-  readonly options: { readonly driverOptions?: unknown };
-  ensureConnection(): Promise<void>;
-  getClient(): Kysely;
-  createKyselyDialect(poolOptions: object): { createDriver(): { init(): Promise<void>; destroy(): Promise<void> } };
-  /** Present only on the connection classes that create a pool. */
-  mapOptions?: unknown;
-  /** Present from MikroORM 7.2 on. */
-  getNativeClient?: unknown;
-}
-
-interface Pool {
-  connect: (this: Pool, ...args: unknown[]) => unknown;
+/** What holds the ORM's connections: the `TarnPool` of MikroORM 6, until it is closed, or else `nativeClientOf`. */
+export function driverPoolOf(em: EntityManager): Promise<object | undefined> {
+  const knex = knexClientOf(em);
+  return knex === undefined ? nativeClientOf(em) : Promise.resolve(knex.pool);
 }
 
 /** Keyed by Kysely client, because a reopened ORM has a new pool. */
-const pools = new WeakMap<Kysely, Promise<Pool | undefined>>();
+const pools = new WeakMap<Kysely, Promise<PgPool | undefined>>();
 /** Serializes pool lookups, because they all patch the same prototype. */
 let lastLookup: Promise<unknown> = Promise.resolve();
 
 /** Whether this is MikroORM 7.0 or 7.1 with a `pg` pool that the ORM created itself. */
 export function hasHiddenPool(em: EntityManager): boolean {
-  const connection = em.getConnection('write') as unknown as Partial<Connection>;
-  if (connection.getNativeClient || !connection.createKyselyDialect || !connection.mapOptions) {
+  const connection = ormConnectionOf(em);
+  if (connection.getClient === undefined || connection.getNativeClient || !connection.mapOptions) {
     return false;
   }
   // The pool is found through features of `pg`, the only driver with notifications.
@@ -59,12 +37,7 @@ export function hasHiddenPool(em: EntityManager): boolean {
     return false;
   }
 
-  return isPlainOptions(connection.options?.driverOptions ?? em.config.get('driverOptions'));
-}
-
-/** Whether `driverOptions` leaves the pool to the ORM: it is no Kysely instance, dialect or function. */
-export function isPlainOptions(given: unknown): boolean {
-  return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
+  return hasPlainOptions(em);
 }
 
 /**
@@ -72,12 +45,12 @@ export function isPlainOptions(given: unknown): boolean {
  * the pool is exhausted.
  */
 async function hiddenPoolOf(em: EntityManager): Promise<object | undefined> {
-  const connection = em.getConnection('write') as unknown as Connection;
+  const connection = ormConnectionOf(em) as Connection7;
   await connection.ensureConnection();
   const client = connection.getClient();
 
   if (!pools.has(client)) {
-    const lookup = lastLookup.then(async () => poolOf(client, await poolPrototypeOf(connection)));
+    const lookup = lastLookup.then(async () => interceptPool(client, await poolPrototypeOf(connection)));
     lastLookup = lookup.catch(() => undefined);
     pools.set(client, lookup);
   }
@@ -89,22 +62,22 @@ async function hiddenPoolOf(em: EntityManager): Promise<object | undefined> {
  * Finds the `Pool` prototype of the driver's `pg`, which may be a separate copy. Creates a second pool that never
  * connects: when it ends, it calls its `log` option with itself as `this`.
  */
-async function poolPrototypeOf(connection: Connection): Promise<Pool> {
-  const seen: Pool[] = [];
-  const log = function (this: Pool) {
+async function poolPrototypeOf(connection: Connection7): Promise<PgPool> {
+  const seen: PgPool[] = [];
+  const log = function (this: PgPool) {
     seen.push(this);
   };
   const driver = connection.createKyselyDialect({ log }).createDriver();
   await driver.init();
   await driver.destroy();
 
-  return Object.getPrototypeOf(seen[0]) as Pool;
+  return Object.getPrototypeOf(seen[0]) as PgPool;
 }
 
 /** Finds Kysely's pool: asks for a connection, and records the `this` of the `connect()` call, which it rejects. */
-async function poolOf(client: Kysely, prototype: Pool): Promise<Pool | undefined> {
-  const interception = new AsyncLocalStorage<Pool[]>();
-  const found: Pool[] = [];
+async function interceptPool(client: Kysely, prototype: PgPool): Promise<PgPool | undefined> {
+  const interception = new AsyncLocalStorage<PgPool[]>();
+  const found: PgPool[] = [];
   const { connect } = prototype;
 
   prototype.connect = function (...args) {
@@ -127,17 +100,6 @@ async function poolOf(client: Kysely, prototype: Pool): Promise<Pool | undefined
  */
 type KyselyStatus = 'fixed' | 'unfixed' | 'unknown';
 
-type Command<T> = { execute(): Promise<T> };
-type KyselyClass = new (config: { readonly dialect: object }) => { startTransaction(): Command<Transaction> };
-
-interface Transaction {
-  getExecutor(): Pick<RawConnection, 'executeQuery'>;
-  savepoint(name: string): Command<Transaction>;
-  rollback(): Command<void>;
-}
-
-/** The executor's methods that send statements without its `executeQuery`, or return another executor. */
-export const derivingMethods = ['stream', 'withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins'] as const;
 const executorMethods = ['executeQuery', 'provideConnection', 'withConnectionProvider', ...derivingMethods];
 const transactionMethods = ['commit', 'releaseSavepoint', 'rollbackToSavepoint'];
 
@@ -161,7 +123,7 @@ export function kyselyStatusOf(kysely: object): Promise<KyselyStatus> {
 
 async function probe(kysely: object): Promise<KyselyStatus> {
   const calls: string[] = [];
-  const transaction = await new (baseClassOf(kysely))({ dialect: recordingDialect(calls) })
+  const transaction = await new (kyselyClassOf(kysely))({ dialect: recordingDialect(calls) })
     .startTransaction()
     .execute();
   const savepoint = await transaction.savepoint('probe').execute();
@@ -169,7 +131,7 @@ async function probe(kysely: object): Promise<KyselyStatus> {
     return 'unknown';
   }
 
-  const send = async (on: Transaction) => on.getExecutor().executeQuery({ sql: '', parameters: [] });
+  const send = async (on: Kysely) => on.getExecutor().executeQuery({ sql: '', parameters: [] });
   await Promise.allSettled([transaction.rollback().execute(), send(transaction), send(savepoint)]);
   // Kysely releases the connection in the background, within a few microtasks. A timer could be faked by tests.
   for (let tick = 0; tick < 20; tick++) await Promise.resolve();
@@ -178,9 +140,9 @@ async function probe(kysely: object): Promise<KyselyStatus> {
 }
 
 /** The class `Kysely` itself. Transactions and the application's subclasses have other constructors. */
-function baseClassOf(kysely: object): KyselyClass {
+function kyselyClassOf(kysely: object): KyselyClass {
   const parent = Object.getPrototypeOf(kysely) as object;
-  return 'startTransaction' in parent ? baseClassOf(parent) : (kysely.constructor as KyselyClass);
+  return 'startTransaction' in parent ? kyselyClassOf(parent) : (kysely.constructor as KyselyClass);
 }
 
 function recordingDialect(calls: string[]): object {
@@ -200,3 +162,5 @@ function recordingDialect(calls: string[]): object {
 export function hasMethods(target: unknown, names: readonly string[]): boolean {
   return names.every(name => typeof (target as Record<string, unknown> | undefined)?.[name] === 'function');
 }
+
+export { derivingMethods, type Kysely, type RawConnection };

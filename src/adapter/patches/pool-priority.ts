@@ -18,7 +18,7 @@ interface WaitQueue {
   splice(index: number, count: number, ...inserted: object[]): unknown;
 }
 
-type Pool = Record<(typeof poolShapes)[number][0], (...args: unknown[]) => unknown> &
+type QueueingPool = Record<(typeof poolShapes)[number][0], (...args: unknown[]) => unknown> &
   Record<(typeof poolShapes)[number][1], WaitQueue>;
 
 const moved = new WeakSet<object>();
@@ -30,7 +30,7 @@ const moved = new WeakSet<object>();
  * A pool that releases no connection still renews nothing, so other processes take over from a deadlocked one.
  */
 export function servePriorityFirst(client: object): void {
-  const pool = client as Pool;
+  const pool = client as QueueingPool;
   const [method, queueName] = shapeOf(pool) ?? [];
   if (method === undefined || queueName === undefined) {
     return;
@@ -55,7 +55,7 @@ export function hasWaitQueue(pool: object): boolean {
   return shapeOf(pool) !== undefined;
 }
 
-function shapeOf(pool: Partial<Pool>): (typeof poolShapes)[number] | undefined {
+function shapeOf(pool: Partial<QueueingPool>): (typeof poolShapes)[number] | undefined {
   return poolShapes.find(([method, queueName]) => {
     const queue = pool[queueName] ?? {};
     return method in pool && 'splice' in queue && ('at' in queue || 'peekAt' in queue);

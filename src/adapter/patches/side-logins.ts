@@ -2,31 +2,22 @@ import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
-
-interface Connection {
-  readonly options: { readonly driverOptions?: unknown };
-  getConnectionOptions(): { readonly password?: unknown };
-}
+import type { KnexClient } from '../drivers/knex.ts';
+import { driverOptionsOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 
 /**
  * The `password` option, if it is a function. MikroORM 7's MySQL driver (seen up to 7.2.16) calls it only for the pool,
  * whose settings then hold a password that may have expired. The result is undefined if the function fails.
  */
 export function passwordFunctionOf(em: EntityManager): (() => Promise<unknown>) | undefined {
-  const connection = em.getConnection('write') as unknown as Connection;
-  const overrides = (connection.options.driverOptions ?? em.config.get('driverOptions')) as { password?: unknown };
-  const password = overrides.password ?? connection.getConnectionOptions().password;
+  const overrides = driverOptionsOf(em) as { password?: unknown };
+  const password = overrides.password ?? ormConnectionOf(em).getConnectionOptions().password;
 
   return typeof password === 'function' ? () => ask(password as () => unknown) : undefined;
 }
 
-export interface KnexClient {
-  /** `connection` is a function if the password is one. */
-  readonly config: { readonly connection: object | (() => Promise<object>) };
-}
-
 /** A view of knex's client that logs in with the current password. knex 3 refreshes its settings only for the pool. */
-export async function withCurrentPassword<Client extends KnexClient>(client: Client): Promise<Client> {
+export async function withCurrentPassword<Client>(client: KnexClient<Client>): Promise<KnexClient<Client>> {
   const { connection } = client.config;
   const current = typeof connection === 'function' ? await ask(connection as () => unknown) : undefined;
   if (current === undefined) {
@@ -35,7 +26,7 @@ export async function withCurrentPassword<Client extends KnexClient>(client: Cli
 
   // `mysql2` warns of options that it doesn't know.
   const { expirationChecker: _, ...connectionSettings } = current as { expirationChecker?: unknown };
-  return Object.assign(Object.create(client) as Client, { connectionSettings });
+  return Object.assign(Object.create(client) as KnexClient<Client>, { connectionSettings });
 }
 
 /**

@@ -457,7 +457,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
 
   /** The `pg` client on which `work` sends its first statement. */
   async function clientOf(em: EntityManager, work: () => Promise<unknown>): Promise<{ readyForQuery: boolean }> {
-    const query = jest.spyOn((await clientPoolOf(em))!.Client.prototype as pg.Client, 'query');
+    const query = jest.spyOn((await clientPoolOf(em))!.Client.prototype, 'query');
     await work();
     const [client] = query.mock.contexts;
     query.mockRestore();

@@ -1,0 +1,99 @@
+// The parts of the SQL connections of MikroORM 6.6 to 7.2 that the library uses. The types of `@mikro-orm/core` hide the
+// protected members, lack those of the SQL packages, and describe only the installed major.
+import type { EntityManager } from '@mikro-orm/core';
+import type { KnexClient } from './knex.ts';
+import type { KyselyDialect, KyselyInstance } from './kysely.ts';
+
+/** A check of `getKnex` or `getClient` narrows it to one major. */
+export type OrmConnection = Connection6 | Connection7;
+
+interface Connection6 extends CommonConnection {
+  getKnex(): { readonly client: KnexClient };
+  readonly getClient?: undefined;
+  readonly getNativeClient?: undefined;
+  readonly stream?: undefined;
+}
+
+export interface Connection7 extends CommonConnection {
+  readonly getKnex?: undefined;
+  getClient(): KyselyInstance;
+  /** From 7.2 on. The driver's pool or database. Rejects for an application-supplied Kysely. */
+  getNativeClient?(): Promise<object>;
+  /** The MySQL driver returns a promise instead. */
+  createKyselyDialect(poolOptions: object): KyselyDialect;
+  /** Present only on the connection classes that create a pool. */
+  readonly mapOptions?: unknown;
+  stream(...args: unknown[]): AsyncGenerator<unknown, void>;
+}
+
+/** A transaction is a `KnexTransaction` or a `KyselyTransaction`. */
+interface CommonConnection {
+  readonly constructor: new (config: unknown, options: ConnectionOptions, type: 'read') => OrmConnection;
+  /** Protected. False before the first connection, and after `orm.close()`. */
+  readonly connected?: boolean;
+  /** Protected. Emptied by `orm.close()`, which tells a closed ORM from one that hasn't connected yet. */
+  readonly options: ConnectionOptions;
+  /** Protected. Runs `work` and logs it like one of the ORM's own queries. */
+  executeQuery<T>(query: string, work: () => Promise<T>, context: object): Promise<T>;
+  getConnectionOptions(): { readonly password?: unknown };
+  ensureConnection(): Promise<void>;
+  close(): Promise<void>;
+  /** Inlines the values, so it can't prepare statements. */
+  execute(query: unknown, params?: unknown, method?: unknown, transaction?: unknown): Promise<unknown>;
+  transactional<T>(work: (transaction: object) => Promise<T>, options: object): Promise<T>;
+  /** Begins a savepoint if `ctx` is a transaction. */
+  begin(options?: { readonly ctx?: object; readonly isolationLevel?: string }): Promise<object>;
+  commit(transaction: object, ...rest: unknown[]): Promise<void>;
+  rollback(transaction: object, ...rest: unknown[]): Promise<void>;
+}
+
+/** A connection's own options, which take precedence over the ORM's options of the same names. */
+export interface ConnectionOptions {
+  readonly clientUrl?: string;
+  readonly schema?: string;
+  readonly driverOptions?: unknown;
+  /** Only MikroORM 7 has these hooks. */
+  readonly onCreateConnection?: unknown;
+  readonly onReserveConnection?: unknown;
+}
+
+/** The connection to the primary. */
+export function ormConnectionOf(em: EntityManager): OrmConnection {
+  return em.getConnection('write') as unknown as OrmConnection;
+}
+
+/** Null unless the connection has `getNativeClient` (MikroORM 7.2 and later). */
+export function kyselyConnectionOf(em: EntityManager): Connection7 | null {
+  const connection = ormConnectionOf(em);
+  return connection.getNativeClient === undefined ? null : connection;
+}
+
+/** Reads a protected field, because `getConnection('read')` returns a random replica. */
+export function replicasOf(em: EntityManager): readonly OrmConnection[] {
+  return (em.getDriver() as unknown as { readonly replicas?: OrmConnection[] }).replicas ?? [];
+}
+
+/** The Kysely or knex instance. A reopened ORM has a new one, so it can key the state of a pool. */
+export function ormClientOf(connection: OrmConnection): object {
+  return connection.getKnex === undefined ? connection.getClient() : connection.getKnex();
+}
+
+/** Undefined with MikroORM 7. */
+export function knexClientOf<Client = object>(em: EntityManager): KnexClient<Client> | undefined {
+  return ormConnectionOf(em).getKnex?.().client as KnexClient<Client> | undefined;
+}
+
+export function driverOptionsOf(em: EntityManager): unknown {
+  return ormConnectionOf(em).options.driverOptions ?? em.config.get('driverOptions');
+}
+
+/** Whether `driverOptions` leaves the pool to the ORM: it is no Kysely instance, dialect or function. */
+export function hasPlainOptions(em: EntityManager): boolean {
+  const given = driverOptionsOf(em);
+  return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
+}
+
+/** Whether connections take on the session variables and role of the caller that acquires them (MikroORM 7.2). */
+export function hasSessionContext(em: EntityManager): boolean {
+  return (em.config.getAll() as { readonly sessionContext?: unknown }).sessionContext === 'connection';
+}

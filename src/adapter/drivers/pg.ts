@@ -1,0 +1,119 @@
+// The parts of `pg` 8.16 to 8.23 that the library uses. A member is private if `@types/pg` doesn't declare it.
+
+/** The pool of MikroORM 7. MikroORM 6 keeps its clients in a `TarnPool`. */
+export interface PgPool {
+  /** Private. The class of its clients. */
+  readonly Client: PgClientClass;
+  readonly options: PgSettings & { readonly max: number };
+  /** Whether `end()` has been called. */
+  readonly ending: boolean;
+  /** Private. All clients, idle or in use. */
+  readonly _clients?: readonly PgClient[];
+  /** Returns nothing if it is given a callback. */
+  connect: (...args: unknown[]) => Promise<PgClient> | undefined;
+  query(sql: string): Promise<PgResult>;
+  on(event: 'error', listener: (error: Error) => void): void;
+  on(event: 'acquire' | 'connect', listener: (client: PgClient) => void): void;
+  on(event: 'release', listener: (error: unknown, client: PgClient) => void): void;
+}
+
+export function isPgPool(pool: Partial<PgPool>): pool is PgPool {
+  return typeof pool.on === 'function' && typeof pool.connect === 'function';
+}
+
+export interface PgSettings {
+  /** May be non-enumerable, so a spread doesn't copy it. */
+  readonly password?: unknown;
+  readonly ssl?: unknown;
+}
+
+export interface PgClientClass {
+  new (settings: object): PgClient;
+  readonly prototype: PgClient;
+  /** Private. */
+  readonly Query?: PgQueryClass;
+}
+
+/** A client of `pg-native` has no `connection`, `processID` or `readyForQuery`. */
+export interface PgClient {
+  readonly constructor: PgClientClass;
+  readonly host: string;
+  readonly database: string;
+  /** A string, a function that returns one, or null for no password. */
+  password: unknown;
+  /** Whether it sends a query before the reply to the previous one. Version 8.20 has no such mode. */
+  readonly pipeline?: boolean;
+  readonly connection: PgProtocol;
+  connect: (...args: unknown[]) => Promise<void>;
+  query: { (sql: string): Promise<PgResult>; (...args: unknown[]): unknown };
+  end(): Promise<void>;
+  on(event: 'notification', listener: (message: { readonly channel: string; readonly payload?: string }) => void): void;
+  on(event: 'error', listener: (error: Error) => void): void;
+  on(event: 'end', listener: () => void): void;
+  once(event: 'end', listener: () => void): void;
+  /** Assigned by a `PgPool` at each checkout. */
+  release?: (destroy?: boolean) => void;
+
+  // The remaining members are private.
+  /** The backend PID that the server, or a pooler, has reported. */
+  readonly processID?: number | null;
+  readonly readyForQuery?: boolean;
+  readonly connectionParameters?: { readonly query_timeout?: unknown };
+  readonly _queryQueue?: PgQuery[];
+  readonly _activeQuery?: PgQuery | null;
+  /** The names in 8.16. Newer versions warn if they are read, so use `queueOf` and `activeQueryOf`. */
+  readonly queryQueue?: PgQuery[];
+  readonly activeQuery?: PgQuery | null;
+}
+
+export function queueOf(client: PgClient): PgQuery[] | undefined {
+  return client._queryQueue ?? client.queryQueue;
+}
+
+export function activeQueryOf(client: PgClient): PgQuery | null | undefined {
+  return client._queryQueue === undefined ? client.activeQuery : client._activeQuery;
+}
+
+/** `pg`'s `Connection`, which writes the messages of the wire protocol and emits those of the server. */
+export interface PgProtocol {
+  /** The socket, or the application's substitute. Only `destroy()` disconnects from an unresponsive server. */
+  readonly stream: { destroy(): void; cork?(): void; uncork?(): void };
+  /** Private. The text of each prepared statement, by name. */
+  readonly parsedStatements?: Readonly<Record<string, string>>;
+  bind(config: { readonly statement: string; readonly values: PgFields }): void;
+  execute(): void;
+  sync(): void;
+  on(event: 'errorMessage', listener: (error: object) => void): void;
+  once(event: 'errorMessage', listener: () => void): void;
+  off(event: 'errorMessage', listener: () => void): void;
+  prependOnceListener(event: 'readyForQuery', listener: () => void): void;
+}
+
+export interface PgQueryClass {
+  new (text: string, values: readonly PgValue[], callback: PgCallback): PgQuery;
+  /** A text with several statements has an array of results. */
+  new <Result = PgResult>(query: { readonly text: string; readonly callback: PgCallback<Result> }): PgQuery;
+}
+
+/** The members with which a query takes part in the protocol, as those of pg-cursor do. All but `submit` are private. */
+export interface PgQuery {
+  readonly text: string;
+  readonly values?: readonly PgValue[];
+  binary?: boolean;
+  submit(protocol: PgProtocol): unknown;
+  prepare(protocol: PgProtocol): void;
+  handleDataRow(message: { readonly fields: PgFields }): void;
+}
+
+/** There is no result after an error. */
+export type PgCallback<Result = PgResult> = (error: Error | null, result: Result) => void;
+
+export interface PgResult {
+  readonly rows: Array<Record<string, unknown>>;
+  /** Private. Applies the parsers of the result's columns. */
+  parseRow?(fields: PgFields): Record<string, unknown>;
+}
+
+/** The values of a row or of a statement's parameters, in the protocol's text format. */
+export type PgFields = ReadonlyArray<string | null>;
+type PgValue = string | number | boolean | null;
