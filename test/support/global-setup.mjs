@@ -3,7 +3,9 @@ import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
 
-export default async function globalSetup() {
+export default async function globalSetup({ collectCoverage } = {}) {
+  if (collectCoverage) process.env.NODE_DISABLE_COMPILE_CACHE = '1'; // cached bytecode has no counters
+
   const builder = ['--disable-warning=ExperimentalWarning', `${import.meta.dirname}/build-bundle.mjs`];
   process.env.TEST_BUNDLE = execFileSync(process.execPath, builder, { encoding: 'utf8' }).trim();
 

@@ -5,6 +5,7 @@ import { ModuleMocker } from 'jest-mock';
 import { createRequire, registerHooks } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import './cache-modules.mjs';
+import './continuous-coverage.mjs';
 
 if (process.env.TEST_COMPAT) await import('./mikro-orm-hooks.mjs');
 
@@ -26,8 +27,7 @@ registerHooks({
 });
 
 export default async function runFile(globalConfig, config, environment, runtime, testPath, sendMessage) {
-  // Jest measures coverage only in its sandbox.
-  if (environment.isIsolated || globalConfig.collectCoverage) {
+  if (environment.isIsolated) {
     return runInCircus(globalConfig, config, environment, runtime, testPath, sendMessage);
   }
 
