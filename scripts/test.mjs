@@ -1,37 +1,20 @@
-// Runs a test suite: by default the quick one. Other arguments go to the suite's runner.
+// Runs a test suite: by default that of `TEST_SUITE`, or else the quick one. Other arguments go to the suite's runner.
 //   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|browser|matrix|programs|servers] <its arguments>…]
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { suites as jestSuites } from '../test/suites.mjs';
 import { writeAssets } from './dashboard-assets.mjs';
 import { exitWithChoices, runProgram } from './dispatch.mjs';
 import { installMikroOrm } from './install-mikro-orm.mjs';
 import { root } from './run.mjs';
 
 const jest = 'node_modules/jest/bin/jest.js';
+const inJest = args => runProgram(jest, args);
+const inJestWithEachMajor = args => runWithEachMajor(() => [jest, ...args]);
 const suites = {
-  quick: args => runProgram(jest, args),
-  rest: args => runProgram(jest, ['-c', 'jest.rest.config.mjs', ...args]),
-  v6: async args => {
-    installMikroOrm('6');
-    await runProgram(jest, ['-c', 'jest.v6.config.mjs', ...args]);
-  },
-  'v6-all': args => {
-    process.env.TEST_V6_ALL = '1';
-    return suites.v6(args);
-  },
-  oldest: args => {
-    ['6.6.0', '7.0.0'].forEach(installMikroOrm);
-    return runWithEachMajor(() => [jest, '-c', 'jest.oldest.config.mjs', ...args]);
-  },
-  mysql: args => {
-    installMikroOrm('6');
-    return runWithEachMajor(() => [jest, '-c', 'jest.mysql.config.mjs', ...args]);
-  },
-  // Jest fails a file that defines no test, so all databases are listed, and the titles select.
-  'mysql-all': args => {
-    process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
-    return runProgram(jest, ['test/', '--testNamePattern', 'mysql|mariadb', ...args]);
-  },
+  ...Object.fromEntries(Object.keys(jestSuites).map(name => [name, inJest])),
+  oldest: inJestWithEachMajor,
+  mysql: inJestWithEachMajor,
   browser: args => {
     const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
       `--test-reporter=${name}`,
@@ -59,9 +42,10 @@ const suites = {
 };
 
 const args = process.argv.slice(2);
-const suite = args.includes('--suite') ? args.splice(args.indexOf('--suite'), 2)[1] : 'quick';
+const suite = args.includes('--suite') ? args.splice(args.indexOf('--suite'), 2)[1] : process.env.TEST_SUITE || 'quick';
 if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suites), suite);
 
+process.env.TEST_SUITE = Object.hasOwn(jestSuites, suite) ? suite : ''; // `servers` calls `npm test` again
 writeAssets();
 await suites[suite](args);
 

@@ -160,6 +160,7 @@ const aboveTheDriver = [
   'test/adapter/staging/same-request.',
   'test/adapter/staging/similar-jobs.',
   'test/adapter/staging/staged-events.',
+  'test/adapter/transaction-boundary.',
   'test/dedupe/rules.',
   'test/limits/concurrency.',
   'test/steps/isolated/refusals.',
@@ -178,7 +179,7 @@ const aboveTheDriver = [
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
   'test/steps/isolated/',
-  'test/adapter/{handler-context,patches}.test.ts',
+  'test/adapter/{handler-context,patches,transaction-boundary}.test.ts',
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
@@ -246,6 +247,7 @@ const onMysql = {
 /** These run in Jest's sandbox, with modules of their own. The others share MikroORM and `src`; see `test/support/runner.mjs`. */
 export const isolated = [
   // These fake timers.
+  'test/adapter/transaction-boundary.',
   'test/core/waiting.',
   'test/dashboard/handle-request.',
   'test/executor/idle.',
@@ -272,73 +274,83 @@ export const isolated = [
   'test/plans/',
 ];
 
-const everything = {
+export const everything = {
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
-  testEnvironmentOptions: {},
 };
 
-const suites = {
+/** `npm test` runs `oldest` and `mysql` once for each major. */
+const major = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
+/** For suites whose files wait more than they compute. */
+const maxWorkers = 3;
+
+/**
+ * The values of `TEST_SUITE`. `files` has the Jest options that select files and their databases, `drivers` is the default of `DRIVERS`,
+ * and `mikroOrm` names an installation in `test/compat`. The other fields are Jest options.
+ */
+export const suites = {
   quick: {
-    ...everything,
-    testPathIgnorePatterns: [
-      ...everything.testPathIgnorePatterns,
-      ...[...rest, 'test/mysql/', 'test/servers/'].map(place => `<rootDir>/${place}`),
-    ],
-    testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
+    files: {
+      testPathIgnorePatterns: ignoring([...rest, 'test/mysql/', 'test/servers/']),
+      testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
+    },
   },
   rest: {
-    ...everything,
-    testMatch: [...rest, ...onOneDatabase].map(matcherOf),
-    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, ...withoutDatabase.map(file => `<rootDir>/${file}`)],
-    testEnvironmentOptions: {
-      databases: 'postgresql',
-      of: onOneDatabase,
-      repeated: onOneDatabase,
-      except: rest,
-      also: onPostgresql,
+    maxWorkers,
+    files: {
+      testMatch: [...rest, ...onOneDatabase].map(matcherOf),
+      testPathIgnorePatterns: ignoring(withoutDatabase),
+      testEnvironmentOptions: {
+        databases: 'postgresql',
+        of: onOneDatabase,
+        repeated: onOneDatabase,
+        except: rest,
+        also: onPostgresql,
+      },
+    },
+  },
+  v6: {
+    mikroOrm: '6',
+    maxWorkers,
+    files: {
+      testMatch: ofMajor.map(matcherOf),
+      testEnvironmentOptions: { databases: 'sqlite', of: aboveTheDriver, repeated: onOneDatabase },
+    },
+  },
+  'v6-all': {
+    mikroOrm: '6',
+    maxWorkers,
+    files: {
+      testMatch: ofMikroOrm.map(matcherOf),
+      // It tests a cancel connection that only MikroORM 7 opens.
+      testPathIgnorePatterns: ignoring(['test/outages/lost-cancel.test.ts']),
     },
   },
   oldest: {
-    ...everything,
-    testMatch: oldest.map(matcherOf),
-    testEnvironmentOptions: {
-      databases: 'sqlite',
-      of: ['test/adapter/handler-context', 'test/steps/shared/entities', 'test/steps/replay'],
-      repeated: onOneDatabase,
+    mikroOrm: major === 6 ? '6.6.0' : '7.0.0',
+    files: {
+      testMatch: oldest.map(matcherOf),
+      testEnvironmentOptions: {
+        databases: 'sqlite',
+        of: ['test/adapter/handler-context', 'test/steps/shared/entities', 'test/steps/replay'],
+        repeated: onOneDatabase,
+      },
     },
   },
-  mysql7: onServers(onMysql[7]),
-  mysql6: onServers(onMysql[6]),
-  ofMajor: {
-    ...everything,
-    testMatch: ofMajor.map(matcherOf),
-    testEnvironmentOptions: { databases: 'sqlite', of: aboveTheDriver, repeated: onOneDatabase },
+  mysql: {
+    ...(major === 6 && { mikroOrm: '6', maxWorkers }),
+    drivers: 'mysql,mariadb',
+    files: {
+      testMatch: Object.values(onMysql[major]).flat().map(matcherOf),
+      testEnvironmentOptions: { servers: onMysql[major], repeated: onOneDatabase },
+    },
   },
-  ofMikroOrm: {
-    ...everything,
-    testMatch: ofMikroOrm.map(matcherOf),
-    // It tests a cancel connection that only MikroORM 7 opens.
-    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, '<rootDir>/test/outages/lost-cancel.test.ts'],
-  },
+  // Jest fails a file that defines no test, so all databases are listed, and the titles select.
+  'mysql-all': { drivers: 'sqlite,postgresql,mysql,mariadb', testNamePattern: 'mysql|mariadb' },
 };
 
-/**
- * Files that are named on the command line run whole, whichever suite it is: `npm test -- test/processes`.
- *
- * @param {keyof typeof suites} name
- */
-export function suite(name) {
-  const areNamed = process.argv.slice(2).some(argument => argument.startsWith('test/'));
-  return areNamed ? everything : suites[name];
-}
-
-function onServers(servers) {
-  return {
-    ...everything,
-    testMatch: Object.values(servers).flat().map(matcherOf),
-    testEnvironmentOptions: { servers, repeated: onOneDatabase },
-  };
+function ignoring(places) {
+  return [...everything.testPathIgnorePatterns, ...places.map(place => `<rootDir>/${place}`)];
 }
 
 function matcherOf(place) {

@@ -1,6 +1,7 @@
 import { TestEnvironment } from 'jest-environment-node';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import vm from 'node:vm';
+import { root } from '../../scripts/run.mjs';
 import { isolated } from '../suites.mjs';
 
 // A worker with an empty event loop would first free the memory of all its modules. That takes longer than the half second after
@@ -30,6 +31,10 @@ for (const method of ['run', 'enterWith']) {
  * Another suite runs the files in `repeated`, but not in `except`, on the memory store too; see `describeInMemory`.
  */
 export default class extends TestEnvironment {
+  #callersFolder = process.cwd();
+  #needsMysql;
+  #ownServers = [];
+
   constructor({ projectConfig, globalConfig }, context) {
     // Jest wraps the global object in a proxy, so each use of `Object`, `Date` or `Promise` would be a call into C++ that V8
     // can't optimize. The file still gets a context of its own, with an ordinary global object.
@@ -51,6 +56,7 @@ export default class extends TestEnvironment {
     } = projectConfig.testEnvironmentOptions;
     const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
     this.isIsolated = isIn(isolated);
+    this.#needsMysql = isIn(['test/mysql/']);
     if ((isIn(of) && !isIn(except)) || isIn(also)) {
       this.global.process.env.DRIVERS ??= databases;
     }
@@ -65,7 +71,23 @@ export default class extends TestEnvironment {
     }
   }
 
+  async setup() {
+    await super.setup();
+    process.chdir(root); // Jest may be called in a subfolder
+
+    // Outside the `mysql` suites, the global setup has not started these servers.
+    const { env } = this.global.process;
+    if (this.#needsMysql && !/mysql|mariadb/.test(env.DRIVERS ?? '')) {
+      const { startMysqlServers } = await import('./global-setup.mjs');
+      env.DRIVERS = 'mysql,mariadb';
+      this.#ownServers = await startMysqlServers(env);
+    }
+  }
+
   async teardown() {
+    for (const server of this.#ownServers) await server.stop();
+    process.chdir(this.#callersFolder);
+
     for (const storage of enabledStorages) storage.disable();
     enabledStorages.clear();
 

@@ -1,22 +1,19 @@
 import { execFileSync } from 'node:child_process';
+import { writeAssets } from '../../scripts/dashboard-assets.mjs';
+import { installMikroOrm } from '../../scripts/install-mikro-orm.mjs';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
 
 export default async function globalSetup({ collectCoverage } = {}) {
   if (collectCoverage) process.env.NODE_DISABLE_COMPILE_CACHE = '1'; // cached bytecode has no counters
+  if (process.env.TEST_COMPAT) installMikroOrm(process.env.TEST_COMPAT.replace('mikro-orm-', ''));
+  writeAssets();
 
   const builder = ['--disable-warning=ExperimentalWarning', `${import.meta.dirname}/build-bundle.mjs`];
   process.env.TEST_BUNDLE = execFileSync(process.execPath, builder, { encoding: 'utf8' }).trim();
 
-  globalThis.__MYSQL__ = [];
-  for (const flavor of mysqlFlavors.filter(each => process.env.DRIVERS?.split(',').includes(each))) {
-    if (!process.env[urlVariables[flavor]]) {
-      const server = await startMysql(flavor);
-      globalThis.__MYSQL__.push(server);
-      process.env[urlVariables[flavor]] = server.url;
-    }
-  }
+  globalThis.__MYSQL__ = await startMysqlServers(process.env);
 
   if (process.env.DRIVERS && !process.env.DRIVERS.split(',').includes('postgresql')) return;
 
@@ -30,4 +27,18 @@ export default async function globalSetup({ collectCoverage } = {}) {
 
   globalThis.__POSTGRES__ = server;
   process.env.TEST_PG_URL = server.url;
+}
+
+/** Starts the MySQL and MariaDB servers that `env.DRIVERS` names and `env` has no URL for, and adds their URLs to it. */
+export async function startMysqlServers(env) {
+  const servers = [];
+  for (const flavor of mysqlFlavors.filter(each => env.DRIVERS?.split(',').includes(each))) {
+    if (!env[urlVariables[flavor]]) {
+      const server = await startMysql(flavor);
+      servers.push(server);
+      env[urlVariables[flavor]] = server.url;
+    }
+  }
+
+  return servers;
 }
