@@ -14,6 +14,7 @@ import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections, preparedStatementsOf } from './connection/own-connections.ts';
 import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
+import { hasSessionContext } from './drivers/mikro-orm.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './environments/handler-environment.ts';
@@ -265,15 +266,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
           ? followInsert(em, insert, () => remote.followUpFor(lanes))
           : insert;
       },
+      // Each submit must acquire its own connection to get its caller's session variables.
       canBatch: !hasSessionContext(em),
     });
   }
-}
-
-/**
- * Whether connections take on the session variables and role of the caller that acquires them (MikroORM 7.2). If so,
- * submits can't be batched: each must acquire its own connection.
- */
-function hasSessionContext(em: EntityManager): boolean {
-  return (em.config.get as (option: string) => unknown).call(em.config, 'sessionContext') === 'connection';
 }

@@ -11,7 +11,6 @@ interface Connection6 extends CommonConnection {
   getKnex(): { readonly client: KnexClient };
   readonly getClient?: undefined;
   readonly getNativeClient?: undefined;
-  readonly stream?: undefined;
 }
 
 export interface Connection7 extends CommonConnection {
@@ -23,7 +22,6 @@ export interface Connection7 extends CommonConnection {
   createKyselyDialect(poolOptions: object): KyselyDialect;
   /** Present only on the connection classes that create a pool. */
   readonly mapOptions?: unknown;
-  stream(...args: unknown[]): AsyncGenerator<unknown, void>;
 }
 
 /** A transaction is a `KnexTransaction` or a `KyselyTransaction`. */
@@ -40,11 +38,18 @@ interface CommonConnection {
   close(): Promise<void>;
   /** Inlines the values, so it can't prepare statements. */
   execute(query: unknown, params?: unknown, method?: unknown, transaction?: unknown): Promise<unknown>;
+  /** Only MikroORM 7 has it. */
+  stream?(...args: unknown[]): AsyncGenerator<unknown, void>;
   transactional<T>(work: (transaction: object) => Promise<T>, options: object): Promise<T>;
-  /** Begins a savepoint if `ctx` is a transaction. */
-  begin(options?: { readonly ctx?: object; readonly isolationLevel?: string }): Promise<object>;
+  begin(options?: BeginOptions): Promise<object>;
   commit(transaction: object, ...rest: unknown[]): Promise<void>;
   rollback(transaction: object, ...rest: unknown[]): Promise<void>;
+}
+
+export interface BeginOptions {
+  /** The enclosing transaction, if a savepoint begins. */
+  readonly ctx?: object;
+  readonly isolationLevel?: string;
 }
 
 /** A connection's own options, which take precedence over the ORM's options of the same names. */

@@ -1,15 +1,16 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isKnexTransaction, isTarnPool, type KnexTransaction } from '../drivers/knex.ts';
-import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
+import type { KyselyTransaction } from '../drivers/kysely.ts';
 import { knexClientOf } from '../drivers/mikro-orm.ts';
 import { isThreadClient, isThreadPool, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
 import { isPgPool, type PgClient } from '../drivers/pg.ts';
-import { markEnded, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 import { clientPoolOf } from './client-pool.ts';
 import { busyMsOf, killQueries } from './mysql-clients.ts';
 import { driverPoolOf } from './native-client.ts';
 import { logSideFailure, withCurrentPassword } from './side-logins.ts';
+import { disconnect } from './transaction-commands.ts';
 
 /**
  * Rolls back the open transactions of a job handler when it is abandoned (still running after its timeout and the
@@ -53,7 +54,7 @@ export class AbandonableTransactions implements EventSubscriber {
 
   #rollBackAll(): void {
     for (const [transaction, em] of this.#open) {
-      markEnded(transaction);
+      recordOf(transaction).isClosed = true;
       const rolledBack = isKnexTransaction(transaction)
         ? rollBackKnex(transaction, em)
         : rollBackKysely(transaction as KyselyTransaction, this.#abandoned.reason);
@@ -74,23 +75,6 @@ async function rollBackKysely(transaction: KyselyTransaction, reason: unknown): 
     await transaction.getExecutor().provideConnection(async () => {});
     await rollback().execute();
   }
-}
-
-/**
- * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.7, a handler that resumes could use a
- * connection that the pool has since given to other code. On every version, its commit would seem to succeed.
- */
-function disconnect(transaction: KyselyTransaction, reason: unknown): void {
-  const fail = () => {
-    throw reason;
-  };
-  const skip = (): KyselyCommand => ({ execute: async () => {} });
-
-  Object.assign(transaction.getExecutor(), { executeQuery: fail, stream: fail, withPlugin: fail });
-  Object.assign(transaction, { savepoint: fail, releaseSavepoint: fail, commit: fail });
-  Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
-  // Hide the rollback: if `isRolledBack` were set, MikroORM would report a later commit as successful.
-  Object.defineProperty(transaction, 'isRolledBack', { value: false });
 }
 
 /**

@@ -1,8 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { TarnPool } from '../drivers/knex.ts';
+import type { Kysely, RawConnection } from '../drivers/kysely.ts';
+import { activeQueryOf, queueOf, type PgClient, type PgPool } from '../drivers/pg.ts';
 import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
-import type { Row, Statement } from '../sql/statement.ts';
+import type { Statement } from '../sql/statement.ts';
 import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
-import { nativeClientOf, type Kysely, type RawConnection } from './native-client.ts';
+import { driverPoolOf } from './native-client.ts';
 import { interceptCommands } from './transaction-commands.ts';
 
 /** A statement that follows a commit on the same connection, in a transaction of its own. Nobody waits for it. */
@@ -18,40 +21,7 @@ export interface FollowUp {
 /** Called once the commit is sent. Null leaves the connection alone. */
 type FollowUpOf = () => FollowUp | null;
 
-interface Query {
-  readonly text?: string;
-  submit(connection: Client['connection']): unknown;
-}
-
-type QueryClass = new (query: {
-  readonly text: string;
-  readonly callback: (error: Error | null, result?: { readonly rows: Row[] }) => void;
-}) => Query;
-
-/** The part of a `pg` client that is used here. `pg` 8.16 has `queryQueue` and `activeQuery` without the underscore. */
-interface Client {
-  readonly constructor: { readonly Query?: QueryClass };
-  readonly processID?: number | null;
-  readonly readyForQuery?: boolean;
-  readonly pipeline?: boolean;
-  readonly _queryQueue?: Query[];
-  readonly queryQueue?: Query[];
-  readonly _activeQuery?: Query | null;
-  readonly activeQuery?: Query | null;
-  readonly connection: {
-    readonly stream?: { cork?(): void; uncork?(): void };
-    once(event: 'errorMessage', listener: () => void): void;
-    off(event: 'errorMessage', listener: () => void): void;
-    prependOnceListener(event: 'readyForQuery', listener: () => void): void;
-  };
-}
-
-interface Pool {
-  /** MikroORM 7 */
-  readonly _clients?: readonly Client[];
-  /** MikroORM 6 */
-  readonly used?: ReadonlyArray<{ readonly resource: Client }>;
-}
+type DriverPool = Pick<PgPool, '_clients'> & Pick<TarnPool<PgClient>, 'used'>;
 
 const commitText = consistingOf(/commit/);
 const insertText = startingWith(/insert /);
@@ -60,7 +30,7 @@ const insertText = startingWith(/insert /);
  * Whether a client talks to the server itself, which a pooler's made-up backend PID rules out. Some poolers hand the
  * server to another client after the first reply, and that client would get the second.
  */
-const isDirect = new WeakMap<Client, boolean>();
+const isDirect = new WeakMap<PgClient, boolean>();
 
 /**
  * Sends a statement in the round trip of this transaction's commit. `pg` 8 sends a query only after the reply to the
@@ -73,7 +43,7 @@ export async function followCommit(
   followUpOf: FollowUpOf,
 ): Promise<void> {
   const record = recordOf(transaction);
-  const pool = await poolOf(em);
+  const pool: DriverPool | undefined = await driverPoolOf(em);
   const sendCommit = <T>(send: () => T) => sendFollowed(pool, commitText, followUpOf, send);
   if (pool?.used !== undefined) {
     record.shared.aroundCommit ??= sendCommit;
@@ -89,15 +59,9 @@ export async function followCommit(
 
 /** Like `followCommit`, for an insert that commits by itself. */
 export async function followInsert(em: EntityManager, insert: Statement, followUpOf: FollowUpOf): Promise<Statement> {
-  const pool = await poolOf(em);
+  const pool = await driverPoolOf(em);
 
   return { ...insert, aroundAutocommit: send => sendFollowed(pool, insertText, followUpOf, send) };
-}
-
-async function poolOf(em: EntityManager): Promise<Pool | undefined> {
-  const connection = em.getConnection('write') as { getKnex?(): { readonly client: { readonly pool?: Pool } } };
-
-  return connection.getKnex === undefined ? nativeClientOf(em) : connection.getKnex().client.pool;
 }
 
 async function connectionOf(transaction: Kysely): Promise<RawConnection | undefined> {
@@ -143,11 +107,11 @@ async function whileIntercepting(
  * Kysely hides its `pg` client, so the client is recognized by the query that `send` starts on it. That also rules out
  * instrumentation that sends something else first: the follow-up would then run inside the transaction.
  */
-function sendFollowed<T>(pool: Pool | undefined, expected: RegExp, followUpOf: FollowUpOf, send: () => T): T {
+function sendFollowed<T>(pool: DriverPool | undefined, expected: RegExp, followUpOf: FollowUpOf, send: () => T): T {
   const idle = (pool?._clients ?? pool?.used?.map(({ resource }) => resource) ?? []).filter(canFollow);
 
   // One write for both. A server that exits with unread input resets the connection, which can discard its last reply.
-  idle.forEach(({ connection }) => connection.stream!.cork!());
+  idle.forEach(({ connection }) => connection.stream.cork!());
   try {
     const result = send();
     const client = idle.find(each => expected.test(activeQueryOf(each)?.text ?? '') && queueOf(each)!.length === 0);
@@ -158,14 +122,15 @@ function sendFollowed<T>(pool: Pool | undefined, expected: RegExp, followUpOf: F
 
     return result;
   } finally {
-    idle.forEach(({ connection }) => connection.stream!.uncork!());
+    idle.forEach(({ connection }) => connection.stream.uncork!());
   }
 }
 
-function canFollow(client: Client): boolean {
+function canFollow(client: PgClient): boolean {
   return (
     client.readyForQuery === true &&
     isDirect.get(client) !== false &&
+    // In pipeline mode, a later query would get ahead of the follow-up in `pg`'s queue, and receive its reply.
     !client.pipeline &&
     client.constructor.Query !== undefined &&
     client.connection?.stream?.cork !== undefined &&
@@ -177,7 +142,7 @@ function canFollow(client: Client): boolean {
  * The follow-up is a message of its own, so the server flushes the commit's reply before it begins. It bypasses
  * `client.query()`, whose `query_timeout` could remove it from the queue although its reply is still to come.
  */
-function follow(client: Client, { sql, onCommit, onEnd }: FollowUp): void {
+function follow(client: PgClient, { sql, onCommit, onEnd }: FollowUp): void {
   const { connection } = client;
   let hasFailed = false;
   const onError = () => void (hasFailed = true);
@@ -203,13 +168,4 @@ function follow(client: Client, { sql, onCommit, onEnd }: FollowUp): void {
     if (isPipelined || !hasFailed) queueOf(client)!.unshift(query);
     if (!hasFailed) onCommit();
   });
-}
-
-/** Newer versions of `pg` warn if the old names are read. */
-function queueOf(client: Client): Query[] | undefined {
-  return client._queryQueue ?? client.queryQueue;
-}
-
-function activeQueryOf(client: Client): Query | null | undefined {
-  return client._queryQueue === undefined ? client.activeQuery : client._activeQuery;
 }

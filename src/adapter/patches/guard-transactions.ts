@@ -1,25 +1,9 @@
 import { DriverException, IsolationLevel } from '@mikro-orm/core';
+import type { RawConnection } from '../drivers/kysely.ts';
+import type { BeginOptions } from '../drivers/mikro-orm.ts';
+import type { ThreadCallback, ThreadClient } from '../drivers/mysql2.ts';
 import { MysqlTransactionGuard, type MayEndTransaction, type Send } from '../transactions/mysql-guard.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
-import type { BeginOptions } from './transaction-commands.ts';
-
-interface Transaction extends DriverTransaction {
-  /** MikroORM 7 */
-  getExecutor?(): { provideConnection<T>(use: (connection: KyselyConnection) => Promise<T>): Promise<T> };
-  /** MikroORM 6 */
-  readonly client?: { acquireConnection(): Promise<CallbackConnection> };
-}
-
-interface KyselyConnection {
-  executeQuery(query: { readonly sql: string; readonly parameters: unknown[] }, options?: unknown): Promise<unknown>;
-}
-
-/** A connection of `mysql2` or `mariadb`, as knex calls it. A stream has no callback. */
-interface CallbackConnection {
-  query(query: string | { readonly sql: string }, values?: unknown, callback?: Callback): unknown;
-}
-
-type Callback = (error: unknown, ...results: unknown[]) => void;
 
 /** A pooled connection, and the transaction that it has or had last. */
 interface Tap {
@@ -93,13 +77,13 @@ export async function guardCall<T>(
 }
 
 async function addGuard(
-  transaction: Transaction,
+  transaction: DriverTransaction,
   mayEndTransaction: MayEndTransaction,
   { hasSnapshot, isAdopted }: { readonly hasSnapshot: boolean; readonly isAdopted: boolean },
 ): Promise<MysqlTransactionGuard> {
   const tap = await (transaction.getExecutor
     ? transaction.getExecutor().provideConnection(async connection => tapOf(connection, tapKysely))
-    : transaction.client!.acquireConnection().then(connection => tapOf(connection, tapCallbacks)));
+    : transaction.client!.acquireConnection().then(connection => tapOf(connection as ThreadClient, tapCallbacks)));
   const guard = new MysqlTransactionGuard(tap.send, mayEndTransaction, hasSnapshot);
   const record = recordOf(transaction);
   tap.latest = { record, guard, isAdopted };
@@ -112,24 +96,26 @@ function tapOf<C extends object>(connection: C, create: (connection: C) => Tap):
   return taps.get(connection) ?? taps.set(connection, create(connection)).get(connection)!;
 }
 
-function tapKysely(connection: KyselyConnection): Tap {
+function tapKysely(connection: RawConnection): Tap {
   const executeQuery = connection.executeQuery.bind(connection);
   const tap: Tap = { send: sql => executeQuery({ sql, parameters: [] }) };
 
-  connection.executeQuery = (query, options) => intercept(tap, query.sql, () => executeQuery(query, options));
+  connection.executeQuery = (query, options) => intercept(tap, query.sql as string, () => executeQuery(query, options));
   return tap;
 }
 
-function tapCallbacks(connection: CallbackConnection): Tap {
+function tapCallbacks(connection: ThreadClient): Tap {
   const original = connection.query.bind(connection);
   const execute = (query: Parameters<typeof original>[0], values?: unknown) =>
     new Promise<unknown[]>((resolve, reject) => {
-      original(query, values, (error, ...results) => (error ? reject(error as Error) : resolve(results)));
+      const callback: ThreadCallback = (error, ...results) => (error ? reject(error) : resolve(results));
+      original(query, values, callback);
     });
   const tap: Tap = { send: sql => execute(sql, []) };
 
   connection.query = (...args) => {
-    const [query, values, callback] = args;
+    const [query, values] = args;
+    const callback = args[2] as ThreadCallback | undefined;
     if (callback === undefined) {
       return original(...args);
     }

@@ -5,17 +5,13 @@ import {
   type EventSubscriber,
   type TransactionEventArgs,
 } from '@mikro-orm/core';
+import { ormConnectionOf, replicasOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 
 type Stream = AsyncGenerator<unknown, void>;
 
-/** Only MikroORM 7 has `stream`. */
-interface Connection {
-  stream?: (...args: unknown[]) => Stream;
-}
-
 /** By the EntityManager map of a handler's request context. */
 const byContext = new WeakMap<object, HeldConnections>();
-const patched = new WeakSet<Connection>();
+const patched = new WeakSet<OrmConnection>();
 
 /**
  * The streams and `em.begin()` transactions of one handler. A suspended handler never reaches the `finally` that would
@@ -31,14 +27,12 @@ export class HeldConnections implements EventSubscriber {
     if (context !== undefined) byContext.set(context.map, this);
     em.getEventManager().registerSubscriber(this);
 
-    // `getConnection('read')` returns a random replica, and no public method lists them.
-    const { replicas = [] } = em.getDriver() as unknown as { replicas?: Connection[] };
-    for (const connection of [em.getConnection('write') as Connection, ...replicas]) {
+    for (const connection of [ormConnectionOf(em), ...replicasOf(em)]) {
       HeldConnections.#wrapStream(connection);
     }
   }
 
-  static #wrapStream(connection: Connection): void {
+  static #wrapStream(connection: OrmConnection): void {
     const stream = connection.stream?.bind(connection);
     if (stream !== undefined && !patched.has(connection)) {
       patched.add(connection);

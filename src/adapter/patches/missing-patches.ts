@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { KnexClient } from '../drivers/knex.ts';
-import { hasPlainOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
+import { hasPlainOptions, ormConnectionOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 import type { ThreadPool } from '../drivers/mysql2.ts';
 import { isSqlite } from '../drivers/sqlite.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
@@ -27,7 +27,7 @@ interface MissingPatch {
  * throw if one is missing. Sends no statement.
  */
 export async function missingPatches(em: EntityManager): Promise<MissingPatch[]> {
-  const connection = em.getConnection('write') as unknown as OrmConnection;
+  const connection = ormConnectionOf(em);
   await connection.ensureConnection();
   const knex = connection.getKnex?.().client;
   const missing = knex === undefined ? await missingInKysely(em, connection) : missingInKnex(em, knex);

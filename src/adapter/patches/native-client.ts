@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { derivingMethods, type Kysely, type KyselyClass, type RawConnection } from '../drivers/kysely.ts';
+import { derivingMethods, type Kysely, type KyselyClass } from '../drivers/kysely.ts';
 import { hasPlainOptions, knexClientOf, ormConnectionOf, type Connection7 } from '../drivers/mikro-orm.ts';
 import type { PgPool } from '../drivers/pg.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
@@ -163,4 +163,4 @@ export function hasMethods(target: unknown, names: readonly string[]): boolean {
   return names.every(name => typeof (target as Record<string, unknown> | undefined)?.[name] === 'function');
 }
 
-export { derivingMethods, type Kysely, type RawConnection };
+export type { Kysely };

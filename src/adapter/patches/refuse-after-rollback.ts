@@ -1,21 +1,9 @@
+import { derivingMethods, type KyselyExecutor } from '../drivers/kysely.ts';
+import { isSqlite3 } from '../drivers/sqlite.ts';
 import { startingWith } from '../sql/statement-patterns.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
-import { derivingMethods, kyselyStatusOf } from './native-client.ts';
+import { kyselyStatusOf } from './native-client.ts';
 import { assertNotCommitted, assertNotRolledBack, interceptCommands, rolledBackError } from './transaction-commands.ts';
-
-interface KyselyTransaction extends DriverTransaction {
-  getExecutor?(): Executor;
-}
-
-interface ConnectionProvider {
-  provideConnection(use: (connection: unknown) => Promise<unknown>): Promise<unknown>;
-}
-
-interface Executor
-  extends ConnectionProvider, Record<(typeof derivingMethods)[number], (...args: unknown[]) => unknown> {
-  executeQuery: (query: { readonly sql: string }, ...rest: unknown[]) => Promise<unknown>;
-  withConnectionProvider(provider: ConnectionProvider): Executor;
-}
 
 /** These change only types, but return a copy of the transaction that has none of the patches. */
 const casts = ['withTables', '$extendTables', '$omitTables', '$pickTables'] as const;
@@ -31,7 +19,7 @@ const select = startingWith(/select\b/);
  *   transaction would commit them.
  */
 export async function refuseAfterRollback(record: TransactionRecord): Promise<void> {
-  const transaction = record.transaction as KyselyTransaction;
+  const { transaction } = record;
   const executor = transaction.getExecutor?.();
   if (executor === undefined) {
     return;
@@ -51,7 +39,7 @@ export async function refuseAfterRollback(record: TransactionRecord): Promise<vo
 }
 
 /** Checks each statement when it gets the connection, because it may have been queued before the rollback. */
-function checkStatements(record: TransactionRecord, executor: Executor): void {
+function checkStatements(record: TransactionRecord, executor: KyselyExecutor): void {
   const unchecked = executor.executeQuery.bind(executor);
   const checked = executor.withConnectionProvider({
     provideConnection: use =>
@@ -79,20 +67,13 @@ export function markJoined(transaction: DriverTransaction): void {
   recordOf(transaction).shared.isJoined = true;
 }
 
-interface KnexTransaction extends DriverTransaction {
-  readonly client?: {
-    acquireConnection(): Promise<{ serialize(): void; readonly parallelize?: unknown }>;
-  };
-}
-
 /**
  * Makes MikroORM 6's `sqlite3` driver run the connection's statements in the order they were sent. By default it runs
  * them on several threads, so a rollback can overtake an insert, which then autocommits (`sqlite3` 5.1.7).
  */
-export async function orderStatements({ client }: KnexTransaction): Promise<void> {
+export async function orderStatements({ client }: DriverTransaction): Promise<void> {
   const connection = await client?.acquireConnection();
-  // In other SQLite drivers, `serialize()` copies the whole database.
-  if (connection?.parallelize !== undefined) {
+  if (isSqlite3(connection)) {
     connection.serialize();
   }
 }

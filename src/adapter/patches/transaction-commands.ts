@@ -2,25 +2,13 @@
 // once, and the transaction's record says which of the wrapper's steps apply.
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';
+import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
+import { ormConnectionOf, type BeginOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
 import { pendingCalls, serialize } from '../transactions/pending-calls.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
 
-export interface BeginOptions {
-  readonly ctx?: DriverTransaction;
-  readonly isolationLevel?: string;
-}
-
-interface OrmConnection {
-  begin(options?: BeginOptions): Promise<DriverTransaction>;
-  commit(transaction: DriverTransaction, ...rest: unknown[]): Promise<void>;
-  rollback(transaction: DriverTransaction, ...rest: unknown[]): Promise<void>;
-}
-
 type Method = 'savepoint' | 'releaseSavepoint' | 'rollbackToSavepoint' | 'commit' | 'rollback';
-type KyselyTransaction = Record<Method, (name: string) => { execute(): Promise<unknown> }> & {
-  getExecutor(): { provideConnection(use: () => Promise<void>): Promise<void> };
-};
-
 type Send<T = unknown> = () => Promise<T>;
 
 interface ConnectionWrappers {
@@ -33,7 +21,7 @@ const wrapped = new WeakSet<OrmConnection>();
 
 /** Wraps methods of MikroORM's connection, which emit the transaction events and call the driver. Acts once per ORM. */
 export function wrapConnection(em: EntityManager, wrappers: ConnectionWrappers): void {
-  const connection = em.getConnection('write') as unknown as OrmConnection;
+  const connection = ormConnectionOf(em);
   if (wrapped.has(connection)) {
     return;
   }
@@ -61,7 +49,7 @@ export function interceptCommands(record: TransactionRecord): void {
   }
 
   record.isIntercepted = true;
-  if ('isCompleted' in record.transaction) {
+  if (isKnexTransaction(record.transaction)) {
     interceptKnex(record);
   } else {
     interceptKysely(record);
@@ -78,8 +66,8 @@ export function watchSavepoint(transaction: DriverTransaction): void {
 
 /** Both ends of a savepoint wait for the library's pending calls, which they would otherwise cut off between two statements. */
 function interceptKnex(record: TransactionRecord): void {
-  const transaction = record.transaction as Required<DriverTransaction>;
-  const commit = transaction.commit.bind(transaction) as (value: unknown) => Promise<unknown>;
+  const transaction = record.transaction as KnexTransaction;
+  const commit = transaction.commit.bind(transaction);
   if (record.parent === undefined) {
     transaction.commit = value => sendCommit(record, () => commit(value));
     return;
@@ -98,7 +86,7 @@ function interceptKnex(record: TransactionRecord): void {
 }
 
 function interceptKysely(record: TransactionRecord): void {
-  const transaction = record.transaction as KyselyTransaction;
+  const transaction = record.transaction as Record<Method, (name: string) => KyselyCommand>;
   const wrap = (method: Method, wrapper: (record: TransactionRecord, send: Send, name: string) => Promise<unknown>) => {
     const command = transaction[method]?.bind(transaction);
     if (command !== undefined) {
@@ -187,6 +175,24 @@ async function sendRollback(record: TransactionRecord, send: Send): Promise<unkn
   // The connection's next transaction may have a savepoint of the same name.
   const isGone = parent !== undefined && (parent.isRolledBack || root.hasBegunCommit);
   return isGone ? transaction : send();
+}
+
+/**
+ * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.7, an abandoned handler that resumes
+ * could use a connection that the pool has since given to other code. On every version, its commit would seem to
+ * succeed.
+ */
+export function disconnect(transaction: KyselyTransaction, reason: unknown): void {
+  const fail = () => {
+    throw reason;
+  };
+  const skip = (): KyselyCommand => ({ execute: async () => {} });
+
+  Object.assign(transaction.getExecutor(), { executeQuery: fail, stream: fail, withPlugin: fail });
+  Object.assign(transaction, { savepoint: fail, releaseSavepoint: fail, commit: fail });
+  Object.assign(transaction, { rollback: skip, rollbackToSavepoint: skip });
+  // Hide the rollback: if `isRolledBack` were set, MikroORM would report a later commit as successful.
+  Object.defineProperty(transaction, 'isRolledBack', { value: false });
 }
 
 function assertNotLate(record: TransactionRecord): void {

@@ -1,17 +1,12 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { ormConnectionOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 
 /** How long statements may run back to back before yielding to the event loop. */
 const maxBlockingMs = 50;
 
-/** The SQL connection methods that MikroORM 6 and 7 have in common. */
-interface Connection {
-  execute(...args: [query: unknown, params?: unknown, method?: unknown, transaction?: unknown]): Promise<unknown>;
-  begin(options?: { readonly ctx?: unknown }): Promise<unknown>;
-}
-
-const patched = new WeakSet<Connection>();
+const patched = new WeakSet<OrmConnection>();
 
 /**
  * SQLite drivers are synchronous, so a loop of awaited statements never returns to the event loop: no executor renews
@@ -22,7 +17,7 @@ const patched = new WeakSet<Connection>();
  * anyway: the transaction holds the only connection.
  */
 export function yieldToTimers(em: EntityManager): void {
-  const connection = em.getConnection('write') as unknown as Connection;
+  const connection = ormConnectionOf(em);
   if (patched.has(connection)) {
     return;
   }

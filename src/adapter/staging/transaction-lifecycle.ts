@@ -12,6 +12,7 @@
 // A transaction that the library opens for a job, step or unit of work goes through all of this too.
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { followHandlerOrphans, removalsCommitted } from '../handlers/inherited-removals.ts';
 import { beginGuarded } from '../patches/guard-transactions.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
@@ -33,7 +34,7 @@ const subscribed = new WeakSet<object>();
 
 /** Called by `new Jobs()`. From then on, this file applies to every transaction of the ORM. */
 export function observeTransactions(em: EntityManager, { mayEndTransaction }: SqlDialect): void {
-  const isMikroOrm7 = !('getKnex' in em.getConnection('write'));
+  const isMikroOrm7 = ormConnectionOf(em).getKnex === undefined;
   const commit = mayEndTransaction === undefined ? aroundCommit : aroundMysqlCommit;
 
   wrapConnection(em, {

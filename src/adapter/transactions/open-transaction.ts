@@ -6,6 +6,8 @@ import {
   TransactionEndedError,
   TransactionRequiredError,
 } from '../../core/basics/errors.ts';
+import type { KyselyTransaction } from '../drivers/kysely.ts';
+import type { SqliteState } from '../drivers/sqlite.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { recordOf, type DriverTransaction } from './transaction-record.ts';
 
@@ -166,20 +168,9 @@ export function assertNoAmbientTransaction(em: EntityManager, operation: string,
   }
 }
 
-/** The state that better-sqlite3 exposes for its single connection. */
-interface SqliteDatabase {
-  /** False after `orm.close()`. A reopened ORM has a new database object. */
-  readonly open: boolean;
-  readonly inTransaction: boolean;
-}
+const databases = new WeakMap<object, SqliteState>();
 
-interface KyselyTransaction {
-  getExecutor(): { provideConnection(use: () => Promise<void>): Promise<void> };
-}
-
-const databases = new WeakMap<object, SqliteDatabase>();
-
-export function registerDatabase(em: EntityManager, database: SqliteDatabase): void {
+export function registerDatabase(em: EntityManager, database: SqliteState): void {
   databases.set(em.getConnection('write'), database);
 }
 

@@ -1,5 +1,5 @@
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { SavepointLog, type Effect, type EffectsOf, type StatementSource } from './savepoint-log.ts';
+import { SavepointLog, type Effect, type EffectsOf } from './savepoint-log.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './transaction-record.ts';
 
 export type { Effect, EffectsOf };
@@ -115,7 +115,7 @@ class TrackedPromise<T> extends Promise<T> {
 }
 
 export function startSavepointLog({ root, shared }: TransactionRecord): SavepointLog {
-  return (shared.savepointLog ??= new SavepointLog(root.transaction as StatementSource));
+  return (shared.savepointLog ??= new SavepointLog(root.transaction));
 }
 
 /** Runs a call, which must have its turn in `serialize`, and records its effects. */

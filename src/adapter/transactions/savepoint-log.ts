@@ -1,4 +1,5 @@
 import { SavepointConflictError } from '../../core/basics/errors.ts';
+import type { KnexTransaction } from '../drivers/knex.ts';
 import { startingWith } from '../sql/statement-patterns.ts';
 
 /** Something that a call has reported as stored. */
@@ -24,10 +25,6 @@ interface Call {
   undoneAt?: number;
 }
 
-export interface StatementSource {
-  on?(event: 'query', listener: (query: { readonly sql?: string }) => void): unknown;
-}
-
 const knexSavepoint = startingWith(/(release |rollback to |)savepoint (trx\d+)/);
 const writingVerb = new RegExp(
   `${startingWith(/(insert|update|delete)\s/).source}|([()]|\\*/)\\s*(insert|update|delete)\\s`,
@@ -49,7 +46,7 @@ export class SavepointLog {
   #hasRollback = false;
   #running: Call | undefined;
 
-  constructor(root: StatementSource) {
+  constructor(root: Partial<Pick<KnexTransaction, 'on'>>) {
     this.#seesStatements = root.on !== undefined;
     root.on?.('query', ({ sql = '' }) => this.#onStatement(sql));
   }

@@ -1,21 +1,13 @@
 import type { Logger } from '../../core/basics/logger.ts';
+import type { KnexTransaction } from '../drivers/knex.ts';
+import type { KyselyTransaction } from '../drivers/kysely.ts';
 import type { MysqlTransactionGuard } from './mysql-guard.ts';
 import type { SavepointLog } from './savepoint-log.ts';
 
 /** The driver's object for a transaction or savepoint: Kysely's with MikroORM 7, knex's with MikroORM 6. */
-export interface DriverTransaction {
-  /** Set by Kysely, but only on transactions, never on savepoints. */
-  readonly isCommitted?: boolean;
-  readonly isRolledBack?: boolean;
-  /** Present in knex, on both transactions and savepoints. */
-  isCompleted?(): boolean;
-  readonly savepointName?: string;
-  /** MikroORM 6 calls these to release or roll back a savepoint, and emits no event. */
-  commit?(value?: unknown): unknown;
-  rollback?(error?: unknown): unknown;
-  /** The parent of a savepoint. Set by knex only. */
-  readonly parentTransaction?: DriverTransaction;
-}
+export type DriverTransaction = Partial<KyselyMembers & KnexMembers>;
+type KyselyMembers = Pick<KyselyTransaction, 'isCommitted' | 'isRolledBack' | 'savepointName' | 'getExecutor'>;
+type KnexMembers = Pick<KnexTransaction, 'isCompleted' | 'parentTransaction' | 'client' | 'on'>;
 
 const records = new WeakMap<DriverTransaction, TransactionRecord>();
 
