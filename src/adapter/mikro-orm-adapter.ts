@@ -47,7 +47,6 @@ import type { StoreDeps } from './store/store-deps.ts';
 import { Submitter } from './store/submits.ts';
 import { followInsert } from './patches/follow-up.ts';
 import { missingPatches } from './patches/missing-patches.ts';
-import { warnOfNewContext } from './patches/warn-of-new-context.ts';
 
 export interface AdapterOptions<Em> {
   /** The ORM's global EntityManager. */
@@ -170,8 +169,6 @@ export class MikroOrmAdapter<Em extends EntityManager> {
 
   /** Runs a unit of work's callback in a request context that includes the other ORMs (`AdapterOptions.context`). */
   inContext<T>(work: () => T, transaction: EntityManager): T {
-    warnOfNewContext(transaction, this.#options.logger);
-
     return withContext(transaction, this.#options.context, work);
   }
 

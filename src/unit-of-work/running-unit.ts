@@ -1,4 +1,5 @@
-import type { EntityManager, EventSubscriber, FlushEventArgs, TransactionEventArgs } from '@mikro-orm/core';
+import type { EntityManager, EventSubscriber, FlushEventArgs } from '@mikro-orm/core';
+import type { Guard } from '../adapter/handlers/transaction-boundary.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import { sql } from '../adapter/sql/statement.ts';
 import {
@@ -8,13 +9,10 @@ import {
   type PendingMessage,
   type SendingDialect,
 } from '../adapter/store/write-messages.ts';
-import { markOpen, type DriverTransaction } from '../adapter/transactions/open-transaction.ts';
-import { assertNoSavepointConflict, recordFinalWrites } from '../adapter/transactions/pending-calls.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
-import { TransactionRequiredError } from '../core/basics/errors.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
-import { UnitControlError, UnitRolledBackError } from './errors.ts';
+import { UnitRolledBackError } from './errors.ts';
 
 /**
  * The last write before the COMMIT, with which `consume()` marks its message as processed. Resolves with whether it
@@ -25,45 +23,42 @@ export type LastWrite = (transaction: Session) => Promise<boolean>;
 /**
  * The state of one `jobs.unitOfWork` transaction (a unit), shared by the outermost `execute()` and all nested calls.
  */
-export class RunningUnit<Em extends EntityManager> {
+export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   readonly em: Em;
   readonly #signal: AbortSignal;
   readonly #lastWrite: LastWrite;
   readonly #session: Session;
   readonly #messages: PendingMessages;
-  readonly #guard: UnitTransactionGuard;
-  readonly #transaction: DriverTransaction;
+  readonly #guard: Guard;
   readonly #calls = new Set<Promise<unknown>>();
-  #failure: { readonly cause: unknown } | null = null;
-  #phase: 'working' | 'saving' | 'committing' | 'ended' = 'working';
+  #phase: 'open' | 'committing' | 'ended' = 'open';
+  /** Flushes that began but never completed, because the database or a hook threw. */
+  #openFlushes = 0;
   #hasReturned = false;
   #isComplete = false;
   #hasMessages = false;
 
   /** @param session runs statements in the transaction */
-  constructor(em: Em, signal: AbortSignal, session: Session, messages: PendingMessages, lastWrite: LastWrite) {
-    if (!em.isInTransaction()) {
-      throw new TransactionRequiredError('A unit of work', 'transactions are disabled in this ORM.');
-    }
-
+  constructor(
+    em: Em,
+    guard: Guard,
+    signal: AbortSignal,
+    session: Session,
+    messages: PendingMessages,
+    lastWrite: LastWrite,
+  ) {
     this.em = em;
     this.#signal = signal;
     this.#session = session;
     this.#lastWrite = lastWrite;
     this.#messages = messages;
-    this.#transaction = em.getTransactionContext<DriverTransaction>()!;
-    this.#guard = new UnitTransactionGuard(this);
-    // A transaction's EntityManager has its own event manager, so the guard is gone with it.
-    em.getEventManager().registerSubscriber(this.#guard);
-  }
-
-  get isWorking(): boolean {
-    return this.#phase === 'working';
+    this.#guard = guard;
+    em.getEventManager().registerSubscriber(this);
   }
 
   /** Whether jobs and messages can still be added. This includes the hooks of the final flush. */
   get isOpen(): boolean {
-    return this.#phase === 'working' || this.#phase === 'saving';
+    return this.#phase === 'open';
   }
 
   get hasEnded(): boolean {
@@ -85,9 +80,9 @@ export class RunningUnit<Em extends EntityManager> {
     return this.#hasMessages;
   }
 
-  /** Marks the unit rollback-only, even if the error is caught. The first error is kept as the cause. */
+  /** Marks the unit rollback-only, even if the error is caught. */
   fail(cause: unknown): void {
-    this.#failure ??= { cause };
+    this.#guard.fail(cause);
   }
 
   addMessage(message: Message, options?: OutboxOptions): void {
@@ -108,28 +103,31 @@ export class RunningUnit<Em extends EntityManager> {
 
   /** Runs the callback. Once this resolves, the EntityManager may be flushed and the transaction committed. */
   async work<T>(work: () => Promise<T>): Promise<T> {
-    try {
-      const result = await work();
-      await this.#callsEnd();
-      this.#check();
-      this.#hasReturned = true;
+    const result = await work();
+    await this.#callsEnd();
+    this.#check();
+    this.#hasReturned = true;
 
-      return result;
-    } finally {
-      this.#phase = 'saving';
-    }
+    return result;
+  }
+
+  beforeFlush({ em }: FlushEventArgs): void {
+    if (em === this.em) this.#openFlushes++;
+  }
+
+  afterFlush({ em }: FlushEventArgs): void {
+    if (em === this.em) this.#openFlushes--;
   }
 
   /** Runs the last statements of the transaction, between the flush and the COMMIT. */
   async beforeCommit(): Promise<void> {
     await this.#callsEnd();
-    if (this.#guard.hasFailedFlush) {
+    if (this.#openFlushes > 0) {
       this.fail(new UnitRolledBackError('a flush of its EntityManager had failed'));
     }
     this.#check();
     this.#phase = 'committing';
 
-    recordFinalWrites(this.#transaction, 'the messages of the unit of work');
     this.#hasMessages = await this.#messages.write(this.#session);
     // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
     // statement must succeed after the callback's last one.
@@ -137,7 +135,6 @@ export class RunningUnit<Em extends EntityManager> {
       await this.#session.read(sql`select 1`);
     }
 
-    await assertNoSavepointConflict(this.#transaction);
     this.#check();
     this.#isComplete = true;
   }
@@ -167,21 +164,9 @@ export class RunningUnit<Em extends EntityManager> {
   }
 
   #check(): void {
-    if (this.em.getTransactionContext() !== this.#transaction) {
-      this.fail(new UnitControlError('em.begin(), em.commit() or em.rollback()'));
-    }
-    if (this.#failure !== null) {
-      throw rolledBack(this.#failure.cause);
-    }
-
+    this.#guard.check();
     this.#signal.throwIfAborted();
   }
-}
-
-function rolledBack(cause: unknown): unknown {
-  return cause instanceof UnitRolledBackError
-    ? cause
-    : new UnitRolledBackError('an operation inside it had failed', { cause });
 }
 
 function nothing(): void {}
@@ -223,77 +208,5 @@ export class PendingMessages {
     await writeMessages({ ...session, dialect: this.#dialect }, messages, this.#clock.now());
 
     return messages.length > 0;
-  }
-}
-
-interface GuardedUnit {
-  readonly em: EntityManager;
-  /** Whether the callback is still running. The transaction must not end until it has returned or thrown. */
-  readonly isWorking: boolean;
-  /** Makes the unit rollback-only. */
-  fail(cause: unknown): void;
-  /** Runs the last statements of the transaction. Rejects to roll it back. */
-  beforeCommit(): Promise<void>;
-}
-
-/**
- * An event subscriber that lets only `jobs.unitOfWork` end the transaction that it opened (a unit), even if the
- * callback uses the global EntityManager, which resolves to the unit's. Savepoints and other EntityManagers are
- * ignored.
- */
-class UnitTransactionGuard implements EventSubscriber {
-  readonly #unit: GuardedUnit;
-  #openFlushes = 0;
-
-  constructor(unit: GuardedUnit) {
-    this.#unit = unit;
-  }
-
-  /** Whether a flush began but never completed, because the database or a hook threw. */
-  get hasFailedFlush(): boolean {
-    return this.#openFlushes > 0;
-  }
-
-  beforeFlush({ em }: FlushEventArgs): void {
-    if (em === this.#unit.em) {
-      this.#openFlushes++;
-    }
-  }
-
-  afterFlush({ em }: FlushEventArgs): void {
-    if (em === this.#unit.em) {
-      this.#openFlushes--;
-    }
-  }
-
-  /** Rejects a second transaction on the same EntityManager. On SQLite, it would wait for the first forever. */
-  beforeTransactionStart({ em }: TransactionEventArgs): void {
-    if (em === this.#unit.em) {
-      this.#refuse('em.begin()');
-    }
-  }
-
-  async beforeTransactionCommit({ em }: TransactionEventArgs): Promise<void> {
-    if (em !== this.#unit.em) {
-      return;
-    }
-    if (this.#unit.isWorking) {
-      this.#refuse('em.commit()');
-    }
-
-    await this.#unit.beforeCommit();
-  }
-
-  beforeTransactionRollback({ em, transaction }: TransactionEventArgs): void {
-    if (em === this.#unit.em && this.#unit.isWorking) {
-      markOpen(transaction as DriverTransaction);
-      this.#refuse('em.rollback()');
-    }
-  }
-
-  #refuse(what: string): never {
-    const error = new UnitControlError(what);
-    this.#unit.fail(error);
-    throw error;
   }
 }

@@ -75,7 +75,11 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core', 'node:crypto'],
   ),
   folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
-  folder('adapter/handlers', ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches'], ['@mikro-orm/core']),
+  folder(
+    'adapter/handlers',
+    ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection'],
+    ['@mikro-orm/core'],
+  ),
   folder(
     'adapter/staging',
     [
@@ -119,7 +123,7 @@ export const layers: readonly Layer[] = [
   folder('relay', ['core'], ['node:timers/promises']),
   folder(
     'unit-of-work',
-    ['core', 'entities', 'adapter/sql', 'adapter/transactions', 'adapter/connection', 'adapter/store'],
+    ['core', 'entities', 'adapter/sql', 'adapter/connection', 'adapter/store', 'adapter/handlers'],
     ['@mikro-orm/core', 'node:crypto'],
   ),
 

@@ -7,14 +7,12 @@ import type { StepAttempt, StepEnvironment, StepMode, Transact } from '../../cor
 import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { ResultEnvironment, ResultStore } from '../../core/contracts/store.ts';
 import { ConnectionBudget } from '../../core/loops/connection-budget.ts';
-import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
 import { assertOrmOpen, hasOneConnection, isClosed } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import { AbandonableStatements, AbandonableTransactions } from '../patches/abandoned-handlers.ts';
 import { beforeClose } from '../patches/before-close.ts';
 import { poolSizeOf } from '../patches/client-pool.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
-import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
@@ -23,7 +21,7 @@ import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transacti
 import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
-import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { settledTransaction } from '../handlers/settled-transaction.ts';
 import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
 
@@ -160,19 +158,15 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     settle: (store: ReturnType<StoreIn>, result: T) => Promise<void>,
     signal: AbortSignal,
   ): Promise<T> {
-    const options = { ...this.#dialect.transactionOptions, ...cancelOptions(signal, em) };
     const tables = await this.#session.locatedTables();
-    const begin = await this.#session.prepareTransaction();
-    const lockedWork = (transaction: Em) => {
-      warnOfNewContext(transaction, this.#logger);
-      return begin(transaction, signal).then(() =>
-        blocksOtherQueries(this.#em)
-          ? warnIfBlocking(this.#logger, "a job's transaction", {}, () => work(transaction))
-          : work(transaction),
-      );
+    const parts = {
+      logger: this.#logger,
+      storeIn: (transaction: EntityManager) => this.#storeIn(transaction, tables),
+      options: this.#dialect.transactionOptions,
+      lock: await this.#session.prepareTransaction(),
     };
 
-    return settledTransaction(em, options, transaction => this.#storeIn(transaction, tables), lockedWork, settle);
+    return settledTransaction(em, parts, work, settle, signal);
   }
 
   async #runInContext<T>(

@@ -11,7 +11,6 @@ import type { StoreHint } from '../../core/contracts/claims.ts';
 import type { StagedText, TestBench, TestStores } from '../../core/contracts/test-bench.ts';
 import { jobNotificationsOnly, type NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { TransactionSession } from '../connection/sessions.ts';
-import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 import { toSnapshot } from '../sql/job-row.ts';
 import { stagedJobs } from '../sql/jobs.ts';
 import { sql, type Run } from '../sql/statement.ts';
@@ -28,7 +27,7 @@ import {
 } from '../transactions/open-transaction.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
-import { cancelOptions, settledTransaction } from '../handlers/settled-transaction.ts';
+import { settledTransaction } from '../handlers/settled-transaction.ts';
 import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
 import { HandlerForks, withContext } from '../handlers/lazy-forks.ts';
@@ -202,8 +201,8 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
   ): Promise<T> {
     this.refuseTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
 
-    const result = await warnIfFlushedLater(em, { logger: this.#logger, attempt }, this.#watched(work), watched => {
-      return settledTransaction(em, cancelOptions(signal, em), this.#storeIn, watched, settle);
+    const result = await warnIfFlushedLater(em, { logger: this.#logger, attempt }, work, watched => {
+      return settledTransaction(em, { logger: this.#logger, storeIn: this.#storeIn }, watched, settle, signal);
     });
     await this.#keep(em);
 
@@ -215,13 +214,8 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     em.getContext = () => (TransactionContext.getEntityManager(em.name) as Em | undefined) ?? em;
 
     const transact: Transact<Em> = async (from, { work, checkpoint, signal }) => {
-      const result = await settledTransaction(
-        from,
-        cancelOptions(signal, em),
-        this.#storeIn,
-        this.#watched(work),
-        checkpoint,
-      );
+      const own = { logger: this.#logger, storeIn: this.#storeIn };
+      const result = await settledTransaction(from, own, work, checkpoint, signal);
       await this.#keep(em);
 
       return result;
@@ -250,13 +244,6 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     this.#stepForks.add(forks.em);
 
     return forks.run(() => TransactionContext.create(forks.em, work)).finally(() => (forks.isRunning = false));
-  }
-
-  #watched<T>(work: (em: Em) => Promise<T>): typeof work {
-    return transaction => {
-      warnOfNewContext(transaction, this.#logger);
-      return work(transaction);
-    };
   }
 
   /** An executor would have committed by now. If a later statement fails, `inSavepoint` rolls back only to here. */

@@ -1,0 +1,187 @@
+import type { EntityManager, EventSubscriber, TransactionEventArgs, TransactionOptions } from '@mikro-orm/core';
+import { TransactionRequiredError } from '../../core/basics/errors.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
+import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
+import { assertNoSavepointConflict, recordFinalWrites } from '../transactions/pending-calls.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+
+/** What all transactions of jobs, or all units of work, have in common. */
+export interface TransactionKind {
+  /** These name the transaction and its outcome in errors. */
+  readonly name: string;
+  readonly outcomeName: string;
+  /** The event in which the outcome is written, after the application's subscribers. */
+  readonly outcomeEvent: 'afterFlush' | 'beforeTransactionCommit';
+  /** The error that a call such as `em.commit()` throws. */
+  controlError(call: string): Error;
+  /** The error of the transaction, if the application has caught `cause`. */
+  rollbackError(cause: unknown): unknown;
+}
+
+interface GuardedTransaction<Em, T> {
+  readonly kind: TransactionKind;
+  readonly options: TransactionOptions;
+  readonly logger: Logger;
+  /** These identify the transaction in the log. */
+  readonly operation: string;
+  readonly logFields?: object;
+  /** Prepares the new transaction, and takes the locks that must precede the application's statements. */
+  begin(em: Em, guard: Guard): Promise<void>;
+  work(): Promise<T>;
+  /** Writes the settlement, checkpoint or receipt. Its statement also detects a transaction that PostgreSQL has aborted. */
+  writeOutcome(result: T): Promise<void>;
+}
+
+export interface Guard {
+  /** Makes the transaction rollback-only, even if the error is caught. The first error is kept as the cause. */
+  fail(cause: unknown): void;
+  /** @throws if the transaction must not commit */
+  check(): void;
+}
+
+/**
+ * Runs application code in a transaction that commits only together with its outcome. It serves jobs, steps and pages
+ * (`settledTransaction`), also in the testing kit, and units of work (`UnitTransactions`). They differ on purpose:
+ *
+ * - A job writes its outcome in `afterFlush`, before MikroORM merges the entities into `job.em`, and because MikroORM 6
+ *   has no commit event for the testing kit's savepoint. A unit writes it later, so that commit hooks can add messages.
+ * - A caught error of a flush or of `unit.stage()` rolls back a unit. A job may handle such an error and commit.
+ * - A job flushes again what hooks have changed, and corrects its entities for later flushes. A unit flushes once, like
+ *   `em.transactional()`, so its hooks run once.
+ * - A job's signal cancels statements. A unit's callback decides itself where it stops, and is rolled back afterwards.
+ */
+export function guardedTransaction<Em extends EntityManager, T>(
+  from: Em,
+  given: GuardedTransaction<Em, T>,
+): Promise<T> {
+  const { kind, logger } = given;
+
+  const inTransaction = async (em: Em) => {
+    const guard = new TransactionGuard(em, kind);
+    try {
+      await given.begin(em, guard);
+      warnOfNewContext(em, logger);
+      // The hooks of the final flush can block too, so the warning covers the whole transaction.
+      if (blocksOtherQueries(em)) {
+        void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () => ended.catch(() => {}));
+      }
+
+      const result = await given.work();
+      guard.check();
+      // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
+      await assertNoSavepointConflict(guard.transaction);
+
+      guard.afterFinalFlush(() => given.writeOutcome(result));
+      return result;
+    } catch (error) {
+      guard.allowRollback();
+      throw error;
+    }
+  };
+
+  // MikroORM begins, calls back, flushes and commits. It also modifies its options.
+  const ended: Promise<T> = from.transactional(em => inTransaction(em as Em), { ...given.options });
+  return ended;
+}
+
+/** Lets only the library end the transaction, and lets it commit only after the outcome. Savepoints are ignored. */
+class TransactionGuard implements Guard, EventSubscriber {
+  readonly transaction: DriverTransaction;
+  readonly #em: EntityManager;
+  readonly #kind: TransactionKind;
+  #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
+  #failure: { readonly cause: unknown } | null = null;
+  #write: (() => Promise<void>) | undefined;
+
+  constructor(em: EntityManager, kind: TransactionKind) {
+    if (!em.isInTransaction()) {
+      throw new TransactionRequiredError(kind.name, 'transactions are disabled in this ORM.');
+    }
+
+    this.transaction = em.getTransactionContext<DriverTransaction>()!;
+    this.#em = em;
+    this.#kind = kind;
+    // No need to unsubscribe: a transaction's EntityManager has its own event manager, which is discarded with it.
+    em.getEventManager().registerSubscriber(this);
+  }
+
+  fail(cause: unknown): void {
+    this.#failure ??= { cause };
+  }
+
+  check(): void {
+    if (this.#em.getTransactionContext() !== this.transaction) {
+      this.fail(this.#kind.controlError('em.begin(), em.commit() or em.rollback()'));
+    }
+    if (this.#failure !== null) {
+      throw this.#kind.rollbackError(this.#failure.cause);
+    }
+  }
+
+  allowRollback(): void {
+    this.#phase = 'rollback';
+  }
+
+  /** Schedules the outcome after the flush with which `em.transactional()` ends. */
+  afterFinalFlush(write: () => Promise<void>): void {
+    this.#phase = 'flush';
+    this.#write = write;
+    this.#protectNextWrites();
+    if (this.#kind.outcomeEvent !== 'afterFlush') return;
+
+    // Registered last, so that an error of the application's subscribers comes before the outcome. A flush that the
+    // callback started and didn't await is past `beforeFlush`, so it doesn't count.
+    let isFinal = false;
+    this.#em.getEventManager().registerSubscriber({
+      beforeFlush: ({ em }) => void (isFinal ||= em === this.#em),
+      afterFlush: ({ em }) => (isFinal && this.#isOutcomeDue(em) ? this.#writeOutcome() : undefined),
+    });
+  }
+
+  /** On SQLite, a second transaction would wait for the first forever. */
+  beforeTransactionStart({ em }: TransactionEventArgs): void {
+    if (em === this.#em && (this.#phase === 'callback' || this.#phase === 'flush')) this.#refuse('em.begin()');
+  }
+
+  /** Compares the transaction, because a fork with `keepTransactionContext` can commit it too. */
+  beforeTransactionCommit({ em, transaction }: TransactionEventArgs): Promise<void> | undefined {
+    if (transaction !== this.transaction || this.#phase === 'commit') return undefined;
+    if (this.#kind.outcomeEvent !== 'beforeTransactionCommit' || !this.#isOutcomeDue(em)) this.#refuse('em.commit()');
+
+    // The check that every commit gets has run already.
+    return this.#writeOutcome().then(() => assertNoSavepointConflict(this.transaction));
+  }
+
+  beforeTransactionRollback({ em }: TransactionEventArgs): void {
+    if (em === this.#em && this.#phase === 'callback') {
+      // The rollback's first subscriber has marked it as closed.
+      recordOf(this.transaction).isClosed = false;
+      this.#refuse('em.rollback()');
+    }
+  }
+
+  #isOutcomeDue(em: EntityManager): boolean {
+    return em === this.#em && this.#phase === 'flush';
+  }
+
+  async #writeOutcome(): Promise<void> {
+    this.#phase = 'outcome';
+    this.check();
+    this.#protectNextWrites();
+    await this.#write!();
+    this.#phase = 'commit';
+  }
+
+  /** Fails the commit if a savepoint that is open now is rolled back, which would undo the writes that follow. */
+  #protectNextWrites(): void {
+    // Only a root: MikroORM 6 doesn't report the rollback of the testing kit's savepoint.
+    if (recordOf(this.transaction).parent === undefined) recordFinalWrites(this.transaction, this.#kind.outcomeName);
+  }
+
+  #refuse(call: string): never {
+    const error = this.#kind.controlError(call);
+    this.fail(error);
+    throw error;
+  }
+}
