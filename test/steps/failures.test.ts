@@ -149,9 +149,12 @@ forEachStore(world => {
     }
 
     test('is the same in every attempt, although a later step fails first', async () => {
-      const b = (job: Flow) => job.step('b', soldOut, { maxAttempts: 1 });
+      // `a` may yield to the event loop before it begins. If `b` ended the attempt meanwhile, `b` would be the older step.
+      const begun = latch();
+      const a = (job: Flow) => job[method]('a', () => (begun.open(), soldOut()), { maxAttempts: 3 });
+      const b = (job: Flow) => job.step('b', () => begun.opened.then(soldOut), { maxAttempts: 1 });
 
-      expect(await caughtIn(job => [failing(job, 'a', 3), b(job)])).toEqual(['a', 'a']);
+      expect(await caughtIn(job => [a(job), b(job)])).toEqual(['a', 'a']);
     });
 
     test('is that of the step that began first, even if a replay calls them in another order', async () => {
