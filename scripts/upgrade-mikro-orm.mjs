@@ -15,6 +15,10 @@ function upgrade(cwd, field, major) {
       major,
     );
     for (const name of names) pinned[name] = name === '@mikro-orm/cli' ? newestOf([name], major) : shared;
+
+    // Tests and benchmarks must load the same copies of `kysely` and `better-sqlite3` as the driver.
+    const ofDriver = JSON.parse(run('npm', ['view', `@mikro-orm/sqlite@${shared}`, 'dependencies', '--json']));
+    for (const name of ['kysely', 'better-sqlite3']) pinned[name] &&= ofDriver[name] ?? pinned[name];
     console.log(`MikroORM ${shared}`);
   });
   // The peer dependencies of the locked versions would conflict with the new ones.
