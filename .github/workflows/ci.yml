@@ -52,3 +52,25 @@ jobs:
           /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
           apt-get install --quiet --yes --no-install-recommends "postgresql-$CI_POSTGRESQL"
       - run: .ci/run
+
+  coverage:
+    name: Coverage of the quick suite
+    runs-on: ubuntu-24.04 # it has PostgreSQL's programs
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: .nvmrc
+      - run: npm ci
+      - name: Run the tests, and add their coverage to the summary
+        shell: bash # sets pipefail
+        run: |
+          npm test -- --coverage | tee coverage.log
+          sed -nE 's/^(Branches|Functions|Lines) +:/- \1:/p' coverage.log >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: coverage
+          path: coverage/
