@@ -1,11 +1,12 @@
 import { TestEnvironment } from 'jest-environment-node';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { flushCompileCache } from 'node:module';
 import vm from 'node:vm';
 import { root } from '../../scripts/run.mjs';
 import { isolated } from '../suites.mjs';
 
-// A worker with an empty event loop would first free the memory of all its modules. That takes longer than the half second after
-// which Jest kills it and reports a leak. A worker that does leak a handle never gets here.
+// A worker with an empty event loop would first free the memory of all its modules, which delays the end of the run.
+// A worker that does leak a handle never gets here.
 // The main process, which runs the tests in band, must reach Jest's later listener, which sets the exit code.
 if (process.send) process.on('exit', () => process.exit());
 
@@ -90,6 +91,9 @@ export default class extends TestEnvironment {
 
     for (const storage of enabledStorages) storage.disable();
     enabledStorages.clear();
+
+    // Node would write thousands of cache files when the worker exits, and Jest reports a slow exit as a leak.
+    flushCompileCache();
 
     await super.teardown();
   }
