@@ -12,6 +12,7 @@ const rest = [
   'test/examples/',
   'test/hostile/',
   'test/minified.test.ts',
+  'test/architecture/jest-command.test.ts',
   'test/released/api.test.ts',
   'test/released/samples.test.ts',
   'test/cli/',
