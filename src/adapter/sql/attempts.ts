@@ -1,20 +1,28 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { RunningFilter } from '../../core/contracts/job-store.ts';
-import { attemptKey } from './job-row.ts';
+import type { AttemptState, FailureReason, JobState } from '../../core/job/states.ts';
+import { attemptKey, runningColumns } from './job-row.ts';
 import { Raw, sql, type Statement } from './statement.ts';
+import type { Nullable, TableRow, TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 // The columns of an attempt, in the order in which `recordAttempts` takes them.
-const key = ['scope_hash', 'job_id', 'ordinal'];
-const outcome = 'token executor_id state progress progress_message failure_reason error result_ref'.split(' ');
-const columns = [...key, ...outcome, 'started_at', 'ended_at'];
+const key = ['scope_hash', 'job_id', 'ordinal'] as const;
+const outcome = [
+  'token', 'executor_id', 'state', 'progress', 'progress_message', 'failure_reason', 'error', 'result_ref',
+] as const; // prettier-ignore
+const columns = [...key, ...outcome, 'started_at', 'ended_at'] as const;
 
 /**
  * Upserts attempt rows. A running attempt may have no row (because of `keep`, or because version 0.2.0 of this library
  * started it), and a new one may collide with the row of an earlier job with the same key that was deleted by SQL.
  * While an attempt runs, the job's row holds its token, executor, number and start time.
  */
-export function recordAttempts(t: Tables, rows: Statement, further: readonly string[] = []): Statement {
+export function recordAttempts(
+  t: Tables,
+  rows: Statement,
+  further: ReadonlyArray<keyof TableRows['attempt']> = [],
+): Statement {
   return t.syntax.upsert({
     table: t.attempt,
     key,
@@ -43,15 +51,11 @@ export function recordStarts(t: Tables, jobs: Statement): Statement {
   return recordAttempts(t, rows, ['limit_key']);
 }
 
-const runningColumns = new Raw(
-  'j.scope, j.id, j.name, j.version, j.queue, j.attempt_count, j.attempt_token, j.executor_id, j.on_interrupt, j.cancel_requested_at, j.started_at',
-);
-
 /**
  * Selects running jobs. `unleased` selects only those whose executor has no lease or no row. Ordered like the index
  * `durable_job_running`: otherwise the planner may scan the table for the first rows and read every finished job.
  */
-export function runningJobs(t: Tables, { executorId, unleased = false, limit }: RunningFilter): Statement {
+export function runningJobs(t: Tables, { executorId, unleased = false, limit }: RunningFilter) {
   const everything = sql`1 = 1`;
 
   return sql`
@@ -69,7 +73,7 @@ export function runningJobs(t: Tables, { executorId, unleased = false, limit }: 
  * Selects running jobs whose executor is `lapsed` (its lease expired), `stopped` or has no row. Ordered like
  * `runningJobs`.
  */
-export function orphanedJobs(t: Tables, limit: number): Statement {
+export function orphanedJobs(t: Tables, limit: number) {
   return sql`
     select ${runningColumns}
     from ${t.job} j
@@ -88,15 +92,24 @@ export function hasNoExecutor(t: Tables, condition: Statement): Statement {
   return sql`coalesce(j.executor_id, '') not in (select e.id from ${t.executor} e where ${condition})`;
 }
 
+export type StatusRow = ReturnType<typeof attemptKey> &
+  TableRow<'attempt', 'failure_reason' | 'error' | 'result_ref'> &
+  Nullable<TableRow<'job', 'attempt_count' | 'cancel_requested_at'>> & {
+    readonly attempt_state: AttemptState | null;
+    readonly job_state: JobState | null;
+    readonly owner: string | null;
+    readonly job_reason: FailureReason | null;
+  };
+
 /**
  * Reads the status of attempts by key and fencing token: the attempt's outcome, whether it still owns its job, and the
  * job's cancel request. An attempt whose token is still on the job's row owns the job, and is reported as `running`
  * regardless of its own row, which may not exist. Reads no payload.
  */
-export function attemptStatuses(t: Tables, attempts: readonly AttemptRef[]): Statement {
+export function attemptStatuses(t: Tables, attempts: readonly AttemptRef[]) {
   const rows = attempts.map(attemptKey).map(({ scope_hash, id, ordinal, token }) => [scope_hash, id, ordinal, token]);
 
-  return sql`
+  return sql<StatusRow>`
     with asked(scope_hash, id, ordinal, token) as (${t.syntax.rows(rows)})
     select asked.scope_hash, asked.id, asked.ordinal, asked.token,
            case when j.attempt_token = asked.token and j.attempt_count = asked.ordinal then 'running' else a.state end as attempt_state, a.failure_reason, a.error, a.result_ref,

@@ -1,10 +1,11 @@
 import { dateOf, microsOf, type Micros } from '../../core/basics/clock.ts';
 import { firstIdAt } from '../../core/basics/timed-id.ts';
-import type { AuditAction, AuditEntry, AuditFilter } from '../../core/contracts/audit-queries.ts';
+import type { AuditEntry, AuditFilter } from '../../core/contracts/audit-queries.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import { oneOf } from './conditions.ts';
-import { sql, values, type Command, type Row, type Statement } from './statement.ts';
+import { sql, values, type Command, type Selected, type Statement } from './statement.ts';
+import { columnsOf } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 export function insertAudit(
@@ -12,7 +13,7 @@ export function insertAudit(
   entries: ReadonlyArray<{ readonly entry: AuditEntry; readonly at: Micros }>,
 ): Statement {
   return sql`
-    insert into ${t.audit} (id, at, actor, action, scope_hash, scope, target, answer, call_id, details)
+    insert into ${t.audit} (${columnsOf('audit', ['id', 'at', 'actor', 'action', 'scope_hash', 'scope', 'target', 'answer', 'call_id', 'details'])})
     ${values(
       entries.map(({ entry: { id, actor, action, scope, target, answer, callId, details }, at }) => {
         const hash = scope === null ? null : scopeHash(scope);
@@ -23,6 +24,10 @@ export function insertAudit(
   `;
 }
 
+const entryColumns = columnsOf('audit', [
+  'id', 'at', 'actor', 'action', 'scope', 'target', 'answer', 'call_id', 'details',
+]); // prettier-ignore
+
 /**
  * Lists audit entries, newest first, using the primary key or the index on `target` or `call_id`.
  *
@@ -32,9 +37,9 @@ export function listAudit(
   t: Tables,
   filter: AuditFilter,
   { after, to, limit }: { readonly after: string | null; readonly to: string | null; readonly limit: number },
-): Statement {
+) {
   return sql`
-    select id, at, actor, action, scope, target, answer, call_id, details
+    select ${entryColumns}
     from ${t.audit}
     where ${range(filter, after)} ${to === null ? sql`` : sql`and id >= ${to}`} ${matching(filter)}
     order by id desc
@@ -43,8 +48,8 @@ export function listAudit(
 }
 
 /** The `count`th entry after the cursor, newest first. As `to` of `listAudit`, it bounds an unindexed search. */
-export function auditBound(t: Tables, filter: AuditFilter, after: string | null, count: number): Statement {
-  return sql`select id, at from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${t.syntax.limit(count - 1)}`;
+export function auditBound(t: Tables, filter: AuditFilter, after: string | null, count: number) {
+  return sql`select ${columnsOf('audit', ['id', 'at'])} from ${t.audit} where ${range(filter, after)} order by id desc limit 1 offset ${t.syntax.limit(count - 1)}`;
 }
 
 export function pruneAudit(t: Tables, before: Micros, limit: number): Command {
@@ -53,16 +58,16 @@ export function pruneAudit(t: Tables, before: Micros, limit: number): Command {
   return t.syntax.delete({ table: t.audit, key: ['id'], chosen });
 }
 
-export function toAuditEntry(row: Row): AuditEntry {
+export function toAuditEntry(row: Selected<typeof entryColumns>): AuditEntry {
   return Object.freeze({
-    id: row.id as string,
+    id: row.id,
     at: dateOf(Number(row.at)),
-    actor: row.actor as string,
-    action: row.action as AuditAction,
-    scope: row.scope as string | null,
-    target: row.target as string | null,
-    answer: row.answer as string | null,
-    callId: row.call_id as string | null,
+    actor: row.actor,
+    action: row.action,
+    scope: row.scope,
+    target: row.target,
+    answer: row.answer,
+    callId: row.call_id,
     details: Object.freeze(readStored(row.details, details => details as AuditEntry['details']) ?? {}),
   });
 }

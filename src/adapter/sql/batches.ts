@@ -1,7 +1,9 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import type { JobState } from '../../core/job/states.ts';
 import { endedMemberStates } from '../../core/job/steps.ts';
 import { isBatch, stateOfParent, type DependenciesBy } from './dependencies.ts';
-import { list, sql, type Command, type Row, type Statement } from './statement.ts';
+import { list, sql, type Command, type Statement } from './statement.ts';
+import { columnsOf, type Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The scope hash and the id of a batch, as SQL expressions. */
@@ -21,8 +23,8 @@ export function insertMembers(t: Tables, scopeHash: string, batchId: string, ids
 }
 
 /** Counts the members by state. A deleted job that is still a member hadn't succeeded, and counts as cancelled. */
-export function countMembers(t: Tables, batch: BatchKey): Statement {
-  return sql`
+export function countMembers(t: Tables, batch: BatchKey) {
+  return sql<{ state: JobState; count: Numeric }>`
     select state, count(*) as count
     from (
       select ${stateOfParent(t, 'cancelled')} as state
@@ -53,8 +55,10 @@ export function pendingMember(t: Tables, batch: BatchKey, from?: Statement): Sta
 /**
  * The distinct `batch_id`s among `children` (see `SqlDialect.childrenOf`), and one null if there are jobs among them.
  */
-export function batchesAmong(children: Statement): Statement {
-  return sql`select distinct case when ${isBatch('c.job_id')} then c.job_id end as batch_id from (${children}) c`;
+export function batchesAmong(children: Statement) {
+  return sql<{
+    batch_id: string | null;
+  }>`select distinct case when ${isBatch('c.job_id')} then c.job_id end as batch_id from (${children}) c`;
 }
 
 /**
@@ -105,8 +109,8 @@ export function hasOwner(
 }
 
 /** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless the batch is open. */
-export function ownersOfBatches(t: Tables, children: Statement): Statement {
-  return sql`
+export function ownersOfBatches(t: Tables, children: Statement) {
+  return sql<{ owner_id: string | null }>`
     select (
       select ${ofOwner(t, sql`o.id`)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
       where s.state = 'open' and s.batch_id = c.job_id limit 1
@@ -115,8 +119,8 @@ export function ownersOfBatches(t: Tables, children: Statement): Statement {
   `;
 }
 
-export function stateAndLimitKey(t: Tables, scopeHash: string, id: string): Statement {
-  return sql`select state, limit_key from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+export function stateAndLimitKey(t: Tables, scopeHash: string, id: string) {
+  return sql`select ${columnsOf('job', ['state', 'limit_key'])} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
 /** Selects a row if any job has a batch. */
@@ -127,9 +131,9 @@ export function anyBatch(t: Tables): Statement {
   `;
 }
 
-export interface ProbedBatch extends Row {
+export interface ProbedBatch {
   readonly batch_id: string;
-  readonly total: number;
+  readonly total: Numeric;
   readonly job_id: string;
   /** The owner's scope; null if it doesn't wait for the batch, which then isn't probed. */
   readonly scope: string | null;
@@ -138,11 +142,13 @@ export interface ProbedBatch extends Row {
   readonly pending: string | null;
 }
 
+export type OpenBatch = Omit<ProbedBatch, 'pending'> & { readonly scope_hash: string };
+
 /**
  * These batches, to be probed if their owner is suspended or about to be. An owner that is due needs no wake-up, because
  * it probes the batch itself after it has set its next due time.
  */
-export function batchesWithIds(t: Tables, batchIds: readonly string[], now: Micros): Statement {
+export function batchesWithIds(t: Tables, batchIds: readonly string[], now: Micros): Statement<OpenBatch> {
   return openBatches(t, sql`s.batch_id in (${list(batchIds)})`, batchIds.length, sql`o.next_run_at > ${now}`);
 }
 
@@ -150,7 +156,7 @@ export function batchesWithIds(t: Tables, batchIds: readonly string[], now: Micr
  * A page of all open batches. It leaves out owners with another due time than the wait's deadline, or every
  * sweep would cut short the backoff of an owner that fails before it gets to its wait.
  */
-export function batchesAfter(t: Tables, after: string, limit: number, now: Micros): Statement {
+export function batchesAfter(t: Tables, after: string, limit: number, now: Micros): Statement<OpenBatch> {
   return openBatches(t, sql`s.batch_id > ${after}`, limit, sql`o.next_run_at > ${now} and o.next_run_at = s.deadline`);
 }
 
@@ -159,12 +165,12 @@ export function isOpenBatch(batchId: string): Statement {
 }
 
 /** See `StepStatements.probe`. */
-export function withPendingMembers(t: Tables, batches: Statement): Statement {
+export function withPendingMembers(t: Tables, batches: Statement) {
   const batch = { scopeHash: sql`b.scope_hash`, id: sql`b.batch_id` };
   // SQLite seeks by the second value of a row only if that is an expression, and not a column.
   const position = sql`b.position || ''`;
 
-  return sql`
+  return sql<ProbedBatch>`
     select b.batch_id, b.total, b.job_id, b.scope, b.position,
            case when b.scope is null then null
                 when b.position is null then (${pendingMember(t, batch)})
@@ -174,11 +180,10 @@ export function withPendingMembers(t: Tables, batches: Statement): Statement {
   `;
 }
 
-/** Selects `scope_hash`, and the columns of a `ProbedBatch` but `pending`. */
-function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: Statement): Statement {
+function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: Statement) {
   const isWaiting = sql`s.deadline is not null and o.state in ('queued', 'running') and ${isSuspended}`;
 
-  return sql`
+  return sql<OpenBatch>`
     select s.scope_hash, s.job_id, s.batch_id, s.total, s.value as position,
            ${ofOwner(t, sql`case when ${isWaiting} then o.scope end`)} as scope
     from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
@@ -189,8 +194,8 @@ function openBatches(t: Tables, isAsked: Statement, limit: number, isSuspended: 
 }
 
 /** Selects the `job_id` of the given jobs that have a batch. With `in` and stale statistics, PostgreSQL reads the whole scope. */
-export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
-  return sql`
+export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]) {
+  return sql<{ job_id: string }>`
     with asked(job_id) as (${t.syntax.rows(ids.map(id => [id]))})
     select asked.job_id from asked
     where (

@@ -1,6 +1,7 @@
 import { hasState } from './conditions.ts';
-import { snapshotColumns } from './job-row.ts';
-import { list, Raw, sql, type Command, type Row, type Run, type Statement } from './statement.ts';
+import { snapshotColumns, type JobKeyRow, type SnapshotRow } from './job-row.ts';
+import { list, Raw, sql, type Command, type Run, type Selected, type Statement } from './statement.ts';
+import { columnsOf, type Flag } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The statements of a merge (see `Merges`) that differ between databases. */
@@ -11,11 +12,11 @@ export interface MergeStatements {
    */
   exclusively<T>(run: Run, keys: MergedKeys, work: (run: Run) => Promise<T>): Promise<T>;
   /** Locks the mergeable awaiting jobs of these keys, and reads them for `toMergedRow` and `SqlDialect.writeJobs`. */
-  lockAwaiting(tables: Tables, hashes: readonly string[]): Command;
+  lockAwaiting(tables: Tables, hashes: readonly string[]): Command<MergedJobRow>;
   /** Deletes those of the jobs that still have this revision, and returns their `scope_hash`, `id` and `is_parent`. */
-  deleteUnchanged(tables: Tables, jobs: readonly JobRevision[]): Command;
+  deleteUnchanged(tables: Tables, jobs: readonly JobRevision[]): Command<JobKeyRow & { readonly is_parent: Flag }>;
   /** Runs before these locked jobs take their keys. */
-  beforeTakingKeys?(tables: Tables, jobs: readonly Row[]): Command;
+  beforeTakingKeys?(tables: Tables, jobs: readonly JobKeyRow[]): Command;
 }
 
 interface MergedKeys {
@@ -46,10 +47,12 @@ export const isAwaitingKey = sql`
 `;
 
 /** The columns of a job `j` that a merge reads. */
-export const mergedColumns = new Raw(
-  `j.scope_hash, j.id, j.scope, j.name, j.version, j.queue, j.priority, j.state, j.attempt_count, j.revision,
-   j.created_at, j.next_run_at, j.retry_until, j.dedupe_hash, j.dedupe`,
-);
+export const mergedColumns = columnsOf('job', [
+  'scope_hash', 'id', 'scope', 'name', 'version', 'queue', 'priority', 'state', 'attempt_count', 'revision',
+  'created_at', 'next_run_at', 'retry_until', 'dedupe_hash', 'dedupe',
+], 'j'); // prettier-ignore
+
+export type MergedJobRow = Selected<typeof mergedColumns>;
 
 /** The `from` clause and the rest of a query for the awaiting jobs `j` of these keys. */
 export function awaitingOfKeys(t: Tables, hashes: readonly string[]): Statement {
@@ -60,14 +63,14 @@ export function awaitingOfKeys(t: Tables, hashes: readonly string[]): Statement 
 }
 
 /** Those of the keys that have an awaiting job. */
-export function awaitedKeys(t: Tables, hashes: readonly string[]): Statement {
-  return sql`select distinct j.dedupe_hash ${awaitingOfKeys(t, hashes)}`;
+export function awaitedKeys(t: Tables, hashes: readonly string[]) {
+  return sql`select distinct ${columnsOf('job', ['dedupe_hash'], 'j')} ${awaitingOfKeys(t, hashes)}`;
 }
 
 /** The jobs that hold these keys. */
-export function holdersOfKeys(t: Tables, hashes: readonly string[]): Statement {
+export function holdersOfKeys(t: Tables, hashes: readonly string[]) {
   return sql`
-    select ${mergedColumns}, j.unique_hash from ${t.job} j ${t.syntax.useIndex('durable_job_unique')}
+    select ${mergedColumns}, ${columnsOf('job', ['unique_hash'], 'j')} from ${t.job} j ${t.syntax.useIndex('durable_job_unique')}
     where j.unique_hash in (${list(hashes)})
   `;
 }
@@ -76,9 +79,9 @@ export function holdersOfKeys(t: Tables, hashes: readonly string[]): Statement {
  * The keys after `after` whose merge was lost: they have an awaiting job, and no started holder, whose end would merge
  * them. While nothing awaits a key, this reads one page of an empty index.
  */
-export function unmergedKeys(t: Tables, after: string, limit: number): Statement {
+export function unmergedKeys(t: Tables, after: string, limit: number) {
   return sql`
-    select distinct j.dedupe_hash from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
+    select distinct ${columnsOf('job', ['dedupe_hash'], 'j')} from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
     where j.dedupe_hash > ${after} and ${isAwaitingKey}
       and coalesce((
         select h.state = 'queued' and h.attempt_count = 0 from ${t.job} h ${t.syntax.useIndex('durable_job_unique')}
@@ -90,7 +93,7 @@ export function unmergedKeys(t: Tables, after: string, limit: number): Statement
 }
 
 /** The snapshots of a key's holder and its awaiting jobs, oldest first. */
-export function listByKey(t: Tables, hash: string): Statement {
+export function listByKey(t: Tables, hash: string): Statement<SnapshotRow> {
   return sql`
     select ${snapshotColumns('j')} from ${t.job} j where j.unique_hash = ${hash}
     union all

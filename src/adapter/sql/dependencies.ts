@@ -1,6 +1,8 @@
+import type { JobState } from '../../core/job/states.ts';
 import { isMergeableRow } from './dedupe.ts';
-import type { RowKey } from './job-row.ts';
-import { Raw, sql, values, type Statement } from './statement.ts';
+import type { JobKeyRow, RowKey } from './job-row.ts';
+import { Columns, Raw, sql, values, type Statement } from './statement.ts';
+import type { CountRow, Flag, TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 type Dependency = readonly [scopeHash: string, jobId: string, parentId: string];
@@ -15,14 +17,14 @@ export function insertDependencies(t: Tables, dependencies: readonly Dependency[
  *
  * @param currentRead see `Run.currentRead`. Only for the parents that the snapshot lacks.
  */
-export function missingParents(t: Tables, dependencies: readonly Dependency[], currentRead?: Raw): Statement {
+export function missingParents(t: Tables, dependencies: readonly Dependency[], currentRead?: Raw) {
   // A subquery, because a join may compare each job with each dependency if the statistics show an empty table.
   const parent = sql`from ${t.job} p where p.scope_hash = wanted.scope_hash and p.id = wanted.parent_id`;
   const flaw = sql`case when p.keep = 'nothing' then 'unkept' when ${isMergeableRow('p')} then 'mergeable' else 'none' end`;
   const seen = sql`(select ${flaw} ${parent})`;
   const found = currentRead === undefined ? seen : sql`coalesce(${seen}, (select ${flaw} ${parent} ${currentRead}))`;
 
-  return sql`
+  return sql<TableRows['dependency'] & { flaw: 'unkept' | 'mergeable' | null }>`
     with wanted(scope_hash, job_id, parent_id) as (${t.syntax.rows(dependencies)})
     select wanted.scope_hash, wanted.job_id, wanted.parent_id, ${found} as flaw
     from wanted
@@ -33,8 +35,8 @@ export function missingParents(t: Tables, dependencies: readonly Dependency[], c
 /**
  * The jobs that a job depends on and that haven't succeeded, with their states; the state is null for a deleted one.
  */
-export function awaitedParents(t: Tables, scopeHash: string, id: string): Statement {
-  return sql`
+export function awaitedParents(t: Tables, scopeHash: string, id: string) {
+  return sql<{ id: string; state: JobState | null }>`
     select d.parent_id as id, p.state
     from ${t.dependency} d left join ${t.job} p on p.scope_hash = d.scope_hash and p.id = d.parent_id
     where d.scope_hash = ${scopeHash} and d.job_id = ${id} and coalesce(p.state, '') <> 'succeeded'
@@ -86,24 +88,26 @@ export function stateOfParent(t: Tables, ofNone: string, currentRead?: Raw): Sta
  *
  * @param currentRead see `Run.currentRead`. With it, all children are returned, because their states may be outdated.
  */
-export function cancelledChildren(t: Tables, children: Statement, currentRead?: Raw): Statement {
+export function cancelledChildren(t: Tables, children: Statement, currentRead?: Raw) {
   if (currentRead !== undefined) {
-    return sql`select job_id as id from (${children} ${currentRead}) c where not ${isBatch('c.job_id')} order by job_id`;
+    return sql<{
+      id: string;
+    }>`select job_id as id from (${children} ${currentRead}) c where not ${isBatch('c.job_id')} order by job_id`;
   }
 
-  return sql`${selectCancelled(t, children, sql`c.scope_hash, c.id`)} order by c.scope_hash, c.id`;
+  return sql<{ id: string }>`${selectCancelled(t, children, sql`c.scope_hash, c.id`)} order by c.scope_hash, c.id`;
 }
 
-export function countCancelledChildren(t: Tables, children: Statement): Statement {
-  return selectCancelled(t, children, sql`count(*) as count`);
+export function countCancelledChildren(t: Tables, children: Statement): Statement<CountRow> {
+  return selectCancelled(t, children, sql<CountRow>`count(*) as count`);
 }
 
 /**
  * Excludes explicitly cancelled jobs, which have a different failure reason. A subquery, because with a join and no
  * statistics PostgreSQL reads all jobs of the scope for each child.
  */
-function selectCancelled(t: Tables, children: Statement, columns: Statement): Statement {
-  return sql`
+function selectCancelled<R>(t: Tables, children: Statement, columns: Statement<R>) {
+  return sql<R>`
     with candidates(scope_hash, id) as ${t.syntax.materialized} (${children})
     select ${columns}
     from candidates c
@@ -157,9 +161,11 @@ export function isParent(
   return t.syntax.isFirst(id, first);
 }
 
+export const asIsParent = new Columns<{ is_parent: Flag }>('as is_parent');
+
 /** Those of the jobs that have children. */
-export function parentsAmong(t: Tables, keys: readonly RowKey[]): Statement {
-  return sql`
+export function parentsAmong(t: Tables, keys: readonly RowKey[]) {
+  return sql<JobKeyRow>`
     select column1 as scope_hash, column2 as id
     from (${t.syntax.rows(keys)}) as asked
     where ${isParent(t, { scopeHash: 'asked.column1', id: 'asked.column2' }, sql` and not ${isBatch('d.job_id')}`)}

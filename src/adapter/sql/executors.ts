@@ -3,13 +3,14 @@ import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { hasNoExecutor } from './attempts.ts';
 import { unmergedKeys } from './dedupe.ts';
 import { list, sql, type Command, type Statement } from './statement.ts';
+import { columnsOf, type Flag } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 export function insertExecutor(t: Tables, executor: ExecutorRegistration, now: Micros): Statement {
   const { id, name, host, leaseUntil, metadata } = executor;
 
   return sql`
-    insert into ${t.executor} (id, name, host, state, lease_until, started_at, metadata)
+    insert into ${t.executor} (${columnsOf('executor', ['id', 'name', 'host', 'state', 'lease_until', 'started_at', 'metadata'])})
     values (${id}, ${name}, ${host}, 'active', ${leaseUntil}, ${now}, ${JSON.stringify(metadata)})
   `;
 }
@@ -18,8 +19,8 @@ export function updateExecutorMetadata(t: Tables, id: string, metadata: Executor
   return sql`update ${t.executor} set metadata = ${JSON.stringify(metadata)} where id = ${id} and state = 'active'`;
 }
 
-export function readExecutorMetadata(t: Tables, id: string): Statement {
-  return sql`select metadata from ${t.executor} where id = ${id}`;
+export function readExecutorMetadata(t: Tables, id: string) {
+  return sql`select ${columnsOf('executor', ['metadata'])} from ${t.executor} where id = ${id}`;
 }
 
 export function stopExecutor(t: Tables, id: string): Statement {
@@ -40,7 +41,7 @@ export function stopUnleasedExecutors(t: Tables, alive: readonly string[]): Stat
  * Extends a lease, even an expired one, unless the executor has been declared dead. `runs` is whether the executor has
  * running jobs. `keepsLater` keeps a later stored expiry, so that a delayed renewal can't shorten the lease.
  */
-export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean): Command {
+export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater: boolean) {
   const end = keepsLater
     ? sql`case when lease_until > ${leaseUntil} then lease_until else ${leaseUntil} end`
     : sql`${leaseUntil}`;
@@ -48,9 +49,9 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater
   return t.syntax.update({
     table: t.executor,
     key: ['id'],
-    set: sql`lease_until = ${end}`,
+    set: { lease_until: end },
     where: sql`id = ${id} and state = 'active' and lease_until is not null`,
-    returning: sql`(
+    returning: sql<{ runs: Flag }>`(
       select j.queue from ${t.job} j where j.state = 'running' and j.executor_id = ${id}
       order by j.queue, j.executor_id limit 1
     ) is not null as runs`,
@@ -62,19 +63,19 @@ export function renewLease(t: Tables, id: string, leaseUntil: Micros, keepsLater
  * because the lease was renewable until now. Executors that start later read that column to learn how long ago the
  * executor was declared dead.
  */
-export function expireExecutors(t: Tables, now: Micros): Command {
+export function expireExecutors(t: Tables, now: Micros) {
   return t.syntax.update({
     table: t.executor,
     key: ['id'],
-    set: sql`state = 'lapsed', lease_until = ${now}`,
+    set: { state: sql`'lapsed'`, lease_until: now },
     where: sql`state = 'active' and lease_until <= ${now}`,
   });
 }
 
 /** The earliest lease expiry among active executors; no row if it is later than `horizon`. */
-export function nextLeaseEnd(t: Tables, horizon: Micros): Statement {
+export function nextLeaseEnd(t: Tables, horizon: Micros) {
   return sql`
-    select lease_until from ${t.executor}
+    select ${columnsOf('executor', ['lease_until'])} from ${t.executor}
     where state = 'active' and lease_until <= ${horizon}
     order by lease_until
     limit 1
@@ -115,8 +116,8 @@ function anyLeaseExpired(t: Tables, now: Micros): Statement {
  * What a crash may have left: attempts to recover (`has_lapsed`), and `dedupe` keys to merge (`has_unmerged`). Crash
  * recovery runs only this query while all is healthy.
  */
-export function crashSigns(t: Tables, now: Micros): Statement {
-  return sql`
+export function crashSigns(t: Tables, now: Micros) {
+  return sql<{ has_lapsed: Flag; has_unmerged: Flag }>`
     select (${anyLeaseExpired(t, now)}) is not null as has_lapsed, (${unmergedKeys(t, '', 1)}) is not null as has_unmerged
   `;
 }

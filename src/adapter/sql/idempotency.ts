@@ -1,6 +1,8 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import { hasState } from './conditions.ts';
-import { sql, type Command, type Statement } from './statement.ts';
+import { sql, type Command, type Selected, type Statement } from './statement.ts';
+import { sqlNull } from './syntax.ts';
+import { columnsOf, type Flag, type Nullable } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** An idempotency key of `job.once()`, and the job key and fencing token of the attempt that requests it. */
@@ -36,10 +38,14 @@ export function claimKey(
       from ${t.job} j
       where j.scope_hash = ${scopeHash} and j.id = ${id} and ${hasState('j.state', 'running')} and j.attempt_token = ${token}
     `,
-    set: sql`
-      state = 'in_progress', owner_job_id = ${id}, owner_token = ${token}, claim_expires_at = ${expiresAt},
-      result_expires_at = null, value = null
-    `,
+    set: {
+      state: sql`'in_progress'`,
+      owner_job_id: id,
+      owner_token: token,
+      claim_expires_at: expiresAt,
+      result_expires_at: sqlNull,
+      value: sqlNull,
+    },
     where: sql`
       c.result_expires_at <= ${now} or c.claim_expires_at <= ${now}
         or (c.state = 'in_progress' and c.owner_token in (${token}, ${endedToken ?? token}))
@@ -47,13 +53,19 @@ export function claimKey(
   });
 }
 
+const claimColumns = columnsOf('idempotency', [
+  'state', 'owner_token', 'claim_expires_at', 'result_expires_at', 'value',
+], 'c'); // prettier-ignore
+
+export type ClaimRow = Nullable<Selected<typeof claimColumns>> & { readonly is_held: Flag };
+
 /**
  * Reads an idempotency key and whether its holder still owns its job. Returns no row if the requesting attempt no
  * longer owns its own job.
  */
-export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest): Statement {
-  return sql`
-    select c.state, c.owner_token, c.claim_expires_at, c.result_expires_at, c.value,
+export function readKey(t: Tables, { keyHash, scopeHash, id, token }: KeyRequest) {
+  return sql<ClaimRow>`
+    select ${claimColumns},
            exists (
              select 1 from ${t.job} o
              where o.scope_hash = ${scopeHash} and o.id = c.owner_job_id and ${hasState('o.state', 'running')} and o.attempt_token = c.owner_token
@@ -73,7 +85,7 @@ export function completeKey(
   return t.syntax.update({
     table: t.idempotency,
     key: ['key_hash'],
-    set: sql`state = 'completed', claim_expires_at = null, result_expires_at = ${expiresAt}, value = ${value}`,
+    set: { state: sql`'completed'`, claim_expires_at: sqlNull, result_expires_at: expiresAt, value },
     where: sql`
       key_hash = ${keyHash} and owner_token = ${token} and state = 'in_progress'
       and exists (

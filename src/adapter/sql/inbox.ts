@@ -2,8 +2,9 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { InboxFilter, MessagePosition, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { Delivery } from '../../core/messages/message.ts';
 import { oneOf } from './conditions.ts';
-import { sql, values, type Command, type Statement } from './statement.ts';
-import type { Update } from './syntax.ts';
+import { sql, values, type Command, type NoColumns, type Selected, type Statement } from './statement.ts';
+import { sqlNull, type Assignments, type Update } from './syntax.ts';
+import { columnsOf, namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /**
@@ -48,7 +49,7 @@ export function insertReceipt(
   { messageId, consumer, name, version, contentHash }: Delivery,
   { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
   now: Micros,
-): Command {
+) {
   const row = {
     message_id: messageId,
     consumer,
@@ -64,20 +65,28 @@ export function insertReceipt(
 
   return t.syntax.insertNew({
     table: t.inbox,
-    columns: Object.keys(row),
+    columns: namesOf(row),
     rows: [Object.values(row)],
     returning: ['failure_count'],
   });
 }
 
-export function readReceipt({ inbox }: Tables, { messageId, consumer }: Delivery): Statement {
-  return sql`
+export type ReceiptRow = TableRow<'inbox', 'name' | 'version' | 'state'> & {
+  readonly contentHash: string;
+  readonly lastError: string | null;
+  readonly busyUntil: Numeric | null;
+};
+
+export function readReceipt({ inbox }: Tables, { messageId, consumer }: Delivery) {
+  return sql<ReceiptRow>`
     select name, version, content_hash as "contentHash", state, last_error as "lastError",
       coalesce(lease_until, next_attempt_at) as "busyUntil"
     from ${inbox}
     where message_id = ${messageId} and consumer = ${consumer}
   `;
 }
+
+const failureColumns = columnsOf('inbox', ['failure_count', 'last_error']);
 
 /**
  * Acquires a suspect: a message whose lease expired, so it may have crashed its process. The expired lease counts as a
@@ -91,17 +100,21 @@ export function takeOverReceipt(
   delivery: Delivery,
   { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
   now: Micros,
-): Command {
+) {
   return updateReceipt(t, delivery, {
-    set: sql`
-      failure_count = failure_count + case when state = 'processing' then 1 else 0 end, last_error = ${leaseExpiredError},
-      state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = ${now}
-    `,
+    set: {
+      failure_count: sql`failure_count + case when state = 'processing' then 1 else 0 end`,
+      last_error: leaseExpiredError,
+      state: sql`'processing'`,
+      token,
+      lease_until: leaseUntil,
+      next_attempt_at: now,
+    },
     where: sql`
       (state = 'processing' and lease_until <= ${now})
       or (state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and last_error = ${leaseExpiredError})
     `,
-    returning: sql`failure_count, last_error`,
+    returning: failureColumns,
   });
 }
 
@@ -111,16 +124,16 @@ export function reclaimReceipt(
   delivery: Delivery,
   { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
   now: Micros,
-): Command {
+) {
   const { name, version, contentHash } = delivery;
 
   return updateReceipt(t, delivery, {
-    set: sql`state = 'processing', token = ${token}, lease_until = ${leaseUntil}, next_attempt_at = null`,
+    set: { state: sql`'processing'`, token, lease_until: leaseUntil, next_attempt_at: sqlNull },
     where: sql`
       name = ${name} and version = ${version} and content_hash = ${contentHash}
       and state = 'failed' and coalesce(next_attempt_at, 0) <= ${now} and coalesce(last_error, '') <> ${leaseExpiredError}
     `,
-    returning: sql`failure_count, last_error`,
+    returning: failureColumns,
   });
 }
 
@@ -129,9 +142,7 @@ export function reclaimReceipt(
  * taken the message.
  */
 export function renewReceipt(t: Tables, receipt: Receipt, until: Micros, now: Micros): Command {
-  const set = sql`lease_until = ${until}`;
-
-  return updateLeasedReceipt(t, receipt, now, set);
+  return updateLeasedReceipt(t, receipt, now, { lease_until: until });
 }
 
 /**
@@ -139,9 +150,13 @@ export function renewReceipt(t: Tables, receipt: Receipt, until: Micros, now: Mi
  * this delivery has lost its lease and must not commit.
  */
 export function completeReceipt(t: Tables, receipt: Receipt, now: Micros): Command {
-  const set = sql`state = 'processed', token = null, lease_until = null, next_attempt_at = null, finished_at = ${now}`;
-
-  return updateLeasedReceipt(t, receipt, now, set);
+  return updateLeasedReceipt(t, receipt, now, {
+    state: sql`'processed'`,
+    token: sqlNull,
+    lease_until: sqlNull,
+    next_attempt_at: sqlNull,
+    finished_at: now,
+  });
 }
 
 /**
@@ -157,13 +172,15 @@ export function failReceipt(
 ): Command {
   const isDead = nextAttemptAt === null;
 
-  const set = sql`
-    state = ${isDead ? 'dead_lettered' : 'failed'}, token = null, lease_until = null,
-    failure_count = failure_count + 1, last_error = ${error},
-    next_attempt_at = ${nextAttemptAt}, finished_at = coalesce(${isDead ? now : null}, finished_at)
-  `;
-
-  return updateLeasedReceipt(t, receipt, now, set);
+  return updateLeasedReceipt(t, receipt, now, {
+    state: isDead ? 'dead_lettered' : 'failed',
+    token: sqlNull,
+    lease_until: sqlNull,
+    failure_count: sql`failure_count + 1`,
+    last_error: error,
+    next_attempt_at: nextAttemptAt,
+    finished_at: sql`coalesce(${isDead ? now : null}, finished_at)`,
+  });
 }
 
 /**
@@ -171,9 +188,12 @@ export function failReceipt(
  * until `nextAttemptAt`.
  */
 export function postponeReceipt(t: Tables, receipt: Receipt, nextAttemptAt: Micros, now: Micros): Command {
-  const set = sql`state = 'failed', token = null, lease_until = null, next_attempt_at = ${nextAttemptAt}`;
-
-  return updateLeasedReceipt(t, receipt, now, set);
+  return updateLeasedReceipt(t, receipt, now, {
+    state: sql`'failed'`,
+    token: sqlNull,
+    lease_until: sqlNull,
+    next_attempt_at: nextAttemptAt,
+  });
 }
 
 /**
@@ -183,10 +203,14 @@ export function postponeReceipt(t: Tables, receipt: Receipt, nextAttemptAt: Micr
  */
 export function deadLetterSuspect(t: Tables, delivery: Delivery, maxFailures: number, now: Micros): Command {
   return updateReceipt(t, delivery, {
-    set: sql`
-      state = 'dead_lettered', token = null, lease_until = null, next_attempt_at = null,
-      failure_count = failure_count + 1, finished_at = ${now}
-    `,
+    set: {
+      state: sql`'dead_lettered'`,
+      token: sqlNull,
+      lease_until: sqlNull,
+      next_attempt_at: sqlNull,
+      failure_count: sql`failure_count + 1`,
+      finished_at: now,
+    },
     where: sql`
       state = 'processing' and lease_until <= ${now}
       and next_attempt_at is not null and failure_count >= ${maxFailures}
@@ -221,21 +245,21 @@ export function markDiscarded(
     table: t.inbox,
     alias: 'receipt',
     key,
-    columns: Object.keys(row),
+    columns: namesOf(row),
     row: values([Object.values(row)]),
-    set: sql`finished_at = ${now}`,
+    set: { finished_at: now },
     where: sql`receipt.finished_at is null and receipt.state in ('processing', 'failed')`,
   });
 }
 
-const receiptKey = ['message_id', 'consumer'];
+const receiptKey = ['message_id', 'consumer'] as const;
 
 /** Updates a message's receipt (inbox row) for one consumer. Returns no row unless it meets `where`. */
-function updateReceipt(
+function updateReceipt<Returned = NoColumns>(
   t: Tables,
   { messageId, consumer }: Pick<Receipt, 'messageId' | 'consumer'>,
-  { where, ...update }: Pick<Update, 'set' | 'where' | 'returning'>,
-): Command {
+  { where, ...update }: Pick<Update<TableRows['inbox'], never, Returned>, 'set' | 'where' | 'returning'>,
+) {
   return t.syntax.update({
     table: t.inbox,
     key: receiptKey,
@@ -245,7 +269,7 @@ function updateReceipt(
 }
 
 /** Updates a receipt only while the delivery holds its lease. */
-function updateLeasedReceipt(t: Tables, receipt: Receipt, now: Micros, set: Statement): Command {
+function updateLeasedReceipt(t: Tables, receipt: Receipt, now: Micros, set: Assignments<TableRows['inbox']>): Command {
   const where = sql`token = ${receipt.token} and state = 'processing' and lease_until > ${now}`;
 
   return updateReceipt(t, receipt, { set, where });
@@ -266,6 +290,10 @@ export function deleteReceipts({ inbox, syntax }: Tables, before: Micros, limit:
   });
 }
 
+const deadLetterColumns = columnsOf('inbox', [
+  'message_id', 'consumer', 'name', 'version', 'state', 'failure_count', 'last_error', 'received_at', 'finished_at',
+]); // prettier-ignore
+
 /**
  * Dead-lettered messages and those that their broker discards (see `markDiscarded`), the most recent first. Each state
  * is read separately, in the order of the index on `(state, finished_at)`.
@@ -275,7 +303,7 @@ export function listDeadLettered(
   { consumers, names }: InboxFilter,
   after: MessagePosition | null,
   limit: number,
-): Statement {
+) {
   // Not every database derives an index range from a row comparison.
   const position =
     after === null
@@ -283,7 +311,7 @@ export function listDeadLettered(
       : sql`and finished_at <= ${after.at} and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
 
   const newest = (state: Statement) => sql`
-    select message_id, consumer, name, version, state, failure_count, last_error, received_at, finished_at
+    select ${deadLetterColumns}
     from ${inbox}
     where state = ${state} and finished_at is not null
       ${oneOf(sql`consumer`, consumers)} ${oneOf(sql`name`, names)} ${position}
@@ -291,7 +319,7 @@ export function listDeadLettered(
     limit ${limit}
   `;
 
-  return sql`
+  return sql<Selected<typeof deadLetterColumns>>`
     select * from (${newest(sql`'dead_lettered'`)}) as dead
     union all select * from (${newest(sql`'failed'`)}) as waiting
     union all select * from (${newest(sql`'processing'`)}) as running
@@ -304,16 +332,21 @@ export function listDeadLettered(
  * Resets the failure count of a message that `listDeadLettered` lists and makes it due now, so that the next delivery
  * acquires it. Returns no row for any other message.
  */
-export function reviveReceipt(t: Tables, messageId: string, consumer: string, now: Micros): Command {
+export function reviveReceipt(t: Tables, messageId: string, consumer: string, now: Micros) {
   return updateReceipt(
     t,
     { messageId, consumer },
     {
-      set: sql`
-      state = 'failed', token = null, lease_until = null, failure_count = 0, next_attempt_at = ${now}, finished_at = null
-    `,
+      set: {
+        state: sql`'failed'`,
+        token: sqlNull,
+        lease_until: sqlNull,
+        failure_count: sql`0`,
+        next_attempt_at: now,
+        finished_at: sqlNull,
+      },
       where: sql`state = 'dead_lettered' or (state <> 'processed' and finished_at is not null)`,
-      returning: sql`name, version, content_hash as "contentHash"`,
+      returning: columnsOf('inbox', ['name', 'version']).and<{ contentHash: string }>('content_hash as "contentHash"'),
     },
   );
 }
@@ -330,7 +363,7 @@ export function resendSentMessage(t: Tables, id: string, documentSha256: string,
   return t.syntax.update({
     table: t.outbox,
     key: ['id'],
-    set: sql`state = 'pending', next_send_at = ${now}, failure_count = 0, finished_at = null, receipt = null`,
+    set: { state: sql`'pending'`, next_send_at: now, failure_count: sql`0`, finished_at: sqlNull, receipt: sqlNull },
     where: sql`id = ${id} and document_sha256 = ${documentSha256} and state = 'sent'`,
   });
 }
@@ -348,11 +381,11 @@ export function probeInbox({ inbox }: Tables): Statement {
  *
  * @param recent a bounded part of the inbox, because no index covers unfinished rows
  */
-export function stuckReceipts(recent: Statement, criteria: StuckCriteria, limit: number): Statement {
+export function stuckReceipts(recent: Statement, criteria: StuckCriteria, limit: number) {
   const dueAt = sql`coalesce(lease_until, next_attempt_at)`;
 
   return sql`
-    select consumer from (${recent}) as recent
+    select ${columnsOf('inbox', ['consumer'])} from (${recent}) as recent
     where finished_at is null and ${dueAt} >= ${criteria.dueFrom}
       and (failure_count >= ${criteria.failures} or ${dueAt} < ${criteria.overdueBefore})
     limit ${limit}

@@ -5,7 +5,6 @@ import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clo
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { BriefJob } from '../../core/contracts/job-queries.ts';
 import { dedupeHashOf, isMergeable, storedDedupeOf } from '../../core/job/dedupe.ts';
-import type { AttemptState, FailureReason, JobState, OnInterrupt } from '../../core/job/states.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
@@ -14,7 +13,8 @@ import type { Submission } from '../../core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
 import { isCrash } from '../../core/stores/claim-rules.ts';
 import type { Job } from '../../entities/index.ts';
-import { Raw, type Row, type Value } from './statement.ts';
+import { Columns, Raw, type Selected, type Value } from './statement.ts';
+import { columnsOf, type Flag, type Numeric, type SnakeCase, type TableRow } from './table-rows.ts';
 
 /** A property of the `Job` entity. */
 type JobField = Extract<keyof Job, string>;
@@ -81,14 +81,12 @@ export const jobColumns = {
   failure: { name: 'failure', type: 'text', lists: [] },
   limitKey: { name: 'limit_key', type: 'varchar', lists: ['insert', 'snapshot'] },
   failureLimitKey: { name: 'failure_limit_key', type: 'varchar', lists: ['insert'] },
-} as const satisfies Record<JobField, JobColumn>;
+} as const satisfies { [F in JobField]: JobColumn & { name: SnakeCase<F> } };
 
-type Columns = typeof jobColumns;
+type FieldIn<List> = { [F in JobField]: List extends (typeof jobColumns)[F]['lists'][number] ? F : never }[JobField];
 
 /** The columns of a new job, with the entity's types. */
-export type NewJobRow = {
-  readonly [F in JobField as 'insert' extends Columns[F]['lists'][number] ? Columns[F]['name'] : never]: Job[F];
-};
+export type NewJobRow = { readonly [F in FieldIn<'insert'> as SnakeCase<F>]: Job[F] };
 
 const inserted = columnsIn('insert');
 
@@ -106,13 +104,20 @@ export function insertedValues(row: NewJobRow): Value[] {
 
 const snapshotNames = columnsIn('snapshot').map(({ name }) => name);
 
+export type SnapshotRow = TableRow<'job', SnakeCase<FieldIn<'snapshot'>>> & { readonly is_repaired: Flag };
+
 /** The select list for a `JobSnapshot`, optionally with a table alias. Excludes the payload. */
-export function snapshotColumns(alias?: string): Raw {
+export function snapshotColumns(alias?: string): Columns<SnapshotRow> {
   const prefix = alias === undefined ? '' : `${alias}.`;
   const columns = snapshotNames.map(name => prefix + name);
 
-  return new Raw(`${columns.join(', ')}, ${prefix}payload_override is not null as is_repaired`);
+  return new Columns(`${columns.join(', ')}, ${prefix}payload_override is not null as is_repaired`);
 }
+
+export const foundColumns = columnsOf('job', ['scope_hash']).and(snapshotColumns());
+
+/** A job that a search has found. */
+export type FoundJobRow = Selected<typeof foundColumns>;
 
 function columnsIn(list: ColumnList): JobColumn[] {
   return Object.values<JobColumn>(jobColumns).filter(({ lists }) => lists.includes(list));
@@ -183,28 +188,28 @@ function heldHashOf(submission: Submission, dedupeHash: string | null): string |
 
 /** The snapshot of a row that was just inserted, without reading it back. */
 export function snapshotOfNew(row: NewJobRow): JobSnapshot {
-  return toSnapshot(row as unknown as Row);
+  return toSnapshot(row);
 }
 
-export function toSnapshot(row: Row): JobSnapshot {
+export function toSnapshot(row: SnapshotRow | (NewJobRow & Partial<SnapshotRow>)): JobSnapshot {
   const dedupe = storedDedupeOf(row.dedupe);
   const job = {
-    scope: row.scope as string,
-    id: row.id as string,
-    name: row.name as string,
-    version: row.version as string,
-    queue: row.queue as string,
+    scope: row.scope,
+    id: row.id,
+    name: row.name,
+    version: row.version,
+    queue: row.queue,
     priority: Number(row.priority),
-    state: row.state as JobState,
+    state: row.state,
     attemptCount: Number(row.attempt_count),
     failureCount: Number(row.failure_count),
     maxAttempts: Number(row.max_attempts),
     attemptLimit: Number(row.attempt_limit),
-    onInterrupt: row.on_interrupt as OnInterrupt,
+    onInterrupt: row.on_interrupt,
     progress: Number(row.progress),
     progressMessage: textOrNull(row.progress_message),
     resultRef: textOrNull(row.result_ref),
-    failureReason: textOrNull(row.failure_reason) as FailureReason | null,
+    failureReason: textOrNull(row.failure_reason),
     lastError: textOrNull(row.last_error),
     lastErrorMessage: firstLineOf(textOrNull(row.last_error)),
     cancelRequestedAt: dateOrNull(row.cancel_requested_at),
@@ -227,46 +232,56 @@ export function toSnapshot(row: Row): JobSnapshot {
 }
 
 /** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */
-export function toBriefJob(row: Row): BriefJob {
+export function toBriefJob(
+  row: TableRow<'job', 'scope' | 'id' | 'name' | 'version' | 'state' | 'failure_reason' | 'last_error' | 'finished_at'>,
+): BriefJob {
   return {
-    scope: row.scope as string,
-    id: row.id as string,
-    name: row.name as string,
-    version: row.version as string,
-    state: row.state as JobState,
-    failureReason: textOrNull(row.failure_reason) as FailureReason | null,
+    scope: row.scope,
+    id: row.id,
+    name: row.name,
+    version: row.version,
+    state: row.state,
+    failureReason: textOrNull(row.failure_reason),
     lastErrorMessage: firstLineOf(textOrNull(row.last_error)),
     finishedAt: dateOrNull(row.finished_at),
   };
 }
 
-const storedAttemptColumns = `scope, id, attempt_count, attempt_token, name, version, queue, priority,
-   max_attempts, attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent, trace_state,
-   created_at, keep, failure_reason, failure`;
+const storedAttemptColumns = columnsOf('job', [
+  'scope', 'id', 'attempt_count', 'attempt_token', 'name', 'version', 'queue', 'priority', 'max_attempts',
+  'attempt_limit', 'failure_count', 'on_interrupt', 'timeout_ms', 'retry_policy', 'retry_until', 'next_run_at',
+  'metadata', 'trace_parent', 'trace_state', 'created_at', 'keep', 'failure_reason', 'failure',
+]); // prettier-ignore
 
 /** The job columns that a statement returns when it starts a job, for `toAttempt`. */
-export const attemptColumns = new Raw(`${storedAttemptColumns}, coalesce(payload_override, payload) as payload`);
+export const attemptColumns = storedAttemptColumns.and<{ payload: string }>(
+  'coalesce(payload_override, payload) as payload',
+);
 
 /** Selects `attemptColumns` from a step that has returned them. */
-export const attemptColumnNames = new Raw(`${storedAttemptColumns}, payload`);
+export const attemptColumnNames = storedAttemptColumns.and(columnsOf('job', ['payload']));
 
-export function toAttempt(row: Row, startedAt: Micros): Attempt {
+/** A job that a claim has started. */
+export type StartedRow = Selected<typeof attemptColumns> &
+  TableRow<'job', 'limit_key'> & { readonly row_id: string | number };
+
+export function toAttempt(row: StartedRow, startedAt: Micros): Attempt {
   const { metadata, retryPolicy, unreadable } = storedFieldsOf(row.metadata, row.retry_policy);
   const failure = storedFailureOf(row.failure);
   const attempt = {
-    scope: row.scope as string,
-    id: row.id as string,
+    scope: row.scope,
+    id: row.id,
     attempt: Number(row.attempt_count),
-    token: row.attempt_token as string,
-    name: row.name as string,
-    version: row.version as string,
-    queue: row.queue as string,
+    token: row.attempt_token!,
+    name: row.name,
+    version: row.version,
+    queue: row.queue,
     priority: Number(row.priority),
-    payload: row.payload as string,
+    payload: row.payload,
     maxAttempts: Number(row.max_attempts),
     attemptLimit: Number(row.attempt_limit),
     failureCount: Number(row.failure_count),
-    onInterrupt: row.on_interrupt as OnInterrupt,
+    onInterrupt: row.on_interrupt,
     timeoutMs: numberOrNull(row.timeout_ms),
     metadata: metadata ?? noLabels,
     retryPolicy,
@@ -274,37 +289,47 @@ export function toAttempt(row: Row, startedAt: Micros): Attempt {
     scheduledFor: Number(row.next_run_at),
     trace: toTrace(row),
     startedAt,
-    ...(isCrash(row.failure_reason as FailureReason | null) && { isAfterCrash: true }),
+    ...(isCrash(row.failure_reason) && { isAfterCrash: true }),
     ...(failure !== null && { failure }),
   };
 
   return Object.freeze(unreadable === undefined ? attempt : { ...attempt, unreadable });
 }
 
-export function toRunningAttempt(row: Row): RunningAttempt {
+export const runningColumns = columnsOf('job', [
+  'scope', 'id', 'name', 'version', 'queue', 'attempt_count', 'attempt_token', 'executor_id', 'on_interrupt',
+  'cancel_requested_at', 'started_at',
+], 'j'); // prettier-ignore
+
+export function toRunningAttempt(row: Selected<typeof runningColumns>): RunningAttempt {
   return {
-    scope: row.scope as string,
-    id: row.id as string,
+    scope: row.scope,
+    id: row.id,
     attempt: Number(row.attempt_count),
-    token: row.attempt_token as string,
-    name: row.name as string,
-    version: row.version as string,
-    queue: row.queue as string,
-    executorId: row.executor_id as string,
-    onInterrupt: row.on_interrupt as OnInterrupt,
+    token: row.attempt_token!,
+    name: row.name,
+    version: row.version,
+    queue: row.queue,
+    executorId: row.executor_id!,
+    onInterrupt: row.on_interrupt,
   };
 }
 
-export function toAttemptSnapshot(key: JobKey, row: Row): AttemptSnapshot {
+export const attemptSnapshotColumns = columnsOf('attempt', [
+  'ordinal', 'executor_id', 'state', 'progress', 'progress_message', 'failure_reason', 'error', 'result_ref',
+  'started_at', 'ended_at',
+]); // prettier-ignore
+
+export function toAttemptSnapshot(key: JobKey, row: Selected<typeof attemptSnapshotColumns>): AttemptSnapshot {
   return Object.freeze({
     scope: key.scope,
     id: key.id,
     attempt: Number(row.ordinal),
-    state: row.state as AttemptState,
-    executorId: row.executor_id as string,
+    state: row.state,
+    executorId: row.executor_id,
     progress: Number(row.progress),
     progressMessage: textOrNull(row.progress_message),
-    failureReason: textOrNull(row.failure_reason) as FailureReason | null,
+    failureReason: textOrNull(row.failure_reason),
     error: textOrNull(row.error),
     errorMessage: firstLineOf(textOrNull(row.error)),
     resultRef: textOrNull(row.result_ref),
@@ -312,6 +337,10 @@ export function toAttemptSnapshot(key: JobKey, row: Row): AttemptSnapshot {
     endedAt: dateOrNull(row.ended_at),
   });
 }
+
+export const jobKeyColumns = columnsOf('job', ['scope_hash', 'id']);
+
+export type JobKeyRow = Selected<typeof jobKeyColumns>;
 
 /** A job's primary key. */
 export type RowKey = readonly [scopeHash: string, id: string];
@@ -331,7 +360,7 @@ export function attemptRowKey({ scope_hash, id, ordinal, token }: ReturnType<typ
 }
 
 /** Map key for matching result rows to jobs. */
-export function rowKey({ scope_hash, id }: { readonly scope_hash: string; readonly id: string }): string {
+export function rowKey({ scope_hash, id }: JobKeyRow): string {
   return `${scope_hash}/${id}`;
 }
 
@@ -344,7 +373,7 @@ export function attemptRefKey(attempt: AttemptRef): string {
 }
 
 /** The start order within a claimed batch: highest priority, then earliest due time, then oldest. */
-export function byClaimOrder(a: Row, b: Row): number {
+export function byClaimOrder(a: TableRow<'job', 'priority' | 'next_run_at' | 'created_at'>, b: typeof a): number {
   return (
     Number(b.priority) - Number(a.priority) ||
     Number(a.next_run_at) - Number(b.next_run_at) ||
@@ -353,20 +382,20 @@ export function byClaimOrder(a: Row, b: Row): number {
 }
 
 /** The stored trace context; null if it is absent or invalid. */
-function toTrace({ trace_parent: traceParent, trace_state: traceState }: Row): TraceContext | null {
+function toTrace({ trace_parent: traceParent, trace_state: traceState }: StartedRow): TraceContext | null {
   return traceParent === null ? null : traceContextOf({ traceParent, traceState });
 }
 
-function textOrNull(value: unknown): string | null {
+function textOrNull<T extends string>(value: T | null | undefined): T | null {
   return typeof value === 'string' ? value : null;
 }
 
 /** The PostgreSQL driver returns a bigint as a string. */
-export function numberOrNull(value: unknown): number | null {
+export function numberOrNull(value: Numeric | boolean | null | undefined): number | null {
   return value === null || value === undefined ? null : Number(value);
 }
 
-function dateOrNull(value: unknown): Date | null {
+function dateOrNull(value: Numeric | null | undefined): Date | null {
   const micros = numberOrNull(value);
   return micros === null ? null : dateOf(micros);
 }

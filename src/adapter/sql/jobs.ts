@@ -1,20 +1,26 @@
 import {
+  attemptSnapshotColumns,
   insertedColumns,
   insertedNames,
   insertedValues,
   jobColumns,
+  jobKeyColumns,
   snapshotColumns,
+  type JobKeyRow,
   type NewJobRow,
+  type RowKey,
+  type SnapshotRow,
 } from './job-row.ts';
-import { prepared, preparedOnce, Raw, sql, type Command, type Statement } from './statement.ts';
-import { joined } from './syntax.ts';
+import { prepared, preparedOnce, Raw, sql, type Command, type NoColumns, type Statement } from './statement.ts';
+import { joined, unionAll } from './syntax.ts';
+import { columnsOf, type Flag, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /**
  * Inserts one job, unless its primary key or unique key is taken. It binds plain values instead of the JSON parameter
  * of `insertJobs`, which halves PostgreSQL's planning time.
  */
-export function insertJob(t: Tables, row: NewJobRow): Statement {
+export function insertJob(t: Tables, row: NewJobRow): Statement<JobKeyRow> {
   const hasKey = row.unique_hash !== null;
 
   return preparedOnce(t, hasKey ? 'insertJob with key' : 'insertJob', row, job => sql`
@@ -23,7 +29,7 @@ export function insertJob(t: Tables, row: NewJobRow): Statement {
     where not exists (select 1 from ${t.job} j where j.scope_hash = ${job.scope_hash} and j.id = ${job.id})
       ${hasKey ? sql`and not exists (select 1 from ${t.job} j where j.unique_hash = ${job.unique_hash})` : sql``}
     on conflict do nothing
-    returning scope_hash, id
+    returning ${jobKeyColumns}
   `); // prettier-ignore
 }
 
@@ -36,7 +42,7 @@ const maxPreparedRows = 10;
  * library's own transactions, which are READ COMMITTED: under REPEATABLE READ, `on conflict` can raise a serialization
  * error. If a job exists, others may be skipped too.
  */
-export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command {
+export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command<JobKeyRow> {
   const insert = t.syntax.insertNew({
     table: t.job,
     columns: insertedNames,
@@ -51,7 +57,7 @@ export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command {
 interface FailureJobRow {
   readonly row: NewJobRow;
   /** The primary key of the job that failed. */
-  readonly original: { readonly scope_hash: string; readonly id: string };
+  readonly original: JobKeyRow;
   /** The JSON of the `failure` column. */
   readonly failure: string;
 }
@@ -83,25 +89,27 @@ export function insertFailureJobs(t: Tables, jobs: readonly FailureJobRow[]): St
   return sql`insert into ${t.job} (${insertedColumns}, failure) ${joined(selects, ' union all ')}`;
 }
 
-export function readJob(t: Tables, scopeHash: string, id: string): Statement {
+export function readJob(t: Tables, scopeHash: string, id: string): Statement<SnapshotRow> {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
-export type WantedJobs =
-  | { readonly keys: ReadonlyArray<readonly [scopeHash: string, id: string]> }
-  | { readonly holdersOf: readonly NewJobRow[]; readonly extraColumn?: Statement | undefined };
+export type StoredJobRow = SnapshotRow & TableRow<'job', 'scope_hash' | 'payload'>;
+
+export type HolderRow = SnapshotRow & TableRow<'job', 'unique_hash'> & { readonly may_be_outdated?: Flag };
 
 /** Reads jobs by primary key, or those that hold the unique keys of new jobs. `lock` is a `Run.currentRead`. */
-export type ReadStored = (t: Tables, wanted: WantedJobs, lock?: Raw) => Statement;
+export interface ReadStored<More = NoColumns> {
+  byKey(t: Tables, keys: readonly RowKey[], lock?: Raw): Statement<StoredJobRow & More>;
+  holdersOf(t: Tables, rows: readonly NewJobRow[], extraColumn?: Statement, lock?: Raw): Statement<HolderRow & More>;
+}
 
-export const readStored: ReadStored = (t, wanted) =>
-  'keys' in wanted ? readByIdentity(t, wanted.keys) : readByUniqueHash(t, wanted.holdersOf, wanted.extraColumn);
+export const readStored: ReadStored = { byKey: readByIdentity, holdersOf: readByUniqueHash };
 
 /** Reads jobs by primary key, including the payload, for comparison with a repeated submission. */
-function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
+function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: string, id: string]>) {
   return sql`
     with wanted(scope_hash, id) as (${t.syntax.rows(keys)})
-    select j.scope_hash, j.payload, ${snapshotColumns('j')}
+    select ${columnsOf('job', ['scope_hash', 'payload'], 'j')}, ${snapshotColumns('j')}
     from wanted join ${t.job} j on j.scope_hash = wanted.scope_hash and j.id = wanted.id
   `;
 }
@@ -110,45 +118,39 @@ function readByIdentity(t: Tables, keys: ReadonlyArray<readonly [scopeHash: stri
  * Reads jobs of one scope; the columns are the fields of a `StoredResult`. Each id has its own lookup: for a list,
  * PostgreSQL scans the whole scope if its statistics show an empty table.
  */
-export function readResults(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
-  return ids
-    .map(
-      id => sql`select id, name, version, state, result from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`,
-    )
-    .reduce((lookups, next) => sql`${lookups} union all ${next}`);
+export function readResults(t: Tables, scopeHash: string, ids: readonly string[]) {
+  const columns = columnsOf('job', ['id', 'name', 'version', 'state', 'result']);
+
+  return unionAll(ids.map(id => sql`select ${columns} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`));
 }
 
 /** Reads the unfinished jobs that hold these unique keys. */
-function readByUniqueHash(t: Tables, rows: readonly NewJobRow[], extraColumn?: Statement): Statement {
+function readByUniqueHash(t: Tables, rows: readonly NewJobRow[], extraColumn?: Statement) {
   return sql`
     with wanted(unique_hash) as (${t.syntax.rows(rows.map(row => [row.unique_hash]))})
-    select j.unique_hash, ${snapshotColumns('j')}${extraColumn ? sql`, ${extraColumn}` : sql``}
+    select ${columnsOf('job', ['unique_hash'], 'j')}, ${snapshotColumns('j')}${extraColumn ? sql`, ${extraColumn}` : sql``}
     from wanted join ${t.job} j on j.unique_hash = wanted.unique_hash
   `;
 }
-
-const attemptColumns = new Raw(
-  'ordinal, executor_id, state, progress, progress_message, failure_reason, error, result_ref, started_at, ended_at',
-);
 
 /**
  * All attempts of a job, oldest first. The last one may have no row, because of the job's retention option `keep` or
  * because version 0.2.0 of this library started it; it is then derived from the job's row. Skips rows left by an
  * earlier job with the same key that was deleted manually.
  */
-export function readAttempts(t: Tables, scopeHash: string, id: string): Statement {
+export function readAttempts(t: Tables, scopeHash: string, id: string) {
   return sql`
     with job as (
       select state, keep, attempt_count, attempt_token, executor_id, progress, progress_message, started_at, finished_at
       from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
     ),
     attempts as (
-      select ${attemptColumns} from ${t.attempt} a
+      select ${attemptSnapshotColumns} from ${t.attempt} a
       where scope_hash = ${scopeHash} and job_id = ${id} and not exists (
         select 1 from job j where a.ordinal > j.attempt_count or (a.ordinal = j.attempt_count and a.token <> j.attempt_token)
       )
     )
-    select ${attemptColumns} from attempts
+    select ${attemptSnapshotColumns} from attempts
     union all
     select attempt_count, executor_id, state, progress, progress_message, null, null, null, started_at, finished_at
     from job
@@ -162,14 +164,11 @@ export function readAttempts(t: Tables, scopeHash: string, id: string): Statemen
  * All jobs, or those of one definition, each with its payload or the one that an operator replaced it with. Only
  * `staged()` of `mikro-orm-jobs/testing` runs this, so no index supports it.
  */
-export function stagedJobs(
-  t: Tables,
-  definition: { readonly name: string; readonly version: string } | null,
-): Statement {
+export function stagedJobs(t: Tables, definition: { readonly name: string; readonly version: string } | null) {
   const ofDefinition =
     definition === null ? sql`` : sql`where name = ${definition.name} and version = ${definition.version}`;
 
-  return sql`
+  return sql<SnapshotRow & { payload: string }>`
     select ${snapshotColumns()}, coalesce(payload_override, payload) as payload
     from ${t.job}
     ${ofDefinition}

@@ -1,12 +1,22 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { KeyChange, KeySearch, StartQuestion } from '../../core/contracts/limits.ts';
-import type { KeyFragments, KeyPredicates, KeyStatements } from './claims/key-statements.ts';
+import type {
+  DueKeyRow,
+  KeyFragments,
+  KeyPredicates,
+  KeyStatements,
+  KeyStateRow,
+  NewestJobRow,
+  NthStartRow,
+  SuspendedRow,
+} from './claims/key-statements.ts';
 import { scanKeys, sweepLanes } from './claims/keyed.ts';
 import type { LaneKey } from './dialect.ts';
 import { hasState } from './conditions.ts';
 import { list, Raw, sql, values, type Statement } from './statement.ts';
 import { newestStart, ofSuspendedHolder } from './steps.ts';
-import { joined } from './syntax.ts';
+import { joined, unionAll } from './syntax.ts';
+import { columnsOf, type CountRow, type Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The statements that PostgreSQL and SQLite share. They need partial indexes, and correlated subqueries that seek. */
@@ -35,7 +45,7 @@ const examined = 10_000;
 const maxStartedKeys = 1000;
 
 /** The keys of a search, which selects at least one set. They are sorted here, because `after` needs the collation. */
-export function findKeys(t: Tables, predicates: KeyPredicates, search: KeySearch): Statement {
+export function findKeys(t: Tables, predicates: KeyPredicates, search: KeySearch) {
   const { after, keys, configured, minRunning, startedAfter } = search;
   const { isConfigured, isRunning, isIndexedStart } = predicates;
   const sets = [
@@ -75,7 +85,7 @@ export function findKeys(t: Tables, predicates: KeyPredicates, search: KeySearch
       `,
   ];
 
-  return sql`
+  return sql<{ limit_key: string }>`
     select distinct limit_key from (${unionOf(sets.filter(set => set !== false))}) as found
     where limit_key > ${after}
     order by limit_key
@@ -87,7 +97,7 @@ export function findKeys(t: Tables, predicates: KeyPredicates, search: KeySearch
  * lane's oldest `limit` jobs, and its first `limit` keys by a skip scan of `durable_job_key_claim`, which reaches past
  * the backlog of a full key.
  */
-function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement {
+function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement<DueKeyRow> {
   return unionOf(
     lanes.flatMap(({ queue, name, version, priority }, index) => {
       const lane = sql`cast(${index} as integer) as lane`;
@@ -97,7 +107,7 @@ function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: numbe
       const jobs = sql`${inLane} and ${hasState('j.state', 'queued')}`;
 
       return [
-        sql`
+        sql<DueKeyRow>`
           select ${lane}, limit_key, min(next_run_at) as first_due_at from ${firstRows(
             t,
             limit,
@@ -108,7 +118,7 @@ function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: numbe
           )} as oldest
           group by limit_key
         `,
-        sql`
+        sql<DueKeyRow>`
           with recursive turn(limit_key, n) as (
             select (select j.limit_key from ${jobs} and j.limit_key >= '' order by j.limit_key limit 1), 1
             union all
@@ -129,8 +139,8 @@ function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: numbe
 }
 
 /** The keys of the most recently interrupted jobs with these names. Uses `durable_job_finished`. */
-export function interruptedKeys(t: Tables, names: readonly string[], limit: number): Statement {
-  return sql`
+export function interruptedKeys(t: Tables, names: readonly string[], limit: number) {
+  return sql<{ limit_key: string }>`
     select distinct limit_key from (
       select j.name, j.limit_key from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
       where j.state = 'interrupted' and j.finished_at is not null
@@ -151,8 +161,8 @@ function firstRows(t: Tables, count: number, ordered: Statement): Statement {
 }
 
 /** Wraps each query, because SQLite allows `order by`, `limit` and `with` only for a whole union. */
-function unionOf(queries: readonly Statement[]): Statement {
-  return queries.map(query => sql`select * from (${query}) as part`).reduce((all, one) => sql`${all} union all ${one}`);
+function unionOf<R>(queries: ReadonlyArray<Statement<R>>): Statement<R> {
+  return unionAll(queries.map(query => sql<R>`select * from (${query}) as part`));
 }
 
 /** The predicate of the index `durable_job_key_set`. */
@@ -160,7 +170,7 @@ export const isConfigured = new Raw('(paused or max_running is not null or max_s
 
 export function changeKey(t: Tables, key: string, change: KeyChange, actor: string | null, now: Micros): Statement {
   const { isPaused, concurrency, rate } = { isPaused: false, concurrency: null, rate: null, ...change };
-  const changed = 'isPaused' in change ? ['paused'] : ['max_running', 'max_starts', 'period_ms'];
+  const changed = 'isPaused' in change ? (['paused'] as const) : (['max_running', 'max_starts', 'period_ms'] as const);
 
   return t.syntax.upsert({
     table: t.limitKey,
@@ -172,21 +182,23 @@ export function changeKey(t: Tables, key: string, change: KeyChange, actor: stri
 }
 
 /** The metadata of the executors that declare limits, most recently started first. */
-export function limitMetadata(t: Tables, onlyActive: boolean): Statement {
+export function limitMetadata(t: Tables, onlyActive: boolean) {
   return sql`
-    select metadata from ${t.executor}
+    select ${columnsOf('executor', ['metadata'])} from ${t.executor}
     where ${onlyActive ? sql`state = 'active' and` : sql``} metadata like '%"limits"%'
     group by metadata
     order by max(started_at) desc, metadata
   `;
 }
 
-export function longestOverriddenPeriod(t: Tables, predicates: KeyPredicates): Statement {
-  return sql`select max(period_ms) as period_ms from ${t.limitKey} ${t.syntax.useIndex('durable_job_key_set')} where ${predicates.isConfigured}`;
+export function longestOverriddenPeriod(t: Tables, predicates: KeyPredicates) {
+  return sql<{
+    period_ms: Numeric | null;
+  }>`select max(period_ms) as period_ms from ${t.limitKey} ${t.syntax.useIndex('durable_job_key_set')} where ${predicates.isConfigured}`;
 }
 
-export function pageOfKeys(t: Tables, after: string, limit: Statement): Statement {
-  return sql`select limit_key from ${t.limitKey} where limit_key > ${after} order by limit_key limit ${limit}`;
+export function pageOfKeys(t: Tables, after: string, limit: Statement) {
+  return sql`select ${columnsOf('limitKey', ['limit_key'])} from ${t.limitKey} where limit_key > ${after} order by limit_key limit ${limit}`;
 }
 
 /**
@@ -218,8 +230,8 @@ function deleteUnusedKeys(t: Tables, after: string, last: string, lock: Raw): St
  * each a lookup under any statistics. Keys are compared with `>=`, so that only the key's index has the order: with `=`,
  * PostgreSQL may walk all jobs by creation time, or scan a table of keys that was empty when it was analyzed.
  */
-function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw, startedUntil: Micros): Statement {
-  return sql`
+function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw, startedUntil: Micros) {
+  return sql<KeyStateRow>`
     with asked(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
     select asked.limit_key,
       (
@@ -256,10 +268,10 @@ function keyStates(t: Tables, keys: readonly string[], jsonArray: Raw, startedUn
 }
 
 /** One row for each key, with a null `started_at` if it has no such start. Uses `durable_job_attempt_key`. */
-function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement {
+function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement<NthStartRow> {
   return unionOf(
     questions.map(({ keys, n, after, until }, index) => {
-      return sql`
+      return sql<NthStartRow>`
         select cast(${index} as integer) as question, asked.column1 as limit_key, (
           select a.started_at from ${t.attempt} a
           where a.limit_key = asked.column1 and a.started_at > ${after} and a.started_at <= ${until}
@@ -272,8 +284,8 @@ function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statem
 }
 
 /** Counts, up to `upTo`, the earlier due jobs with the lane and key of a queued job. Uses `durable_job_key_claim`. */
-function countBeforeInKey(t: Tables, scopeHash: string, id: string, now: Micros, upTo: number): Statement {
-  return sql`
+function countBeforeInKey(t: Tables, scopeHash: string, id: string, now: Micros, upTo: number) {
+  return sql<CountRow>`
     select (
       select count(*) from (
         select 1 from ${t.job} j
@@ -293,8 +305,8 @@ function countBeforeInKey(t: Tables, scopeHash: string, id: string, now: Micros,
  * `durable_job_key_order` per key. With `=` instead of `between`, the planner may expect few jobs and sort them all, or
  * walk the listing index.
  */
-function newestOfLimitKeys(t: Tables, keys: readonly string[]): Statement {
-  return sql`
+function newestOfLimitKeys(t: Tables, keys: readonly string[]) {
+  return sql<NewestJobRow>`
     with wanted(limit_key) as (${t.syntax.rows(keys.map(key => [key]))})
     select wanted.limit_key, (
       select j.created_at from ${t.job} j
@@ -308,15 +320,11 @@ function newestOfLimitKeys(t: Tables, keys: readonly string[]): Statement {
 }
 
 /** The suspended workflows that hold these keys if they are ordered. */
-export function suspendedHolders(
-  t: Tables,
-  keys: readonly string[],
-  startedAt = newestStart(t, sql`k.limit_key`),
-): Statement {
+export function suspendedHolders(t: Tables, keys: readonly string[], startedAt = newestStart(t, sql`k.limit_key`)) {
   const ofHolder = (column: string) =>
     sql`${ofSuspendedHolder(t, sql`asked.limit_key`, sql`j.${new Raw(column)}`, sql`asked.started_at`)} as ${new Raw(column)}`;
 
-  return sql`
+  return sql<SuspendedRow>`
     with k(limit_key) as (${t.syntax.rows(keys.map(key => [key]))}),
     asked as (select distinct k.limit_key, ${startedAt} as started_at from k)
     select asked.limit_key, ${joined(['scope', 'id', 'queue', 'name', 'version', 'state', 'next_run_at'].map(ofHolder), ', ')}
@@ -328,8 +336,8 @@ export function suspendedHolders(
  * Counts the queued and awaiting jobs among the first `limit` unfinished ones of a key, and how many it has read. Without
  * the order, PostgreSQL scans the table for a frequent key.
  */
-export function keyBacklog(t: Tables, key: string, limit: number): Statement {
-  return sql`
+export function keyBacklog(t: Tables, key: string, limit: number) {
+  return sql<{ examined: Numeric; waiting: Numeric }>`
     select count(*) as examined, count(case when state in ('queued', 'awaiting') then 1 end) as waiting
     from (
       select j.state from ${t.job} j ${t.syntax.useIndex('durable_job_key_order')}

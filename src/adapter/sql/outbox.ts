@@ -3,7 +3,9 @@ import type { MessagePosition, OutboxFilter } from '../../core/contracts/message
 import { outboxStates, type FrozenMessage, type OutboxState, type StopCode } from '../../core/messages/message.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
 import type { Session } from './session.ts';
-import { list, Raw, sql, type Command, type Row, type Statement, type Value } from './statement.ts';
+import { Columns, list, Raw, sql, type Command, type Selected, type Statement, type Value } from './statement.ts';
+import { sqlNull, type Assignments } from './syntax.ts';
+import { columnsOf, type Flag, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 type Writer = Pick<Session, 'tables' | 'write'>;
@@ -17,22 +19,30 @@ export interface MessageStatements {
   /** Tens of thousands of inbox rows at most, among which to find stuck messages. */
   recentReceipts(tables: Tables): Statement;
   /** Rows with `key` and `createdAt`, among them that of the newest unfinished message of each ordering key. */
-  newestOfKeys(session: Writer, keys: readonly string[]): Promise<Row[]>;
+  newestOfKeys(session: Writer, keys: readonly string[]): Promise<NewestMessageRow[]>;
   /**
    * The oldest unfinished message (`key`, `id`, `isDue`) of each of up to `limit` ordering keys after `after`, in the
    * order of the keys.
    */
-  firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command;
+  firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command<FirstMessageRow>;
   /** The ids of the due messages that have no ordering key, earliest `next_send_at` first. */
-  dueMessageIds(tables: Tables, now: Micros, limit: number): Statement;
+  dueMessageIds(tables: Tables, now: Micros, limit: number): Statement<MessageIdRow>;
   /** Claims outbox messages for the outbox relay (`jobs.relay()`) and returns them. */
-  claimMessages(session: Writer, claim: MessageClaim): Promise<Row[]>;
+  claimMessages(session: Writer, claim: MessageClaim): Promise<ClaimedMessageRow[]>;
   /**
    * Records the outcomes of claimed messages. Returns the ids of those that were still held under the claim's fencing
    * token.
    */
-  settleMessages(session: Writer, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]>;
+  settleMessages(session: Writer, token: string, rows: readonly MessageOutcomeRow[]): Promise<MessageIdRow[]>;
 }
+
+export const messageIdColumn = columnsOf('outbox', ['id']);
+
+export type MessageIdRow = Selected<typeof messageIdColumn>;
+
+export type NewestMessageRow = { readonly key: string; readonly createdAt: Numeric };
+
+export type FirstMessageRow = { readonly key: string; readonly id: string; readonly isDue: Flag };
 
 export interface NewMessage extends FrozenMessage {
   readonly createdAt: Micros;
@@ -44,7 +54,10 @@ export interface NewMessage extends FrozenMessage {
  * Inserts messages as `pending` and returns the inserted ids. A duplicate id is skipped, because an error would abort
  * the transaction on PostgreSQL.
  */
-export function insertOutboxMessages({ outbox, syntax }: Tables, messages: readonly NewMessage[]): Command {
+export function insertOutboxMessages(
+  { outbox, syntax }: Tables,
+  messages: readonly NewMessage[],
+): Command<MessageIdRow> {
   // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
   const columns = messages.some(({ key }) => key !== null) ? [...always, ofKeys] : always;
 
@@ -56,7 +69,7 @@ export function insertOutboxMessages({ outbox, syntax }: Tables, messages: reado
   });
 }
 
-type Column = readonly [name: string, valueOf: (message: NewMessage) => Value];
+type Column = readonly [name: keyof TableRows['outbox'], valueOf: (message: NewMessage) => Value];
 
 const always: readonly Column[] = [
   ['id', message => message.id],
@@ -80,8 +93,8 @@ const always: readonly Column[] = [
 const ofKeys: Column = ['ordering_key', message => message.key];
 
 /** Reads the fields that must match when a message is added again with the same id. `ids` must not be empty. */
-export function readOutboxMessages({ outbox, syntax }: Tables, ids: readonly string[], lock = new Raw('')): Statement {
-  return sql`
+export function readOutboxMessages({ outbox, syntax }: Tables, ids: readonly string[], lock = new Raw('')) {
+  return sql<TableRow<'outbox', 'id' | 'name' | 'version' | 'destination'> & { documentSha256: string }>`
     select id, name, version, destination, document_sha256 as "documentSha256"
     from ${outbox} ${syntax.useIndex('primary')}
     where id in (${list(ids)}) ${lock}
@@ -143,25 +156,24 @@ export const outcomeAssignments = new Raw(`
 export const abandonedError = 'The lease expired during sending: the relay crashed, was blocked or lost the database.';
 
 /** The columns that a claim returns to the relay. */
-export const claimedColumns = new Raw(
-  [
-    'id',
-    'name',
-    'version',
-    'destination',
-    'ordering_key as "key"',
-    'document',
-    'document_sha256 as "documentSha256"',
-    'correlation_id as "correlationId"',
-    'trace_parent as "traceParent"',
-    'trace_state as "traceState"',
-    'send_deadline as "sendDeadline"',
-    'send_count as "sendCount"',
-    'failure_count as "failureCount"',
-    'created_at as "createdAt"',
-    `last_error = '${abandonedError}' as "wasAbandoned"`,
-  ].join(', '),
-);
+export const claimedColumns = columnsOf('outbox', ['id', 'name', 'version', 'destination'])
+  .and(renamed('ordering_key', 'key'))
+  .and(columnsOf('outbox', ['document']))
+  .and(renamed('document_sha256', 'documentSha256'))
+  .and(renamed('correlation_id', 'correlationId'))
+  .and(renamed('trace_parent', 'traceParent'))
+  .and(renamed('trace_state', 'traceState'))
+  .and(renamed('send_deadline', 'sendDeadline'))
+  .and(renamed('send_count', 'sendCount'))
+  .and(renamed('failure_count', 'failureCount'))
+  .and(renamed('created_at', 'createdAt'))
+  .and<{ wasAbandoned: Flag | null }>(`last_error = '${abandonedError}' as "wasAbandoned"`);
+
+export type ClaimedMessageRow = Selected<typeof claimedColumns>;
+
+function renamed<C extends keyof TableRows['outbox'], Name extends string>(column: C, name: Name) {
+  return new Columns<Record<Name, TableRows['outbox'][C]>>(`${column} as "${name}"`);
+}
 
 /**
  * The oldest unfinished outbox message of each of up to `limit` ordering keys (a key's messages are sent in order)
@@ -169,7 +181,7 @@ export const claimedColumns = new Raw(
  * with `=`, or PostgreSQL may expect few messages and sort them. `cross join` fixes the join order on SQLite, which
  * would otherwise scan the whole table after an ANALYZE.
  */
-export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros): Statement {
+export function firstOfKeys({ outbox }: Tables, after: string, limit: number, now: Micros) {
   const firstBehind = (key: Statement) => sql`
     select m.id from ${outbox} m
     where m.finished_at is null and m.ordering_key > ${key}
@@ -177,7 +189,7 @@ export function firstOfKeys({ outbox }: Tables, after: string, limit: number, no
     limit 1
   `;
 
-  return sql`
+  return sql<FirstMessageRow>`
     with recursive firsts(id, ordinal) as (
       select (${firstBehind({ sql: '?', params: [after] })}), 1
       union all
@@ -195,9 +207,9 @@ export function firstOfKeys({ outbox }: Tables, after: string, limit: number, no
 }
 
 /** The ids of the due outbox messages that have no ordering key, earliest `next_send_at` first. */
-export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement {
+export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): Statement<MessageIdRow> {
   return sql`
-    select id from ${outbox}
+    select ${messageIdColumn} from ${outbox}
     where ordering_key is null and (state = 'pending' or state = 'sending') and next_send_at <= ${now}
     order by next_send_at
     limit ${limit}
@@ -205,9 +217,9 @@ export function dueMessageIds({ outbox }: Tables, now: Micros, limit: number): S
 }
 
 /** The messages that were sent or discarded before a time. */
-export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: number): Statement {
+export function finishedMessageIds({ outbox }: Tables, before: Micros, limit: number): Statement<MessageIdRow> {
   return sql`
-    select id from ${outbox}
+    select ${messageIdColumn} from ${outbox}
     where (state = 'sent' or state = 'review') and finished_at is not null and finished_at < ${before}
     limit ${limit}
   `;
@@ -223,10 +235,12 @@ export function deleteMessagesById({ outbox, syntax }: Tables, ids: readonly str
   return syntax.delete({ table: outbox, key: ['id'], chosen, where: sql`finished_at < ${before}` });
 }
 
-const listed = new Raw(
-  'id, name, version, destination, ordering_key, state, stop_code, send_count, failure_count, last_error, next_send_at, ' +
-    'send_deadline, receipt, correlation_id, changed_by, created_at, finished_at',
-);
+const listed = columnsOf('outbox', [
+  'id', 'name', 'version', 'destination', 'ordering_key', 'state', 'stop_code', 'send_count', 'failure_count',
+  'last_error', 'next_send_at', 'send_deadline', 'receipt', 'correlation_id', 'changed_by', 'created_at', 'finished_at',
+]); // prettier-ignore
+
+export type ListedMessageRow = Selected<typeof listed>;
 
 /**
  * Messages that an operator can act on: not sent, not discarded, and not being sent by an outbox relay
@@ -241,7 +255,7 @@ export function listMessages(
   filter: OutboxFilter,
   after: MessagePosition | null,
   limit: number,
-): Statement {
+): Statement<ListedMessageRow> {
   // Not every database derives an index range from a row comparison.
   const position =
     after === null ? sql`` : sql`and created_at <= ${after.at} and (created_at, id) < (${after.at}, ${after.id})`;
@@ -254,38 +268,40 @@ export function listMessages(
   `;
 }
 
-export function readMessage({ outbox }: Tables, id: string): Statement {
-  return sql`select ${listed}, document from ${outbox} where id = ${id}`;
+export function readMessage({ outbox }: Tables, id: string) {
+  return sql`select ${listed}, ${columnsOf('outbox', ['document'])} from ${outbox} where id = ${id}`;
 }
 
 /**
  * Counts the unsent messages and the stopped ones, which wait for an operator in the state `review`. Each count uses
  * its own index.
  */
-export function countMessages({ outbox }: Tables): Statement {
-  return sql`
+export function countMessages({ outbox }: Tables) {
+  return sql<{ pending: Numeric; review: Numeric }>`
     select
       (select count(*) from ${outbox} where state = 'pending' or state = 'sending') as pending,
       (select count(*) from ${outbox} where ${isStopped}) as review
   `;
 }
 
-export function firstDue({ outbox }: Tables): Statement {
-  return sql`select (select next_send_at from ${outbox} where state = 'pending' order by next_send_at limit 1) as "firstDueAt"`;
+export function firstDue({ outbox }: Tables) {
+  return sql<{
+    firstDueAt: Numeric | null;
+  }>`select (select next_send_at from ${outbox} where state = 'pending' order by next_send_at limit 1) as "firstDueAt"`;
 }
 
 /**
  * Summarizes the backlog: the first due time, the oldest `pending` and `sending` messages, and the number of stopped
  * ones. Reads at most `limit` messages of each state: the unsent ones that are due first, and the newest stopped ones.
  */
-export function unsentMessages(t: Tables, limit: number): Statement {
+export function unsentMessages(t: Tables, limit: number) {
   const oldest = (state: OutboxState) => sql`
     select min(created_at) from (
       select created_at from ${t.outbox} where state = ${new Raw(`'${state}'`)} order by next_send_at limit ${t.syntax.limit(limit)}
     ) as next_in_line
   `;
 
-  return sql`
+  return sql<Record<'first_due_at' | 'oldest_pending' | 'oldest_sending' | 'stopped', Numeric | null>>`
     select
       (${firstDue(t)}) as first_due_at,
       (${oldest('pending')}) as oldest_pending,
@@ -296,17 +312,17 @@ export function unsentMessages(t: Tables, limit: number): Statement {
   `;
 }
 
-export function anyDue({ outbox }: Tables, now: Micros): Statement {
+export function anyDue({ outbox }: Tables, now: Micros) {
   const isDue = (state: OutboxState) => sql`
     exists (select 1 from ${outbox} where state = ${new Raw(`'${state}'`)} and next_send_at <= ${now})
   `;
 
-  return sql`select ${isDue('pending')} or ${isDue('sending')} as "isAnyDue"`;
+  return sql<{ isAnyDue: Flag }>`select ${isDue('pending')} or ${isDue('sending')} as "isAnyDue"`;
 }
 
 /** Counts the messages older than `before` that no relay has ever claimed. */
-export function neverClaimed({ outbox }: Tables, before: Micros): Statement {
-  return sql`
+export function neverClaimed({ outbox }: Tables, before: Micros) {
+  return sql<{ count: Numeric; since: Numeric | null }>`
     select count(*) as count, min(created_at) as since
     from ${outbox}
     where state = 'pending' and next_send_at < ${before} and lease_epoch = 0 and created_at < ${before}
@@ -317,10 +333,10 @@ export function neverClaimed({ outbox }: Tables, before: Micros): Statement {
  * Counts the messages that match (`matched`), and those of them that can be resent or discarded (`open`). Without `ids`
  * in the filter, only the latter match.
  */
-export function countChangeable({ outbox }: Tables, filter: OutboxFilter, to: 'resent' | 'discarded'): Statement {
+export function countChangeable({ outbox }: Tables, filter: OutboxFilter, to: 'resent' | 'discarded') {
   const isOpen = to === 'resent' ? isStopped : isWaiting;
 
-  return sql`
+  return sql<{ matched: Numeric; open: Numeric }>`
     select count(*) as matched, coalesce(sum(case when ${isOpen} then 1 else 0 end), 0) as open
     from ${outbox}
     where 1 = 1 ${matching(filter)} ${filter.ids === undefined ? sql`and ${isOpen}` : sql``}
@@ -337,17 +353,33 @@ interface OperatorChange {
  * Makes stopped messages due now. They keep their id, their document and `created_at`, by which the messages of one
  * ordering key are sent in order.
  */
-export function resendMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
-  const set = sql`state = 'pending', next_send_at = ${now}, failure_count = 0, stop_code = null, changed_by = ${actor}`;
-
-  return updateMatching(t, set, isStopped, filter, limit);
+export function resendMessages(
+  t: Tables,
+  filter: OutboxFilter,
+  { actor, limit, now }: OperatorChange,
+): Command<MessageIdRow> {
+  return updateMatching(
+    t,
+    { state: sql`'pending'`, next_send_at: now, failure_count: sql`0`, stop_code: sqlNull, changed_by: actor },
+    isStopped,
+    filter,
+    limit,
+  );
 }
 
 /** Discards messages permanently, which unblocks later messages with the same ordering key. */
-export function discardMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange): Command {
-  const set = sql`state = 'review', stop_code = 'discarded', finished_at = ${now}, changed_by = ${actor}`;
-
-  return updateMatching(t, set, isWaiting, filter, limit);
+export function discardMessages(
+  t: Tables,
+  filter: OutboxFilter,
+  { actor, limit, now }: OperatorChange,
+): Command<MessageIdRow> {
+  return updateMatching(
+    t,
+    { state: sql`'review'`, stop_code: sql`'discarded'`, finished_at: now, changed_by: actor },
+    isWaiting,
+    filter,
+    limit,
+  );
 }
 
 /** Each message is checked again, because replaying a dead letter may have made it pending since it was chosen. */
@@ -373,7 +405,13 @@ export function deleteFinishedMessages({ outbox, syntax }: Tables, before: Micro
  * Updates up to `limit` matching messages. After waiting for a row lock, the database evaluates only the outer
  * conditions again, so they repeat the filter. `is true` keeps the plan on the primary key.
  */
-function updateMatching(t: Tables, set: Statement, isOpen: Raw, filter: OutboxFilter, limit: number): Command {
+function updateMatching(
+  t: Tables,
+  set: Assignments<TableRows['outbox']>,
+  isOpen: Raw,
+  filter: OutboxFilter,
+  limit: number,
+): Command<MessageIdRow> {
   const isMatch = sql`${isOpen} ${matching(filter)}`;
   const found = filter.ids === undefined ? isMatch : sql`(${isMatch}) is true ${oneOf(sql`id`, filter.ids)}`;
   const chosen = sql`select id from ${t.outbox} where ${found} limit ${limit}`;

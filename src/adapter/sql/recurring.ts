@@ -2,21 +2,27 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { PutBack, RecurringJob, RecurringUpsert, Resumption } from '../../core/contracts/recurring-store.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
-import type { JobState, OnInterrupt } from '../../core/job/states.ts';
+import type { JobState } from '../../core/job/states.ts';
 import { storedFieldsOf } from '../../core/job/stored-fields.ts';
 import { declaredMetadata } from '../../core/recurring/recurring-options.ts';
-import { numberOrNull, snapshotColumns, type RowKey } from './job-row.ts';
+import { numberOrNull, snapshotColumns, type JobKeyRow, type RowKey, type SnapshotRow } from './job-row.ts';
 import { oneOf } from './conditions.ts';
-import { Raw, sql, values, type Command, type Row, type Statement } from './statement.ts';
+import { Raw, sql, values, type Command, type Selected, type Statement } from './statement.ts';
+import { columnsOf, namesOf, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
-const key = ['scope_hash', 'id'];
+const key = ['scope_hash', 'id'] as const;
 
-export const recurringColumns = new Raw(
-  `scope_hash, id, scope, cron, time_zone, name, version, payload, queue, priority, max_attempts, timeout_ms, retry_policy,
-   lifetime_ms, on_interrupt, metadata, missed, missed_limit, overlap, next_fire_at, last_fire_at, paused,
-   limit_key, failure_limit_key`,
-);
+export const recurringColumns = columnsOf('recurring', [
+  'scope_hash', 'id', 'scope', 'cron', 'time_zone', 'name', 'version', 'payload', 'queue', 'priority', 'max_attempts',
+  'timeout_ms', 'retry_policy', 'lifetime_ms', 'on_interrupt', 'metadata', 'missed', 'missed_limit', 'overlap',
+  'next_fire_at', 'last_fire_at', 'paused', 'limit_key', 'failure_limit_key',
+]); // prettier-ignore
+
+export type RecurringRow = Selected<typeof recurringColumns> & {
+  readonly last_state?: JobState | null;
+  readonly last_job_id?: string | null;
+};
 
 /**
  * The new `last_fire_at` in `advanceRecurring`, whose row `advanced` has the new values. It never decreases, so an
@@ -53,16 +59,22 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
     limit_key: template.limitKey ?? null,
     failure_limit_key: template.failureLimitKey ?? null,
     updated_at: now,
-  };
+  } as const;
   const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
-  const row = { ...identity, ...settings, next_fire_at: job.nextFireAt, paused: false, created_at: now };
+  const row: Omit<TableRows['recurring'], 'last_fire_at'> = {
+    ...identity,
+    ...settings,
+    next_fire_at: job.nextFireAt,
+    paused: false,
+    created_at: now,
+  };
 
   return t.syntax.upsert({
     table: t.recurring,
     key,
-    columns: Object.keys(row),
+    columns: namesOf(row),
     rows: values([Object.values(row)]),
-    overwrite: Object.keys(settings),
+    overwrite: namesOf(settings),
     merge: (stored, given) => sql`
       next_fire_at = case
         when ${stored('cron')} = ${given('cron')} and ${stored('time_zone')} = ${given('time_zone')}
@@ -74,7 +86,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
 }
 
 /** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
-export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Command {
+export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Command<JobKeyRow> {
   const kept = t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]));
 
   return t.syntax.delete({
@@ -92,15 +104,15 @@ export function removeRecurring(t: Tables, hash: string, id: string): Command {
   return t.syntax.delete({ table: t.recurring, key, chosen: t.syntax.rows([[hash, id]]) });
 }
 
-export function readRecurring(t: Tables, hash: string, id: string): Statement {
+export function readRecurring(t: Tables, hash: string, id: string): Statement<RecurringRow> {
   return sql`select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r where scope_hash = ${hash} and id = ${id}`;
 }
 
-export function readRecurringWithIds(t: Tables, hash: string, ids: readonly string[]): Statement {
+export function readRecurringWithIds(t: Tables, hash: string, ids: readonly string[]): Statement<RecurringRow> {
   return sql`select ${recurringColumns} from ${t.recurring} where scope_hash = ${hash} ${oneOf(sql`id`, ids)}`;
 }
 
-export function listRecurring(t: Tables, hash: string): Statement {
+export function listRecurring(t: Tables, hash: string): Statement<RecurringRow> {
   return sql`
     select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
     where scope_hash = ${hash}
@@ -109,7 +121,7 @@ export function listRecurring(t: Tables, hash: string): Statement {
 }
 
 /** A keyset page of the recurring jobs of all scopes, in primary key order. */
-export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): Statement {
+export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): Statement<RecurringRow> {
   return sql`
     select ${recurringColumns}, ${lastJob(t)} from ${t.recurring} r
     where ${t.syntax.compare(key, '>', [hash, id])}
@@ -122,7 +134,7 @@ export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): S
  * The recurring jobs that fire next, due or not: the first that isn't due tells the executor when to query again. Uses
  * the index `durable_recurring_job_due`.
  */
-export function nextRecurring(t: Tables, limit: number): Statement {
+export function nextRecurring(t: Tables, limit: number): Statement<RecurringRow> {
   return sql`
     select ${recurringColumns} from ${t.recurring}
     where not paused and next_fire_at is not null
@@ -132,8 +144,8 @@ export function nextRecurring(t: Tables, limit: number): Statement {
 }
 
 /** The cron expressions and time zones in use, each with its latest `next_fire_at`. */
-export function farthestRecurring(t: Tables): Statement {
-  return sql`
+export function farthestRecurring(t: Tables) {
+  return sql<TableRow<'recurring', 'cron' | 'time_zone' | 'next_fire_at'>>`
     select cron, time_zone, max(next_fire_at) as next_fire_at from ${t.recurring}
     where not paused and next_fire_at is not null
     group by cron, time_zone
@@ -150,14 +162,14 @@ export function rewindRecurring(t: Tables, { cron, timeZone, after, next }: PutB
   `;
   const chosen = sql`select scope_hash, id from ${t.recurring} where ${where}`;
 
-  return t.syntax.update({ table: t.recurring, key, set: sql`next_fire_at = ${next}`, chosen, where });
+  return t.syntax.update({ table: t.recurring, key, set: { next_fire_at: next }, chosen, where });
 }
 
 export function pauseRecurring(t: Tables, hash: string, id: string, now: Micros): Command {
   return t.syntax.update({
     table: t.recurring,
     key,
-    set: sql`paused = ${true}, updated_at = ${now}`,
+    set: { paused: true, updated_at: now },
     where: sql`scope_hash = ${hash} and id = ${id}`,
   });
 }
@@ -176,33 +188,34 @@ export function resumeRecurring(
   return t.syntax.update({
     table: t.recurring,
     key,
-    set: sql`
-      next_fire_at = case when paused then coalesce(${next}, next_fire_at) else next_fire_at end,
-      paused = ${false}, updated_at = ${now}
-    `,
+    set: {
+      next_fire_at: sql`case when paused then coalesce(${next}, next_fire_at) else next_fire_at end`,
+      paused: false,
+      updated_at: now,
+    },
     where: sql`scope_hash = ${hash} and id = ${id} and cron = ${cron} and time_zone = ${timeZone}`,
   });
 }
 
 /** Locks and returns a recurring job, to run it outside its schedule. The lock lasts until the transaction ends. */
-export function lockRecurring(t: Tables, hash: string, id: string): Command {
+export function lockRecurring(t: Tables, hash: string, id: string): Command<RecurringRow> {
   return t.syntax.update({
     table: t.recurring,
     key,
-    set: sql`updated_at = updated_at`,
+    set: { updated_at: sql`updated_at` },
     where: sql`scope_hash = ${hash} and id = ${id}`,
     returning: recurringColumns,
   });
 }
 
 /** Any one unfinished job that the recurring job has enqueued. */
-export function activeOfRecurring(t: Tables, hash: string, id: string): Statement {
+export function activeOfRecurring(t: Tables, hash: string, id: string): Statement<SnapshotRow> {
   return sql`select ${snapshotColumns()} ${activeJobs(t, sql`${hash}`, sql`${id}`)} limit 1`;
 }
 
 /** Selects those of the recurring jobs that have an unfinished job. */
-export function busyRecurring(t: Tables, keys: readonly RowKey[]): Statement {
-  return sql`
+export function busyRecurring(t: Tables, keys: readonly RowKey[]) {
+  return sql<JobKeyRow>`
     select asked.column1 as scope_hash, asked.column2 as id
     from (${t.syntax.rows(keys)}) as asked
     where ${t.syntax.exists(sql`select 1 ${activeJobs(t, sql`asked.column1`, sql`asked.column2`)}`)}
@@ -231,36 +244,36 @@ function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
   )`;
 }
 
-export function toRecurringJob(row: Row): RecurringJob {
+export function toRecurringJob(row: RecurringRow): RecurringJob {
   const { metadata, retryPolicy, ...others } = storedFieldsOf(row.metadata, row.retry_policy);
 
   return {
-    scope: row.scope as string,
-    id: row.id as string,
-    cron: row.cron as string,
-    timeZone: row.time_zone as string,
+    scope: row.scope,
+    id: row.id,
+    cron: row.cron,
+    timeZone: row.time_zone,
     template: {
-      scope: row.scope as string,
-      name: row.name as string,
-      version: row.version as string,
-      payload: row.payload as string,
-      queue: row.queue as string,
+      scope: row.scope,
+      name: row.name,
+      version: row.version,
+      payload: row.payload,
+      queue: row.queue,
       priority: Number(row.priority),
       maxAttempts: Number(row.max_attempts),
-      onInterrupt: row.on_interrupt as OnInterrupt,
+      onInterrupt: row.on_interrupt,
       timeoutMs: numberOrNull(row.timeout_ms),
       retryPolicy,
       lifetimeMs: numberOrNull(row.lifetime_ms),
       metadata,
       ...limitKeysOf({ limitKey: row.limit_key, failureLimitKey: row.failure_limit_key }),
     },
-    missed: row.missed === 'all' ? { upTo: Number(row.missed_limit) } : (row.missed as 'one' | 'none'),
-    overlap: row.overlap as RecurringJob['overlap'],
+    missed: row.missed === 'all' ? { upTo: Number(row.missed_limit) } : row.missed,
+    overlap: row.overlap,
     nextFireAt: numberOrNull(row.next_fire_at),
     lastFireAt: numberOrNull(row.last_fire_at),
     isPaused: Boolean(row.paused),
-    lastState: (row.last_state ?? null) as JobState | null,
-    lastJobId: (row.last_job_id ?? null) as string | null,
+    lastState: row.last_state ?? null,
+    lastJobId: row.last_job_id ?? null,
     ...others,
   };
 }

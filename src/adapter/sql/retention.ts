@@ -2,21 +2,22 @@ import { resultGraceMs } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import { isParent } from './dependencies.ts';
-import type { DependenciesBy, JobKeyRow, Prunable } from './dialect.ts';
+import type { DependenciesBy, Prunable } from './dialect.ts';
 import { list, sql, type Statement } from './statement.ts';
+import { columnsOf, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /**
  * Selects finished jobs to delete, except parents of awaiting jobs. Selection by state scans the index
  * `durable_job_finished` in order and stops at the limit.
  */
-export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: DependenciesBy): Statement {
+export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: DependenciesBy) {
   const isNotNeeded = sql`not ${hasChild(t, dependenciesBy, sql`c.state = 'awaiting'`)}`;
 
   switch (prunable.of) {
     case 'state':
       return sql`
-        select j.scope_hash, j.id, j.state
+        select ${columnsOf('job', ['scope_hash', 'id', 'state'], 'j')}
         from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
         where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
           ${prunable.from === undefined ? sql`` : sql`and j.finished_at >= ${prunable.from}`} ${prunable.condition ?? sql``}
@@ -27,7 +28,7 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
       // `cross join` and `is true` force key lookups. Without statistics, the plan would start from all jobs in the
       // state.
       return sql`
-        select j.scope_hash, j.id, j.state
+        select ${columnsOf('job', ['scope_hash', 'id', 'state'], 'j')}
         from (${t.syntax.rows(prunable.keys)}) as wanted
         cross join ${t.job} j ${t.syntax.useIndex('primary')}
         where j.scope_hash = wanted.column1 and j.id = wanted.column2
@@ -58,9 +59,7 @@ function hasChild(t: Tables, dependenciesBy: DependenciesBy, condition: Statemen
   ))`;
 }
 
-export interface ExpiredRow extends JobKeyRow {
-  readonly finished_at: unknown;
-}
+export type ExpiredRow = TableRow<'job', 'scope_hash' | 'id' | 'finished_at'>;
 
 export interface ExpiredPage {
   readonly state: FinishedState;
@@ -76,14 +75,14 @@ export function expiredKeys(
   t: Tables,
   { state, before, limit }: ExpiredPage,
   after: ExpiredRow | undefined,
-): Statement {
+): Statement<ExpiredRow> {
   const follows = (row: ExpiredRow) => {
     const at = Number(row.finished_at);
     return sql`and finished_at >= ${at} and (finished_at > ${at} or (scope_hash, id) > (${row.scope_hash}, ${row.id}))`;
   };
 
   return sql`
-    select scope_hash, id, finished_at
+    select ${columnsOf('job', ['scope_hash', 'id', 'finished_at'])}
     from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
     where state = ${state} and finished_at is not null and finished_at < ${before} ${after ? follows(after) : sql``}
     order by finished_at, scope_hash, id

@@ -1,10 +1,12 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { Row, Run, Statement } from './statement.ts';
+import type { Run, Statement } from './statement.ts';
 import type { Tables } from './tables.ts';
+
+export type Batch<R> = readonly [...Statement[], Statement<R>];
 
 /** Executes several statements in one transaction and one round trip. Returns the rows of the last. */
 export interface RunBatch {
-  (build: () => readonly Statement[]): Promise<Row[]>;
+  <R>(build: () => Batch<R>): Promise<R[]>;
   /** Whether `build` is called after the wait for a pooled connection, so that a time in a statement is current. */
   readonly buildsOnConnection: boolean;
 }

@@ -1,17 +1,24 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import type { Checkpoint } from '../../core/job/steps.ts';
+import type { Checkpoint, StepKind, StepState } from '../../core/job/steps.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
-import { Raw, sql, type Command, type Statement } from './statement.ts';
+import { Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
 import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './steps.ts';
+import { columnsOf, type Nullable, type Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
+const recipientNames = ['name', 'version', 'state', 'created_at'] as const;
+
+export type RecipientRow = Selected<ReturnType<typeof readRecipientJob>> &
+  Selected<ReturnType<typeof readStepUsage>> &
+  Partial<Nullable<Selected<ReturnType<typeof readSignalStep>>>>;
+
 /** Reads what `readRecipientJob`, `readStepUsage` and `readSignalStep` read, in one statement. */
-export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name: string): Statement {
+export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name: string) {
   const [scopeHash, id] = job;
 
-  return sql`
-    select j.name, j.version, j.state, j.created_at, step.*, used.*
+  return sql<RecipientRow>`
+    select ${columnsOf('job', recipientNames, 'j')}, step.*, used.*
     from ${t.job} j
     cross join (${readStepUsage(t, dialect, isStepOf(t, job))}) used
     left join (${readSignalStep(t, isStepOf(t, job), name)}) step on 1 = 1
@@ -19,15 +26,15 @@ export function readRecipient(t: Tables, dialect: SqlDialect, job: RowKey, name:
   `;
 }
 
-export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey): Statement {
-  return sql`select name, version, state, created_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
+export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey) {
+  return sql`select ${columnsOf('job', recipientNames)} from ${t.job} where scope_hash = ${scopeHash} and id = ${id}`;
 }
 
 /** Reads a job's `StepUsage`. */
-export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: Statement): Statement {
+export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: Statement) {
   const bytes = byteLength(sql`s.value`);
 
-  return sql`
+  return sql<Record<'unread' | 'unread_bytes' | 'bytes', Numeric>>`
     select count(case when s.state = 'sent' then 1 end) as unread,
            coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
            coalesce(sum(${bytes}), 0) as bytes
@@ -36,8 +43,8 @@ export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: St
 }
 
 /** Reads a job's step with this name. `step_value` only tells whether there is a value. */
-export function readSignalStep(t: Tables, isOfJob: Statement, name: string): Statement {
-  return sql`
+export function readSignalStep(t: Tables, isOfJob: Statement, name: string) {
+  return sql<{ step_kind: StepKind; step_state: StepState; step_value: '' | null }>`
     select s.kind as step_kind, s.state as step_state, case when s.value is not null then '' end as step_value
     from ${t.step} s where ${isOfJob} and s.name = ${name}
   `;
@@ -61,7 +68,7 @@ export function deliverSignal(t: Tables, step: StepKey, { value, total }: SentSi
     table: t.step,
     alias: 's',
     key: stepKeyColumns,
-    set: sql`state = 'sent', value = ${value}, total = ${total}, updated_at = ${now}`,
+    set: { state: sql`'sent'`, value, total, updated_at: now },
     where: sql`${hasStepKey(step)} and (s.state = 'open') is true`,
   });
 }
@@ -72,18 +79,18 @@ export function deliverSignal(t: Tables, step: StepKey, { value, total }: SentSi
  *
  * @param currentRead see `Run.currentRead`
  */
-export function wakeJob(t: Tables, step: StepKey, now: Micros, currentRead = new Raw('')): Command {
+export function wakeJob(t: Tables, step: StepKey, now: Micros, currentRead = new Raw('')) {
   return t.syntax.update({
     table: t.job,
     key: ['scope_hash', 'id'],
-    set: sql`
-      next_run_at = case when next_run_at > ${now} and finished_at is null then ${now} else next_run_at end,
-      revision = revision + 1
-    `,
+    set: {
+      next_run_at: sql`case when next_run_at > ${now} and finished_at is null then ${now} else next_run_at end`,
+      revision: sql`revision + 1`,
+    },
     where: sql`
       scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
       and (select s.state from ${t.step} s where ${hasStepKey(step)} ${currentRead}) = 'open'
     `,
-    returning: sql`state, queue, name, version`,
+    returning: columnsOf('job', ['state', 'queue', 'name', 'version']),
   });
 }

@@ -1,8 +1,10 @@
 /** A bound parameter. Never undefined: MikroORM 7 rejects that on PostgreSQL. */
 export type Value = string | number | boolean | null;
 
-/** SQL with a `?` for each value, as `em.execute` takes it on every driver. */
-export interface Statement {
+/** SQL with a `?` for each value, as `em.execute` takes it on every driver. It returns rows of type `R`. */
+export interface Statement<R = NoColumns> {
+  /** Only a type: it is never set. */
+  readonly row?: R;
   readonly sql: string;
   readonly params: readonly Value[];
   /** Whether to prepare the statement and cache its plan: it runs often, and its SQL text has few variants. */
@@ -15,33 +17,39 @@ export interface Statement {
   readonly aroundAutocommit?: <T>(send: () => T) => T;
 }
 
-/** A raw result row. The types of its values depend on the driver. */
+/** A row as the driver returns it, before `Run` gives it the type of its statement. */
 export type Row = Readonly<Record<string, unknown>>;
 
+/** The row of a fragment, or of a statement whose rows are only counted. */
+export type NoColumns = Record<never, never>;
+
+/** The row of a statement or a select list. */
+export type Selected<S extends { readonly row?: unknown }> = NonNullable<S['row']>;
+
 /** Several statements that do the work of one. A session runs them in one transaction. */
-export interface Script {
-  (run: Run): Promise<Row[]>;
+export interface Script<R = NoColumns> {
+  (run: Run): Promise<R[]>;
   /** Set if it is one statement that does the same at every isolation level, and so needs no transaction. */
   readonly canAutocommit?: boolean;
 }
 
-export type Command = Statement | Script;
+export type Command<R = NoColumns> = Statement<R> | Script<R>;
 
 /** Executes one command. */
 export interface Run {
-  (command: Command): Promise<Row[]>;
+  <R = NoColumns>(command: Command<R>): Promise<R[]>;
   /**
    * Set in a transaction whose plain reads see an old snapshot, although its writes see the latest rows. A `select` that
    * ends with this clause sees them too. It locks its rows until the commit, and the gaps of missing keys.
    */
   readonly currentRead?: Raw | undefined;
   /** Set with `currentRead`. Reads the latest committed rows on another connection; null if that isn't possible. */
-  readonly readCommitted?: (statement: Statement) => Promise<Row[] | null>;
+  readonly readCommitted?: <R>(statement: Statement<R>) => Promise<R[] | null>;
 }
 
 /** A `Run` for an open transaction, whose single statements `send` executes. */
 export function runnerOf(send: (statement: Statement) => Promise<Row[]>): Run {
-  const run: Run = command => (typeof command === 'function' ? command(run) : send(command));
+  const run: Run = ((command: Command) => (typeof command === 'function' ? command(run) : send(command))) as Run;
 
   return run;
 }
@@ -55,8 +63,30 @@ export class Raw {
   }
 }
 
-/** Template tag for SQL. `Raw` fragments and nested statements are inlined; other values become bound parameters. */
-export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value | Raw | Statement>): Statement {
+/** A select list that yields the columns `R`. `columnsOf` makes one from a table's columns. */
+export class Columns<R> extends Raw {
+  declare readonly row: R;
+
+  /** Appends another list, or expressions whose columns the caller declares as `More`. */
+  and<More>(more: Columns<More> | string): Columns<R & NoInfer<More>> {
+    return new Columns(`${this.sql}, ${typeof more === 'string' ? more : more.sql}`);
+  }
+}
+
+type Parts = ReadonlyArray<Value | Raw | Statement<unknown>>;
+
+type ColumnsAmong<P> = P extends readonly [infer First, ...infer Rest]
+  ? ([First] extends [{ readonly row: infer R }] ? R : unknown) & ColumnsAmong<Rest>
+  : unknown;
+
+/**
+ * Template tag for SQL. `Raw` fragments and nested statements are inlined; other values become bound parameters.
+ * The row has the `Columns` among the parts, but not those of nested statements. `sql<R>` declares a computed row.
+ */
+export function sql<R = NoColumns, P extends Parts = Parts>(
+  strings: TemplateStringsArray,
+  ...parts: P
+): NoInfer<Statement<R & ColumnsAmong<P>>> {
   const params: Value[] = [];
 
   const text = strings.reduce((before, string, index) => {
@@ -79,7 +109,7 @@ export function sql(strings: TemplateStringsArray, ...parts: ReadonlyArray<Value
 }
 
 /** Marks a statement to be prepared. The flag is lost when the statement is nested in another. */
-export function prepared<C extends Command>(command: C): C {
+export function prepared<C extends Command<unknown>>(command: C): C {
   return typeof command === 'function'
     ? command
     : ({ sql: command.sql, params: command.params, isPrepared: true } as C);
@@ -102,12 +132,12 @@ const cachedTexts = new WeakMap<object, Map<string, CachedText>>();
  *
  * @param variant identifies the text, so it must cover everything that `build` reads besides its placeholders
  */
-export function preparedOnce<V extends Readonly<Record<string, Value>>>(
+export function preparedOnce<V extends Readonly<Record<string, Value>>, R>(
   tables: object,
   variant: string,
   values: V,
-  build: (placeholders: Placeholders<V>) => Statement,
-): Statement {
+  build: (placeholders: Placeholders<V>) => Statement<R>,
+): Statement<R> {
   let text = cachedTexts.get(tables)?.get(variant);
   if (text === undefined) {
     const placeholders = Object.keys(values).map(name => [name, { sql: '?', params: [{ name }] }]);
@@ -120,7 +150,7 @@ export function preparedOnce<V extends Readonly<Record<string, Value>>>(
 }
 
 /** See `Statement.isCounted`. */
-export function counted({ sql, params }: Statement): Statement {
+export function counted({ sql, params }: Statement): Statement<{ affected_rows: number; insert_id: number }> {
   return { sql, params, isCounted: true };
 }
 

@@ -1,17 +1,19 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { Checkpoint, StepKind, StepState, StoredStep } from '../../core/job/steps.ts';
+import type { Checkpoint, StepState, StoredStep } from '../../core/job/steps.ts';
 import { hashedKey, type RowKey } from './job-row.ts';
-import { list, prepared, Raw, sql, type Command, type Row, type Statement } from './statement.ts';
-import { isOpenBatch, withPendingMembers } from './batches.ts';
+import { list, prepared, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
+import { isOpenBatch, withPendingMembers, type OpenBatch, type ProbedBatch } from './batches.ts';
+import { sqlNull, type Assignments } from './syntax.ts';
+import { columnsOf, type Flag, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The statements of steps and batches that differ between databases. */
 export interface StepStatements {
   /** Inserts or updates a step, if the attempt owns the job. Returns the job's cancel request if it did. */
-  writeCheckpoint(tables: Tables, write: CheckpointWrite): Command;
+  writeCheckpoint(tables: Tables, write: CheckpointWrite): Command<TableRow<'job', 'cancel_requested_at'>>;
   /** The rows of `batches` (see `openBatches`) as `ProbedBatch`es, ordered by `batch_id`. */
-  probe(tables: Tables, batches: Statement): Command;
+  probe(tables: Tables, batches: Statement<OpenBatch>): Command<ProbedBatch>;
   /** Stores where the next probe begins. It only saves work, so it doesn't wait for a lock. */
   savePosition(tables: Tables, batchId: string, memberId: string): Command;
   /** Deletes the steps `s` that meet a condition on their primary key. */
@@ -41,7 +43,7 @@ export interface StepKey {
   readonly name: string;
 }
 
-export const stepKeyColumns = ['scope_hash', 'job_id', 'job_created_at', 'name'];
+export const stepKeyColumns = ['scope_hash', 'job_id', 'job_created_at', 'name'] as const;
 
 /** The condition that the step `s` has this key. */
 export function hasStepKey({ scopeHash, jobId, jobCreatedAt, name }: StepKey): Statement {
@@ -56,19 +58,19 @@ export function isStepOf(t: Tables, [scopeHash, id]: RowKey, createdAt?: Micros)
 }
 
 /** A failure has a kind of its own, because version 1.0 takes every row of the kind `step` for a completed one. */
-export function storedKindOf({ kind, isFailure }: Checkpoint): string {
+export function storedKindOf({ kind, isFailure }: Checkpoint): TableRows['step']['kind'] {
   return isFailure ? 'failure' : kind;
 }
 
-export function toStoredStep(row: Row): StoredStep {
+export function toStoredStep(row: Selected<typeof stepColumns>): StoredStep {
   return {
-    name: row.name as string,
-    ...(row.kind === 'failure' ? { kind: 'step', isFailure: true } : { kind: row.kind as StepKind }),
-    state: row.state as StepState,
-    value: row.value as string | null,
+    name: row.name,
+    ...(row.kind === 'failure' ? { kind: 'step', isFailure: true } : { kind: row.kind }),
+    state: row.state,
+    value: row.value,
     deadline: row.deadline === null ? null : Number(row.deadline),
     total: Number(row.total),
-    batchId: row.batch_id as string | null,
+    batchId: row.batch_id,
     createdAt: Number(row.created_at),
     updatedAt: Number(row.updated_at),
   };
@@ -91,14 +93,14 @@ export interface CheckpointWrite {
  * the step again. Only a checkpoint without other writes may find itself already stored: it is repeated when the
  * answer to its commit is lost.
  */
-function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw): Statement {
+function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw) {
   const { attempt, step, from, isInTransaction, now } = write;
   const [scopeHash, id] = hashedKey(attempt);
   const isRepeated = sql`
     s.kind = excluded.kind and s.state = excluded.state and coalesce(s.value, '') = coalesce(excluded.value, '')
   `;
 
-  return prepared(sql`
+  return prepared(sql<TableRow<'job', 'cancel_requested_at'>>`
     insert into ${t.step} as s (
       scope_hash, job_id, job_created_at, name, kind, state, value, deadline, total, batch_id, created_at, updated_at
     )
@@ -127,10 +129,14 @@ export function locksJob({ step, isInTransaction }: CheckpointWrite): boolean {
   return isInTransaction || step.kind !== 'signal' || step.state !== 'open';
 }
 
+const stepColumns = columnsOf('step', [
+  'name', 'kind', 'state', 'value', 'deadline', 'total', 'batch_id', 'created_at', 'updated_at',
+], 's'); // prettier-ignore
+
 /** A job's steps, oldest first, or only the one with this name. */
-export function readSteps(t: Tables, job: RowKey, name: string | undefined): Statement {
+export function readSteps(t: Tables, job: RowKey, name: string | undefined) {
   return prepared(sql`
-    select s.name, s.kind, s.state, s.value, s.deadline, s.total, s.batch_id, s.created_at, s.updated_at
+    select ${stepColumns}
     from ${t.step} s
     where ${isStepOf(t, job)} ${name === undefined ? sql`order by s.created_at, s.name` : sql`and s.name = ${name}`}
   `);
@@ -138,35 +144,35 @@ export function readSteps(t: Tables, job: RowKey, name: string | undefined): Sta
 
 /** Makes the running attempt the first of the job's `maxAttempts`. */
 export function renewBudget(t: Tables, attempt: AttemptRef, retryUntil: Micros | null): Command {
-  return updateRunningJob(
-    t,
-    attempt,
-    sql`attempt_limit = attempt_count + max_attempts - 1, failure_count = 0, retry_until = ${retryUntil}`,
-  );
+  return updateRunningJob(t, attempt, {
+    attempt_limit: sql`attempt_count + max_attempts - 1`,
+    failure_count: sql`0`,
+    retry_until: retryUntil,
+  });
 }
 
 /** Sets the due time that the snooze of a waiting job keeps. */
 export function armJob(t: Tables, attempt: AttemptRef, deadline: Micros): Command {
-  return updateRunningJob(t, attempt, sql`next_run_at = ${deadline}`);
+  return updateRunningJob(t, attempt, { next_run_at: deadline });
 }
 
 /** Raises `revision`, so that a transition that has read the job before decides again. */
-function updateRunningJob(t: Tables, attempt: AttemptRef, assignments: Statement): Command {
+function updateRunningJob(t: Tables, attempt: AttemptRef, assignments: Assignments<TableRows['job']>): Command {
   const [scopeHash, id] = hashedKey(attempt);
 
   return prepared(
     t.syntax.update({
       table: t.job,
       key: ['scope_hash', 'id'],
-      set: sql`${assignments}, revision = revision + 1`,
+      set: { ...assignments, revision: sql`revision + 1` },
       where: sql`scope_hash = ${scopeHash} and id = ${id} and attempt_token = ${attempt.token}`,
     }),
   );
 }
 
 /** @param currentRead see `Run.currentRead` */
-export function readStepNames(t: Tables, job: RowKey, currentRead = new Raw('')): Statement {
-  return sql`select s.name from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
+export function readStepNames(t: Tables, job: RowKey, currentRead = new Raw('')) {
+  return sql`select ${columnsOf('step', ['name'], 's')} from ${t.step} s where ${isStepOf(t, job)} ${currentRead}`;
 }
 
 /** The condition that the step `s` is one of the named steps that a redo deletes: all but batches. */
@@ -180,30 +186,26 @@ export function reopenBatches(t: Tables, job: RowKey, names: readonly string[], 
     table: t.step,
     alias: 's',
     key: stepKeyColumns,
-    set: sql`state = 'open', value = null, deadline = null, updated_at = ${now}`,
+    set: { state: sql`'open'`, value: sqlNull, deadline: sqlNull, updated_at: now },
     where: sql`${isStepOf(t, job)} and s.name in (${list(names)}) and s.kind = 'batch'`,
   });
 }
 
 /** The job of a step. It may have been deleted, and another may have its key. */
-export interface StepOwner extends Row {
-  readonly scope_hash: string;
-  readonly id: string;
-  readonly created_at: Micros;
-}
+export type StepOwner = TableRow<'job', 'scope_hash' | 'id' | 'created_at'>;
 
 /**
  * Reads the next `limit` steps in key order, and returns their jobs in that order, each with its number of `steps` on
  * this page and whether it `is_deleted`.
  */
-export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number): Statement {
+export function pageOfStepOwners(t: Tables, after: StepOwner, limit: number) {
   const isAfter = t.syntax.compare(['scope_hash', 'job_id', 'job_created_at'], '>', [
     after.scope_hash,
     after.id,
     after.created_at,
   ]);
 
-  return sql`
+  return sql<StepOwner & { steps: Numeric; is_deleted: Flag }>`
     select p.scope_hash, p.job_id as id, p.job_created_at as created_at, count(*) as steps,
            (
              (select j.created_at from ${t.job} j where j.scope_hash = p.scope_hash and j.id = p.job_id) = p.job_created_at

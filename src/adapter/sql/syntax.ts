@@ -1,5 +1,6 @@
 import type { ColumnType } from './job-row.ts';
-import { Raw, sql, values, type Command, type Statement, type Value } from './statement.ts';
+import { Raw, sql, values, type Columns, type Command, type Statement, type Value } from './statement.ts';
+import type { ColumnName, Table } from './table-rows.ts';
 
 /**
  * The SQL constructs that not every database has. Statements that all databases share take them from `Tables.syntax`.
@@ -34,79 +35,84 @@ export interface Syntax {
    * Evaluates a select list once for each of some rows. Its subqueries may use the row's values anywhere: in derived
    * tables, and as the bounds of an index range. Pass a few hundred rows at most.
    */
-  selectForEach<C extends string>(
+  selectForEach<C extends string, R>(
     name: string,
     rows: ReadonlyArray<RowOf<C>>,
-    select: (row: RowOf<C>) => Statement,
-  ): Statement;
+    select: (row: RowOf<C>) => Statement<R>,
+  ): Statement<R>;
   /** Inserts rows, skipping those whose primary or unique key is taken. Returns `returning` of the inserted ones. */
-  insertNew(insert: Insert): Command;
+  insertNew<R, K extends ColumnName<R>>(insert: Insert<R, K>): Command<Pick<R, NoInfer<K>>>;
   /** Inserts rows, or changes the stored rows with the same key. Returns nothing. */
-  upsert(upsert: Upsert): Statement;
+  upsert<R>(upsert: Upsert<R>): Statement;
   /** Inserts a row, or updates the stored one if it meets a condition. Returns the key if it did either. */
-  insertOrUpdate(write: InsertOrUpdate): Command;
+  insertOrUpdate<R>(write: InsertOrUpdate<R>): Command;
   /** Returns a row for each row that matched, whether or not its values changed. */
-  update(update: Update): Command;
+  update<R, K extends ColumnName<R>, Returned = Pick<R, K>>(update: Update<R, K, Returned>): NoInfer<Command<Returned>>;
   /** Returns the key of each deleted row. */
-  delete(deletion: Deletion): Command;
+  delete<R, K extends ColumnName<R>>(deletion: Deletion<R, K>): Command<Pick<R, NoInfer<K>>>;
 }
 
 export type Comparison = '<' | '<=' | '>' | '>=';
 
 export type RowOf<C extends string> = Readonly<Record<C, Value | Raw | Statement>>;
 
-export interface Insert {
-  readonly table: Raw;
-  readonly columns: readonly string[];
+type ColumnNames<R> = ReadonlyArray<ColumnName<NoInfer<R>>>;
+
+/** The new value of each column, as a bound parameter or an expression. */
+export type Assignments<R> = { readonly [C in keyof R]?: R[C] | Statement };
+
+export interface Insert<R, K> {
+  readonly table: Table<R>;
+  readonly columns: ColumnNames<R>;
   readonly rows: ReadonlyArray<readonly Value[]>;
   /** Some of `columns`. */
-  readonly returning: readonly string[];
+  readonly returning: readonly K[];
   /** Whether a taken key may also keep other rows from being inserted, which saves round trips on some databases. */
   readonly maySkipOthers?: boolean;
 }
 
-interface Upsert {
-  readonly table: Raw;
-  readonly key: readonly string[];
-  readonly columns: readonly string[];
+interface Upsert<R> {
+  readonly table: Table<R>;
+  readonly key: ColumnNames<R>;
+  readonly columns: ColumnNames<R>;
   /** A `values` list, or a `select` with a `where`. */
   readonly rows: Statement;
   /** The columns of a stored row that get the given values. */
-  readonly overwrite: readonly string[];
+  readonly overwrite: ColumnNames<R>;
   /** Further assignments to a stored row. They may read the columns of `overwrite`, but not each other's. */
-  readonly merge?: (stored: ColumnOf, given: ColumnOf) => Statement;
+  readonly merge?: (stored: ColumnOf<R>, given: ColumnOf<R>) => Statement;
 }
 
-type ColumnOf = (name: string) => Raw;
+type ColumnOf<R> = (name: ColumnName<R>) => Raw;
 
-interface InsertOrUpdate extends Pick<Update, 'table' | 'set' | 'where'> {
+interface InsertOrUpdate<R> extends Pick<Update<R, never, never>, 'table' | 'set' | 'where'> {
   /** The name of the stored row in `where`. */
   readonly alias: string;
   /** The row's primary key, by column. */
-  readonly key: Readonly<Record<string, Value>>;
-  readonly columns: readonly string[];
+  readonly key: Partial<NoInfer<R>>;
+  readonly columns: ColumnNames<R>;
   /** A `values` list with one row, or a `select` with a `where`. If that finds no row, nothing is written. */
   readonly row: Statement;
 }
 
-export interface Update {
-  readonly table: Raw;
+export interface Update<R, K, Returned> {
+  readonly table: Table<R>;
   readonly alias?: string;
   /** The columns of the primary key. */
-  readonly key: readonly string[];
+  readonly key: readonly K[];
   /** An assignment must not read a column that an earlier one has set: some databases would give it the new value. */
-  readonly set: Statement;
+  readonly set: Assignments<NoInfer<R>>;
   /** A query for the keys of the only rows that may be updated. It takes no locks. */
   readonly chosen?: Statement;
   readonly where: Statement;
   /** A select list over the updated row. @default the key */
-  readonly returning?: Statement | Raw;
+  readonly returning?: Statement<Returned> | Columns<Returned>;
 }
 
-interface Deletion {
-  readonly table: Raw;
+interface Deletion<R, K> {
+  readonly table: Table<R>;
   /** The columns of the primary key. */
-  readonly key: readonly string[];
+  readonly key: readonly K[];
   /** A query for the keys of the rows to delete. It takes no locks. */
   readonly chosen: Statement;
   /** A condition that a chosen row must still meet when it is locked. */
@@ -117,18 +123,31 @@ export function names(columns: readonly string[]): Raw {
   return new Raw(columns.join(', '));
 }
 
+export const sqlNull = sql`null`;
+
+export function setList(set: object): Statement {
+  const params: Value[] = [];
+  const texts = Object.entries(set).map(([column, value]: [string, Value | Statement]) => {
+    const part = typeof value === 'object' && value !== null ? value : { sql: '?', params: [value] };
+    params.push(...part.params);
+    return `${column} = ${part.sql}`;
+  });
+
+  return { sql: texts.join(', '), params };
+}
+
 /** The `set` list of an upsert. `merge` comes first, so that it reads the stored values on every database. */
-export function assignmentsOf({ overwrite, merge }: Upsert, stored: ColumnOf, given: ColumnOf): Statement {
+export function assignmentsOf<R>({ overwrite, merge }: Upsert<R>, stored: ColumnOf<R>, given: ColumnOf<R>): Statement {
   const copies = overwrite.map(column => sql`${new Raw(column)} = ${given(column)}`);
 
   return joined([...(merge === undefined ? [] : [merge(stored, given)]), ...copies], ', ');
 }
 
-export function joined(parts: readonly Statement[], separator: string): Statement {
+export function joined<R>(parts: ReadonlyArray<Statement<R>>, separator: string): Statement<R> {
   return { sql: parts.map(part => part.sql).join(separator), params: parts.flatMap(part => part.params) };
 }
 
-export function unionAll(queries: readonly Statement[]): Statement {
+export function unionAll<R>(queries: ReadonlyArray<Statement<R>>): Statement<R> {
   return joined(queries, ' union all ');
 }
 
@@ -137,7 +156,7 @@ function tuple(row: ReadonlyArray<Value | Raw | Statement>): Statement {
   return sql`(${joined(parts, ', ')})`;
 }
 
-/** The syntax of PostgreSQL and SQLite. */
+/** The syntax of PostgreSQL and SQLite. `sql<never>` leaves the type of the rows to `Syntax`. */
 export const standardSyntax: Syntax = {
   materialized: new Raw('materialized'),
   rows: values,
@@ -158,13 +177,13 @@ export const standardSyntax: Syntax = {
     const row = Object.fromEntries(columns.map(column => [column, new Raw(`${name}.${column}`)]));
     const tuples = rows.map(each => tuple(Object.values(each)));
 
-    return sql`
+    return sql<never>`
       with ${new Raw(name)}(${names(columns)}) as (values ${joined(tuples, ', ')})
       select ${select(row as RowOf<string>)} from ${new Raw(name)}
     `;
   },
 
-  insertNew: ({ table, columns, rows, returning }) => sql`
+  insertNew: ({ table, columns, rows, returning }) => sql<never>`
     insert into ${table} (${names(columns)})
     ${values(rows)}
     on conflict do nothing
@@ -182,18 +201,18 @@ export const standardSyntax: Syntax = {
 
   insertOrUpdate: ({ table, alias, key, columns, row, set, where }) => sql`
     insert into ${table} as ${new Raw(alias)} (${names(columns)}) ${row}
-    on conflict (${names(Object.keys(key))}) do update set ${set} where ${where}
+    on conflict (${names(Object.keys(key))}) do update set ${setList(set)} where ${where}
     returning ${names(Object.keys(key))}
   `,
 
-  update: ({ table, alias, key, set, chosen, where, returning = names(key) }) => sql`
-    update ${table}${new Raw(alias === undefined ? '' : ` as ${alias}`)} set ${set}
+  update: ({ table, alias, key, set, chosen, where, returning = names(key) }) => sql<never>`
+    update ${table}${new Raw(alias === undefined ? '' : ` as ${alias}`)} set ${setList(set)}
     where ${chosen === undefined ? where : sql`(${names(key)}) in (${chosen}) and (${where})`}
     returning ${returning}
   `,
 
   // It starts with a CTE because MikroORM 6 on SQLite returns no rows for a statement that starts with `delete`.
-  delete: ({ table, key, chosen, where }) => sql`
+  delete: ({ table, key, chosen, where }) => sql<never>`
     with chosen(${names(key)}) as (${chosen})
     delete from ${table}
     where (${names(key)}) in (select ${names(key)} from chosen) ${where === undefined ? sql`` : sql`and (${where})`}

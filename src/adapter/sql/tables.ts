@@ -18,6 +18,7 @@ import { metadataOf } from './registered.ts';
 import { Raw } from './statement.ts';
 import { syntaxOf } from './syntax-of.ts';
 import type { Syntax } from './syntax.ts';
+import type { Table, TableRows } from './table-rows.ts';
 
 /** The quoted table names, qualified with the schema that an EntityManager writes to. */
 export interface Tables extends TableNames {
@@ -25,21 +26,7 @@ export interface Tables extends TableNames {
   readonly syntax: Syntax;
 }
 
-export interface TableNames {
-  readonly job: Raw;
-  readonly attempt: Raw;
-  readonly executor: Raw;
-  readonly dependency: Raw;
-  readonly step: Raw;
-  readonly queue: Raw;
-  readonly limitKey: Raw;
-  readonly recurring: Raw;
-  readonly idempotency: Raw;
-  readonly inbox: Raw;
-  readonly outbox: Raw;
-  readonly audit: Raw;
-  readonly statistics: Raw;
-}
+export type TableNames = { readonly [T in keyof TableRows]: Table<TableRows[T]> };
 
 /**
  * Caches the table names by ORM metadata and schema. Every `jobs.stage()` call needs the names, and there may be

@@ -13,7 +13,7 @@ import type {
   SettleAnswer,
 } from '../../core/contracts/job-store.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
-import type { AttemptState, JobState } from '../../core/job/states.ts';
+import type { JobState } from '../../core/job/states.ts';
 import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/stores/attempt-status.ts';
 import {
   isOwner,
@@ -24,11 +24,9 @@ import {
   settle,
 } from '../../core/transitions/executor-transitions.ts';
 import type { JobRecord, Transition } from '../../core/transitions/transition.ts';
-import { attemptStatuses } from '../sql/attempts.ts';
+import { attemptStatuses, type StatusRow } from '../sql/attempts.ts';
 import { isDataException, isRowRejected, withoutData } from '../sql/database-errors.ts';
-import type { AttemptRow } from '../sql/dialect.ts';
 import { attemptKey, attemptRefKey, attemptRowKey, hashedKey } from '../sql/job-row.ts';
-import type { Row } from '../sql/statement.ts';
 import type { Continuations } from './continuations.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { applyTransitions, isWritten, writtenRows, type Decision, type FailureJobs } from './transitions.ts';
@@ -273,30 +271,30 @@ export class AttemptWriter {
 const unknown: AttemptFate = { attempt: null, job: null };
 
 /** Builds a lookup of each attempt's status and its job's status from the rows of `attemptStatuses`. */
-function statusByAttempt(rows: readonly Row[]): (attempt: AttemptRef) => AttemptFate {
-  const fates = new Map(rows.map(row => [attemptRowKey(row as AttemptRow), toAttemptFate(row)]));
+function statusByAttempt(rows: readonly StatusRow[]): (attempt: AttemptRef) => AttemptFate {
+  const fates = new Map(rows.map(row => [attemptRowKey(row), toAttemptFate(row)]));
   return attempt => fates.get(attemptRefKey(attempt)) ?? unknown;
 }
 
-function toAttemptFate(row: Row): AttemptFate {
+function toAttemptFate(row: StatusRow): AttemptFate {
   return {
     attempt:
       row.attempt_state === null
         ? null
         : {
-            state: row.attempt_state as AttemptState,
-            resultRef: row.result_ref as string | null,
-            failureReason: row.failure_reason as string | null,
-            error: row.error as string | null,
+            state: row.attempt_state,
+            resultRef: row.result_ref,
+            failureReason: row.failure_reason,
+            error: row.error,
           },
     job:
       row.job_state === null
         ? null
         : {
-            state: row.job_state as JobState,
-            token: row.owner as string | null,
-            attemptCount: row.attempt_count as number,
-            failureReason: row.job_reason as string | null,
+            state: row.job_state,
+            token: row.owner,
+            attemptCount: Number(row.attempt_count),
+            failureReason: row.job_reason,
             isCancelRequested: row.cancel_requested_at !== null,
           },
   };

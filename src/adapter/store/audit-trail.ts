@@ -2,7 +2,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { AuditAnswer, AuditFilter, BulkCall, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { entryOf, noteOfCall, type AuditNote } from '../../core/stores/audit-note.ts';
 import { auditBound, insertAudit, listAudit, pruneAudit, toAuditEntry } from '../sql/audit.ts';
-import type { Row, Run, Statement } from '../sql/statement.ts';
+import type { Command, NoColumns, Run, Statement } from '../sql/statement.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** Entries per insert, to stay within the limit on bound parameters. */
@@ -24,7 +24,7 @@ export class AuditTrail {
    * Returns a `Run` that executes a change and writes one audit entry per returned row, if `by` names the operator who
    * made it (`actor`).
    */
-  write<R extends Row>(by: DoneBy, noteOf: (row: R) => AuditNote): Run {
+  write<R = NoColumns>(by: DoneBy, noteOf: (row: R) => AuditNote): (command: Command<R>) => Promise<R[]> {
     const { write, atomically } = this.#deps.session;
     if (!by.actor) {
       return write;
@@ -33,7 +33,7 @@ export class AuditTrail {
     return statement => {
       return atomically(async run => {
         const rows = await run(statement);
-        await this.note(run, by, (rows as R[]).map(noteOf));
+        await this.note(run, by, rows.map(noteOf));
 
         return rows;
       });
@@ -81,7 +81,7 @@ export class AuditTrail {
     const { session, searching = session, dialect } = this.#deps;
     const { read, tables } = searching;
     const [end] = isIndexed(filter) ? [] : await read(auditBound(tables, filter, after, dialect.search.examined));
-    const to = end === undefined ? null : (end.id as string);
+    const to = end === undefined ? null : end.id;
     const rows = await read(listAudit(tables, filter, { after, to, limit: limit + 1 }));
     const entries = rows.slice(0, limit).map(toAuditEntry);
     const isFull = rows.length > limit;

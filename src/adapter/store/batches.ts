@@ -3,7 +3,7 @@ import { slicesOf } from '../../core/basics/slices.ts';
 import type { BatchStore, PendingJob } from '../../core/contracts/step-store.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
-import { isFinished, type JobState } from '../../core/job/states.ts';
+import { isFinished } from '../../core/job/states.ts';
 import { batchCountsOf, endedMemberStates, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
@@ -25,7 +25,7 @@ import {
 import { isPermissionDenied } from '../sql/database-errors.ts';
 import { awaitedParents, missingParents } from '../sql/dependencies.ts';
 import { rowKeyOf, type RowKey } from '../sql/job-row.ts';
-import { sql, type Command, type Row } from '../sql/statement.ts';
+import { sql, type Command } from '../sql/statement.ts';
 import type { TransitionDeps } from './store-deps.ts';
 import { applyTransitions, writtenRows } from './transitions.ts';
 
@@ -56,7 +56,7 @@ export class MikroOrmBatchStore implements BatchStore {
       const members = some.map(id => [hash, 'batch', id] as const);
       const flawed = await read(missingParents(tables, members, read.currentRead));
       const unkept = flawed.find(({ flaw }) => flaw !== 'mergeable');
-      if (unkept !== undefined) return unkept.parent_id as string;
+      if (unkept !== undefined) return unkept.parent_id;
     }
 
     return undefined;
@@ -68,7 +68,7 @@ export class MikroOrmBatchStore implements BatchStore {
 
     return batchCountsOf(
       total,
-      rows.map(({ state, count }) => [state as JobState, Number(count)]),
+      rows.map(({ state, count }) => [state, Number(count)]),
     );
   }
 
@@ -76,25 +76,25 @@ export class MikroOrmBatchStore implements BatchStore {
     const { tables } = this.#deps.session;
     const rows = ids.length === 0 ? [] : await readIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
 
-    return rows.map(row => row.job_id as string);
+    return rows.map(row => row.job_id);
   }
 
   async ownersOf(scope: string, id: string): Promise<string[]> {
     const { read, tables } = this.#deps.session;
     const rows = await read(ownersOfBatches(tables, this.#deps.dialect.childrenOf(tables, [[scopeHash(scope), id]])));
 
-    return rows.flatMap(row => (row.owner_id as string | null) ?? []);
+    return rows.flatMap(row => row.owner_id ?? []);
   }
 
   async pendingJob(scope: string, id: string): Promise<PendingJob | null> {
     const { read, tables } = this.#deps.session;
     const [job] = await read(stateAndLimitKey(tables, scopeHash(scope), id));
-    if (job === undefined || endedMemberStates.includes(job.state as JobState)) {
+    if (job === undefined || endedMemberStates.includes(job.state)) {
       return null;
     }
 
     const parents = job.state === 'awaiting' ? await read(awaitedParents(tables, scopeHash(scope), id)) : [];
-    return { limitKey: isRealKey(job.limit_key) ? job.limit_key : null, parents: parents.map(row => row.id as string) };
+    return { limitKey: isRealKey(job.limit_key) ? job.limit_key : null, parents: parents.map(row => row.id) };
   }
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {
@@ -140,7 +140,7 @@ export class WaitingOwners {
   async afterEnd(ended: readonly RowKey[]): Promise<boolean> {
     const { session, dialect, deferUntilCommit } = this.#deps;
     const rows = await session.read(batchesAmong(dialect.childrenOf(session.tables, ended)));
-    const batchIds = rows.flatMap(row => (row.batch_id as string | null) ?? []);
+    const batchIds = rows.flatMap(row => row.batch_id ?? []);
 
     if (deferUntilCommit === undefined) {
       await this.#tryWake(batchIds);
@@ -157,7 +157,7 @@ export class WaitingOwners {
 
     for (let after = ''; ; await nextTurn()) {
       const probe = dialect.steps.probe(session.tables, batchesAfter(session.tables, after, pageSize, clock.now()));
-      const page = (await readIfMigrated(this.#deps, probe)) as ProbedBatch[];
+      const page = await readIfMigrated(this.#deps, probe);
       await this.#wakeCompleted(page);
       if (page.length < pageSize) {
         return;
@@ -172,7 +172,7 @@ export class WaitingOwners {
     try {
       for (const some of slicesOf(batchIds, pageSize)) {
         const probe = dialect.steps.probe(session.tables, batchesWithIds(session.tables, some, clock.now()));
-        await this.#wakeCompleted((await session.read(probe)) as ProbedBatch[]);
+        await this.#wakeCompleted(await session.read(probe));
       }
     } catch (error) {
       if (session.isTransaction) {
@@ -206,7 +206,7 @@ export class WaitingOwners {
     const { session, dialect } = this.#deps;
 
     for (const { batch_id: batchId, total, position, pending } of batches) {
-      if (pending !== null && pending !== position && total > smallBatch) {
+      if (pending !== null && pending !== position && Number(total) > smallBatch) {
         await session.write(dialect.steps.savePosition(session.tables, batchId, pending));
       }
     }
@@ -223,10 +223,10 @@ function makeDue({ state, nextRunAt }: JobRecord, { now }: TransitionContext): T
  * database that was set up for an earlier release. It looks for the table first only in an open transaction, which a
  * failed statement would abort: otherwise an idle executor would send more than one statement every three seconds.
  */
-export async function readIfMigrated(
+export async function readIfMigrated<R>(
   { session, dialect }: Pick<TransitionDeps, 'session' | 'dialect'>,
-  command: Command,
-): Promise<Row[]> {
+  command: Command<R>,
+): Promise<R[]> {
   const { read, tables, isTransaction } = session;
   if (isTransaction) {
     return (await dialect.hasTable(read, tables.step, 'select')) ? read(command) : [];

@@ -4,7 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { isRealKey } from '../../core/job/limit.ts';
-import { isFinished, type JobState } from '../../core/job/states.ts';
+import { isFinished } from '../../core/job/states.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import type { MergedPage } from '../../core/contracts/store.ts';
@@ -14,7 +14,8 @@ import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates } from '../sql/dependencies.ts';
-import type { JobStateRow, SqlDialect } from '../sql/dialect.ts';
+import type { DeletedRow, JobStateRow, SqlDialect } from '../sql/dialect.ts';
+import type { TableRow } from '../sql/table-rows.ts';
 import { Merges } from './dedupe.ts';
 import { postCommitWorkOf, type PostCommitWork, type TransitionDeps } from './store-deps.ts';
 import { WaitingOwners } from './batches.ts';
@@ -167,7 +168,7 @@ export class Continuations {
    * Cancels the children of deleted jobs, which count as cancelled parents. A job with an awaiting child isn't deleted,
    * but a child may have been submitted during the deletion.
    */
-  async afterDeletion(deleted: readonly JobStateRow[]): Promise<void> {
+  async afterDeletion(deleted: readonly DeletedRow[]): Promise<void> {
     this.#notifyOfRoom(deleted.filter(({ state }) => state === 'interrupted'));
     await this.afterFinish(deleted.map(row => ({ ...row, state: 'cancelled' })));
   }
@@ -235,7 +236,7 @@ export class Continuations {
   }
 
   /** @param jobs jobs that may have given up a place in their limit key, or the first place of an ordered key */
-  #notifyOfRoom(jobs: readonly JobStateRow[]): void {
+  #notifyOfRoom(jobs: ReadonlyArray<TableRow<'job', 'limit_key'>>): void {
     if (jobs.some(({ limit_key: key }) => isRealKey(key))) {
       this.#hints.send({ kind: 'room' });
     }
@@ -253,10 +254,10 @@ function isQueued({ state }: JobStateRow): boolean {
 }
 
 /** The hashes of the `dedupe` keys of those of the jobs that have finished. */
-function releasedBy(jobs: readonly JobStateRow[]): string[] {
+function releasedBy(jobs: ReadonlyArray<TableRow<'job', 'state' | 'dedupe_hash'>>): string[] {
   return jobs
-    .filter(({ state, dedupe_hash: hash }) => typeof hash === 'string' && isFinished(state as JobState))
-    .map(({ dedupe_hash: hash }) => hash as string);
+    .filter(({ state, dedupe_hash: hash }) => typeof hash === 'string' && isFinished(state))
+    .map(({ dedupe_hash: hash }) => hash!);
 }
 
 function isAwaited({ state, is_parent: isParent = true }: EndedJobRow): boolean {

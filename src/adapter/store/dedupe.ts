@@ -5,7 +5,6 @@ import type { MergedPage } from '../../core/contracts/store.ts';
 import { resolvedBy } from '../../core/events/event-stream.ts';
 import type { EventJob } from '../../core/events/events.ts';
 import { storedDedupeOf } from '../../core/job/dedupe.ts';
-import type { JobState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
@@ -17,11 +16,12 @@ import {
   isRowRejected,
   isUniqueViolation,
 } from '../sql/database-errors.ts';
-import { awaitedKeys, holdersOfKeys, unmergedKeys } from '../sql/dedupe.ts';
-import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
+import { awaitedKeys, holdersOfKeys, unmergedKeys, type MergedJobRow } from '../sql/dedupe.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
 import { patchBatch } from '../sql/job-patch.ts';
-import { numberOrNull, rowKey, type RowKey } from '../sql/job-row.ts';
-import type { Row, Run, Statement } from '../sql/statement.ts';
+import { numberOrNull, rowKey, type JobKeyRow, type RowKey } from '../sql/job-row.ts';
+import type { Run, Statement } from '../sql/statement.ts';
+import type { TableRow } from '../sql/table-rows.ts';
 import type { Tables } from '../sql/tables.ts';
 import { WaitingOwners } from './batches.ts';
 import { withIdleTimeout, type TransitionDeps } from './store-deps.ts';
@@ -89,8 +89,8 @@ export class Merges {
     }
   }
 
-  async #readHashes(statement: Statement): Promise<string[]> {
-    return (await this.#deps.session.read(statement)).map(row => row.dedupe_hash as string);
+  async #readHashes(statement: Statement<TableRow<'job', 'dedupe_hash'>>): Promise<string[]> {
+    return (await this.#deps.session.read(statement)).map(row => row.dedupe_hash!);
   }
 
   /**
@@ -173,7 +173,7 @@ const maxDeleted = 1000;
 
 interface MergedRow extends MergedJob, EventJob {
   readonly priority: number;
-  readonly row: JobKeyRow;
+  readonly row: MergedJobRow;
 }
 
 interface Transaction {
@@ -197,9 +197,9 @@ async function mergeKeys(
   const { run, tables, dialect } = transaction;
   const pending = new Map<string, MergedRow[]>();
   for (const row of await run(dialect.merge.lockAwaiting(tables, hashes))) {
-    const jobs = pending.get(row.dedupe_hash as string) ?? [];
+    const jobs = pending.get(row.dedupe_hash!) ?? [];
     jobs.push(toMergedRow(row));
-    pending.set(row.dedupe_hash as string, jobs);
+    pending.set(row.dedupe_hash!, jobs);
   }
 
   const merges: Array<Merge<MergedRow>> = [];
@@ -244,7 +244,7 @@ async function deleteUnchanged(
   const left: MergedRow[] = [];
   for (const slice of slicesOf(jobs, maxDeleted)) {
     const seen = slice.map(({ row, id, revision }) => ({ scope_hash: row.scope_hash, id, revision }));
-    const deleted = (await run(dialect.merge.deleteUnchanged(tables, seen))) as JobKeyRow[];
+    const deleted = await run(dialect.merge.deleteUnchanged(tables, seen));
     deletedMembers.push(...deleted.filter(row => row.is_parent).map(row => [row.scope_hash, row.id] as const));
     left.push(...without(slice, deleted));
   }
@@ -260,7 +260,7 @@ async function patchSurvivors(
   const patched = merges.filter(({ patch }) => patch !== undefined);
   const changes = patched.map(({ survivor: { row }, patch }) => ({
     row,
-    job: { ...patch, heldKey: patch!.state === 'queued' ? (row.dedupe_hash as string) : null },
+    job: { ...patch, heldKey: patch!.state === 'queued' ? row.dedupe_hash : null },
   }));
   const takers = changes.filter(({ job }) => job.heldKey !== null).map(({ row }) => row);
   if (takers.length > 0 && dialect.merge.beforeTakingKeys !== undefined) {
@@ -279,17 +279,17 @@ function without(jobs: readonly MergedRow[], written: readonly JobKeyRow[]): Mer
   return jobs.filter(({ row }) => !keys.has(rowKey(row)));
 }
 
-function toMergedRow(row: Row): MergedRow {
+function toMergedRow(row: MergedJobRow): MergedRow {
   return {
-    row: row as JobKeyRow,
-    scope: row.scope as string,
-    id: row.id as string,
-    name: row.name as string,
-    version: row.version as string,
-    queue: row.queue as string,
+    row,
+    scope: row.scope,
+    id: row.id,
+    name: row.name,
+    version: row.version,
+    queue: row.queue,
     priority: Number(row.priority),
     dedupe: storedDedupeOf(row.dedupe),
-    state: row.state as JobState,
+    state: row.state,
     attemptCount: Number(row.attempt_count),
     revision: Number(row.revision),
     createdAt: Number(row.created_at),

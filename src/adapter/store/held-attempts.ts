@@ -4,8 +4,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import type { Successes, ResultRow } from '../sql/dialect.ts';
-import { attemptKey, toAttempt } from '../sql/job-row.ts';
-import type { Row } from '../sql/statement.ts';
+import { attemptKey, toAttempt, type StartedRow } from '../sql/job-row.ts';
 
 /** An attempt that an executor of this process has started. */
 interface HeldAttempt {
@@ -41,9 +40,13 @@ export class HeldAttempts {
   }
 
   /** Records the attempt of a started job's row. Call this after the start is committed. */
-  start(row: Row, { executorId, now }: { executorId: string; now: Micros }, hasConcurrencyLimit: boolean): Attempt {
+  start(
+    row: StartedRow,
+    { executorId, now }: { executorId: string; now: Micros },
+    hasConcurrencyLimit: boolean,
+  ): Attempt {
     const attempt = toAttempt(row, now);
-    const keep = (row.keep as Keep | null) ?? 'everything';
+    const keep = row.keep ?? 'everything';
     const limitKey = isRealKey(row.limit_key) ? row.limit_key : null;
     this.#byToken.set(attempt.token, {
       attempt,

@@ -2,9 +2,16 @@ import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
-import { claimKey, completeKey, pruneKeys, readKey, releaseKey, type KeyRequest } from '../sql/idempotency.ts';
+import {
+  claimKey,
+  completeKey,
+  pruneKeys,
+  readKey,
+  releaseKey,
+  type ClaimRow,
+  type KeyRequest,
+} from '../sql/idempotency.ts';
 import type { Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
 
 /** Stores the idempotency keys of `job.once`. */
 export class MikroOrmIdempotencyStore implements IdempotencyStore {
@@ -40,7 +47,7 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
       if (answer !== null) {
         return answer;
       }
-      endedToken = found.is_held ? null : (found.owner_token as string | null);
+      endedToken = found.is_held ? null : found.owner_token;
     }
   }
 
@@ -66,9 +73,9 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
 }
 
 /** Returns null if the key has become claimable. */
-function whyNotClaimed(found: Row, now: Micros): ClaimKeyAnswer | null {
+function whyNotClaimed(found: ClaimRow, now: Micros): ClaimKeyAnswer | null {
   if (found.state === 'completed') {
-    return Number(found.result_expires_at) > now ? { answer: 'completed', value: found.value as string | null } : null;
+    return Number(found.result_expires_at) > now ? { answer: 'completed', value: found.value } : null;
   }
 
   const isHeld = found.state === 'in_progress' && found.is_held && Number(found.claim_expires_at) > now;

@@ -16,10 +16,18 @@ import {
   type RequestFields,
 } from '../../core/stores/insert-rules.ts';
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
-import type { JobKeyRow, SqlDialect } from '../sql/dialect.ts';
-import { newJobRow, rowKey, snapshotOfNew, toSnapshot, type NewJobRow } from '../sql/job-row.ts';
-import { deleteJobs, readStored, type WantedJobs } from '../sql/jobs.ts';
-import { sql, type Raw, type Row, type Run } from '../sql/statement.ts';
+import type { SqlDialect } from '../sql/dialect.ts';
+import {
+  newJobRow,
+  rowKey,
+  snapshotOfNew,
+  toSnapshot,
+  type JobKeyRow,
+  type NewJobRow,
+  type RowKey,
+} from '../sql/job-row.ts';
+import { deleteJobs, readStored, type HolderRow, type ReadStored, type StoredJobRow } from '../sql/jobs.ts';
+import { sql, type Raw, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 
 /**
@@ -149,16 +157,13 @@ async function waitForParents(
     });
     const [missing] = await run(missingParents(tables, dependencies, run.currentRead));
     if (missing?.flaw === 'unkept' || missing?.flaw === 'mergeable') {
-      throw (missing.flaw === 'unkept' ? parentWontRemain : parentMayBeMerged)(missing.parent_id as string);
+      throw (missing.flaw === 'unkept' ? parentWontRemain : parentMayBeMerged)(missing.parent_id);
     }
     if (missing !== undefined) {
       const child = chunk.find(
-        ({ row }) => rowKey(row) === rowKey({ scope_hash: missing.scope_hash as string, id: missing.job_id as string }),
+        ({ row }) => rowKey(row) === rowKey({ scope_hash: missing.scope_hash, id: missing.job_id }),
       )!;
-      throw new ParentNotFoundError(
-        { scope: child.submission.scope, id: child.submission.id },
-        missing.parent_id as string,
-      );
+      throw new ParentNotFoundError({ scope: child.submission.scope, id: child.submission.id }, missing.parent_id);
     }
 
     // A manually deleted job with the same id may have left dependency rows behind.
@@ -342,8 +347,7 @@ async function findDuplicates(from: Source, items: readonly Item[]): Promise<voi
 
   matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
 
-  const wanted = { ...holdersOf(items.filter(isPending)), extraColumn: from.dialect.oldSnapshots?.column };
-  const holders = await read(from, wanted, currentRead);
+  const holders = await readHolders(from, from.dialect.readStored ?? readStored, items.filter(isPending), currentRead);
   const [outdated, current] = [holders.filter(job => job.may_be_outdated), holders.filter(job => !job.may_be_outdated)];
   matchUniqueKeys(items, current);
   await insertIfReleased(from, items, outdated);
@@ -351,7 +355,7 @@ async function findDuplicates(from: Source, items: readonly Item[]): Promise<voi
 }
 
 /** Inserts the items whose unique keys these jobs hold only in the snapshot, because they have finished since. */
-async function insertIfReleased(to: Source, items: readonly Item[], holders: readonly Row[]): Promise<void> {
+async function insertIfReleased(to: Source, items: readonly Item[], holders: readonly HolderRow[]): Promise<void> {
   const hashes = new Set(holders.map(job => job.unique_hash));
   const held = items.filter(item => isPending(item) && hashes.has(item.row.unique_hash));
   if (held.length === 0) {
@@ -365,7 +369,7 @@ async function insertIfReleased(to: Source, items: readonly Item[], holders: rea
 
 /** Finds repeated submissions before the insert, which on InnoDB would lock the stored job until the commit. */
 async function findRepeated(from: Source, items: readonly Item[]): Promise<void> {
-  const holders = await read(from, holdersOf(items));
+  const holders = await readHolders(from, from.dialect.readStored!, items);
   const held = new Set(holders.map(job => job.unique_hash));
   const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
   const stored = await read(from, keysOf(suspects.map(({ row }) => row)));
@@ -380,18 +384,23 @@ async function findRepeated(from: Source, items: readonly Item[]): Promise<void>
  * Checks jobs from an old snapshot, which may have finished or been deleted since. It rereads with a lock only those
  * whose committed `column` differs.
  */
-async function confirmed(from: Source, jobs: JobKeyRow[], column: 'created_at' | 'unique_hash'): Promise<JobKeyRow[]> {
+async function confirmed<C extends 'created_at' | 'unique_hash', R extends JobKeyRow & Record<C, unknown>>(
+  from: Source,
+  jobs: R[],
+  column: C,
+) {
   const { dialect, tables, run } = from;
   if (run.readCommitted === undefined || jobs.length === 0) {
     return jobs;
   }
 
-  const committed = ((await run.readCommitted(dialect.readStored!(tables, keysOf(jobs)))) ?? []) as JobKeyRow[];
+  const committed = (await run.readCommitted(dialect.readStored!.byKey(tables, keysOf(jobs)))) ?? [];
   const latest = new Map(committed.map(job => [rowKey(job), job[column]]));
-  const isCurrent = (job: JobKeyRow) => latest.get(rowKey(job)) === job[column];
+  const isCurrent = (job: R) => latest.get(rowKey(job)) === job[column];
 
   // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
-  const others = await read(from, keysOf(jobs.filter(job => !isCurrent(job))), run.currentRead);
+  const stale = keysOf(jobs.filter(job => !isCurrent(job)));
+  const others = stale.length === 0 ? [] : await run(dialect.readStored!.byKey(tables, stale, run.currentRead));
   return [...jobs.filter(isCurrent), ...others];
 }
 
@@ -403,21 +412,26 @@ function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission)
   }
 }
 
-async function read({ dialect, tables, run }: Source, wanted: WantedJobs, lock?: Raw): Promise<JobKeyRow[]> {
-  const isEmpty = ('keys' in wanted ? wanted.keys : wanted.holdersOf).length === 0;
-
-  return isEmpty ? [] : ((await run((dialect.readStored ?? readStored)(tables, wanted, lock))) as JobKeyRow[]);
+async function read({ dialect, tables, run }: Source, keys: readonly RowKey[], lock?: Raw): Promise<StoredJobRow[]> {
+  return keys.length === 0 ? [] : run((dialect.readStored ?? readStored).byKey(tables, keys, lock));
 }
 
-function keysOf(rows: readonly JobKeyRow[]): WantedJobs {
-  return { keys: rows.map(row => [row.scope_hash, row.id]) };
+function keysOf(rows: readonly JobKeyRow[]): RowKey[] {
+  return rows.map(row => [row.scope_hash, row.id]);
 }
 
-function holdersOf(items: readonly Item[]): WantedJobs {
-  return { holdersOf: items.map(({ row }) => row).filter(row => row.unique_hash !== null) };
+async function readHolders<More>(
+  { dialect, tables, run }: Source,
+  reads: ReadStored<More>,
+  items: readonly Item[],
+  lock?: Raw,
+): Promise<Array<HolderRow & More>> {
+  const rows = items.map(({ row }) => row).filter(row => row.unique_hash !== null);
+
+  return rows.length === 0 ? [] : run(reads.holdersOf(tables, rows, dialect.oldSnapshots?.column, lock));
 }
 
-function matchIds(items: readonly Item[], stored: readonly JobKeyRow[]): void {
+function matchIds(items: readonly Item[], stored: readonly StoredJobRow[]): void {
   const holders = new Map(stored.map(row => [rowKey(row), row]));
 
   for (const item of items) {
@@ -430,7 +444,7 @@ function matchIds(items: readonly Item[], stored: readonly JobKeyRow[]): void {
   }
 }
 
-function matchUniqueKeys(items: readonly Item[], stored: readonly Row[]): void {
+function matchUniqueKeys(items: readonly Item[], stored: readonly HolderRow[]): void {
   const holders = new Map(stored.filter(row => row.unique_hash !== null).map(row => [row.unique_hash, row]));
 
   for (const item of items.filter(isPending)) {
@@ -442,8 +456,8 @@ function matchUniqueKeys(items: readonly Item[], stored: readonly Row[]): void {
 }
 
 /** The stored payload and queue to compare a resubmission with: the original queue, as an operator may move a job. */
-function requestFieldsOf(row: Row, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
-  return { payload: row.payload as string, queue: (row.initial_queue as string | null) ?? queue };
+function requestFieldsOf(row: StoredJobRow, { queue }: JobSnapshot): Pick<RequestFields, 'payload' | 'queue'> {
+  return { payload: row.payload, queue: row.initial_queue ?? queue };
 }
 
 const keysPerStatement = 500;
@@ -461,7 +475,7 @@ export async function newestOfKeys(
   const newest = new Map<string, Micros>();
   for (const slice of slicesOf(keys, keysPerStatement)) {
     for (const { limit_key: key, created_at: createdAt } of await run(dialect.keys.newestOfLimitKeys(tables, slice))) {
-      if (createdAt !== null) newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
+      if (createdAt !== null) newest.set(key, Math.max(Number(createdAt), newest.get(key) ?? 0));
     }
   }
   return newest;

@@ -16,7 +16,6 @@ import type {
 import type { ListRequest } from '../../core/contracts/store.ts';
 import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
-import type { FailureReason, JobState } from '../../core/job/states.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { StoredResult } from '../../core/job/result.ts';
 import { scopeHash as hashOf } from '../../core/job/option-checks.ts';
@@ -25,7 +24,15 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { problemsField } from '../../core/stores/executor-metadata.ts';
 import { listByKey } from '../sql/dedupe.ts';
 import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';
-import { hashedKey, rowKey, rowKeyOf, toAttemptSnapshot, toBriefJob, toSnapshot } from '../sql/job-row.ts';
+import {
+  hashedKey,
+  rowKey,
+  rowKeyOf,
+  toAttemptSnapshot,
+  toBriefJob,
+  toSnapshot,
+  type SnapshotRow,
+} from '../sql/job-row.ts';
 import { readAttempts, readJob, readResults } from '../sql/jobs.ts';
 import {
   briefSearch,
@@ -36,10 +43,11 @@ import {
   readDetails,
   readExecutors,
   toDetails,
+  type BriefRow,
 } from '../sql/search/queries.ts';
 import type { SearchStatements } from '../sql/search/search-statements.ts';
 import { readTogether, type Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
+import type { Selected } from '../sql/statement.ts';
 import { pruneStatistics, readStatistics, toPeriodCounts, writeStatistics } from '../sql/statistics.ts';
 import { AuditTrail, type AuditDeps } from './audit-trail.ts';
 import { MikroOrmLaneQueries } from './lane-queries.ts';
@@ -123,7 +131,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   async countsByReason(filter: JobFilter): Promise<ReasonCount[]> {
     const { read, tables } = this.#session;
     return (await read(countJobsByReason(tables, filter, this.#statements))).map(row =>
-      Object.freeze({ reason: row.failure_reason as FailureReason, count: Number(row.count) }),
+      Object.freeze({ reason: row.failure_reason, count: Number(row.count) }),
     );
   }
 
@@ -137,7 +145,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   async areParents(keys: readonly JobKey[]): Promise<boolean[]> {
     const { read, tables } = this.#session;
     const rows = keys.length === 0 ? [] : await read(parentsAmong(tables, keys.map(hashedKey)));
-    const parents = new Set(rows.map(row => rowKey(row as Parameters<typeof rowKey>[0])));
+    const parents = new Set(rows.map(rowKey));
 
     return keys.map(key => parents.has(rowKeyOf(key)));
   }
@@ -171,9 +179,9 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return (await read(readExecutors(tables, onlyActive, skipsMetadata))).map(toExecutorSnapshot);
   }
 
-  async #found<Job>(
-    statements: SearchStatements,
-    toJob: (row: Row) => Job,
+  async #found<R extends BriefRow, Job>(
+    statements: SearchStatements<R>,
+    toJob: (row: R) => Job,
     filter: JobFilter,
     request: SearchRequest,
   ): Promise<SearchAnswer<Job>> {
@@ -185,24 +193,24 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   }
 }
 
-function toCount(row: Row): JobCount {
+function toCount(row: Selected<ReturnType<typeof countJobs>>): JobCount {
   return Object.freeze({
-    queue: row.queue as string,
-    name: row.name as string,
-    version: row.version as string,
-    state: row.state as JobState,
+    queue: row.queue,
+    name: row.name,
+    version: row.version,
+    state: row.state,
     count: Number(row.count),
   });
 }
 
-function toExecutorSnapshot(row: Row): ExecutorSnapshot {
+function toExecutorSnapshot(row: Selected<ReturnType<typeof readExecutors>>): ExecutorSnapshot {
   const said = readStored(row.metadata, said => said as Partial<ExecutorSnapshot>) ?? {};
 
   return Object.freeze({
-    id: row.id as string,
-    name: row.name as string,
-    host: row.host as string,
-    state: row.state as ExecutorSnapshot['state'],
+    id: row.id,
+    name: row.name,
+    host: row.host,
+    state: row.state,
     leaseUntil: row.lease_until === null ? null : dateOf(Number(row.lease_until)),
     startedAt: dateOf(Number(row.started_at)),
     definitions: said.definitions ?? null,
@@ -221,10 +229,10 @@ const idBatchSize = 100;
 
 /** Finds an id in all scopes, a batch of scopes at a time. The cost grows with the number of scopes, not of jobs. */
 async function findJobs({ read, tables }: Session, statements: SearchStatements, id: string): Promise<JobSnapshot[]> {
-  const rows: Row[] = [];
+  const rows: SnapshotRow[] = [];
 
   for (let last = '', isMore = true; isMore;) {
-    const hashes = (await read(statements.scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash as string);
+    const hashes = (await read(statements.scopeHashes(tables, last, scopeBatchSize))).map(({ hash }) => hash);
     rows.push(...(hashes.length === 0 ? [] : await read(jobsWithId(tables, hashes, [id]))));
     last = hashes.at(-1) ?? last;
     isMore = hashes.length === scopeBatchSize;
@@ -244,12 +252,12 @@ async function readStoredResults(
   scope: string,
   ids: readonly string[],
 ): Promise<StoredResult[]> {
-  const rows: Row[] = [];
+  const rows: StoredResult[] = [];
   for (const some of slicesOf(ids, idBatchSize)) {
     rows.push(...(await read(readResults(tables, hashOf(scope), some))));
   }
 
-  return rows as unknown as StoredResult[];
+  return rows;
 }
 
 async function readDependencyGraph(
@@ -268,7 +276,7 @@ async function readDependencyGraph(
 
   const dependencies = found.size === 1 ? [] : await read(dependenciesOf(tables, scopeHash, [...found]));
   const edges = dependencies
-    .map(row => Object.freeze({ parentId: row.parent_id as string, childId: row.job_id as string }))
+    .map(row => Object.freeze({ parentId: row.parent_id, childId: row.job_id }))
     .filter(({ parentId, childId }) => found.has(parentId) && found.has(childId));
 
   return Object.freeze({ jobs: Object.freeze(jobs), edges: Object.freeze(edges), isMore: rows.length > limit });

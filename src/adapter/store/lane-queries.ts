@@ -19,7 +19,8 @@ import { isRealKey } from '../../core/job/limit.ts';
 import { jobStates, type JobState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { orphanedJobs } from '../sql/attempts.ts';
-import { countLanes, countLanesBefore, jobsAfterLane, positionOfJob } from '../sql/claims/counts.ts';
+import type { LaneKeyRow } from '../sql/claims/conditions.ts';
+import { countLanes, countLanesBefore, jobsAfterLane, positionOfJob, type LaneCountRow } from '../sql/claims/counts.ts';
 import { awaitedParents } from '../sql/dependencies.ts';
 import { beforeAllLanes, type LaneKey, type SqlDialect } from '../sql/dialect.ts';
 import { hashedKey } from '../sql/job-row.ts';
@@ -31,11 +32,12 @@ import {
   countJobs,
   dueByQueue,
   laterInLane,
+  type GroupRow,
   type RangeHead,
 } from '../sql/search/queries.ts';
 import { accessPathsFor, ofScope, ofState, type IndexRange } from '../sql/search/ranges.ts';
 import { readTogether, type Session } from '../sql/session.ts';
-import { sql, type Row, type Statement } from '../sql/statement.ts';
+import { sql, type Selected, type Statement } from '../sql/statement.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** The maximum number of jobs counted per lane (queue + name + version + priority). */
@@ -81,7 +83,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
   async sampleDueJobs(dueBefore: Micros, late?: AbortSignal): Promise<DueKey[]> {
     return readTogether(this.#deps.session, async session => {
       const { read, tables } = abortable(session, late);
-      const rows: Row[] = [];
+      const rows: Array<Selected<ReturnType<typeof jobsAfterLane>>> = [];
       for (let page = 0; page < sample.pages && rows.length === page * sample.jobsPerPage; page++) {
         const after = page === 0 ? beforeAllLanes : toLaneKey(rows.at(-1)!);
         rows.push(...(await read(jobsAfterLane(tables, after, sample.jobsPerPage))));
@@ -158,9 +160,7 @@ export class MikroOrmLaneQueries implements LaneQueries {
     const { read, tables } = this.#deps.session;
     const rows = await read(awaitedParents(tables, ...hashedKey(key)));
 
-    return rows
-      .map(({ id, state }) => Object.freeze({ id, state }) as AwaitedParent)
-      .sort((a, b) => compareTexts(a.id, b.id));
+    return rows.map(({ id, state }) => Object.freeze({ id, state })).sort((a, b) => compareTexts(a.id, b.id));
   }
 
   async #countQueued({ queues, names }: JobFilter, upTo: number): Promise<BoundedCount> {
@@ -193,7 +193,7 @@ function abortable({ read, tables }: Reads, late: AbortSignal | undefined): Read
 
 async function wholeBacklog({ read, tables }: Reads, now: Micros): Promise<Backlog[]> {
   return (await read(dueByQueue(tables, now))).map(row => ({
-    queue: row.queue as string,
+    queue: row.queue,
     due: Number(row.due),
     lag: now - Number(row.first_due_at),
   }));
@@ -378,9 +378,9 @@ class StateCounter {
     return { queued: boundedCountOf(total, isLaterCut || lanes.some(lane => lane.hasMoreDue)), scheduled, retrying };
   }
 
-  async #groupsIn(ranges: readonly RangeHead[]): Promise<Row[]> {
+  async #groupsIn(ranges: readonly RangeHead[]): Promise<GroupRow[]> {
     const { read, tables } = this.#session;
-    const groups: Row[] = [];
+    const groups: GroupRow[] = [];
     for (let begun = 0; begun < ranges.length; begun += rangesPerStatement) {
       const some = ranges.slice(begun, begun + rangesPerStatement);
       groups.push(...(await read(countGroups(tables, some, this.#matching, this.#now))));
@@ -403,8 +403,8 @@ function sharesOf(lanes: readonly CountedLane[], budget: number, now: Micros): R
   });
 }
 
-function countsOf(groups: readonly Row[], isCut: boolean): StateCounts {
-  const countOf = (rows: readonly Row[]) => boundedCountOf(sumOfColumn(rows, 'matches'), isCut);
+function countsOf(groups: readonly GroupRow[], isCut: boolean): StateCounts {
+  const countOf = (rows: readonly GroupRow[]) => boundedCountOf(sumOfColumn(rows, 'matches'), isCut);
   const later = groups.filter(group => group.state === 'queued' && group.is_later);
   const states = jobStates.map(state => [state, countOf(groups.filter(group => group.state === state))]);
 
@@ -415,7 +415,7 @@ function countsOf(groups: readonly Row[], isCut: boolean): StateCounts {
   };
 }
 
-function sumOfColumn(groups: readonly Row[], column: 'looked_at' | 'matches'): number {
+function sumOfColumn(groups: readonly GroupRow[], column: 'looked_at' | 'matches'): number {
   return groups.reduce((sum, group) => sum + Number(group[column]), 0);
 }
 
@@ -436,7 +436,7 @@ const firstCount = 20;
 
 /** Builds the statement that counts the jobs of each lane up to a limit. */
 interface LaneCount {
-  readonly statement: (lanes: readonly LaneKey[], limit: number) => Statement;
+  readonly statement: (lanes: readonly LaneKey[], limit: number) => Statement<LaneCountRow>;
   /** How many index entries one statement may read. */
   readonly entriesAtOnce: number;
 }
@@ -530,7 +530,7 @@ interface CountedLane extends LaneKey, Omit<Lane, 'firstDueAt'> {
 }
 
 /** Converts a row that was counted up to `limit + 1`, which shows whether there are more jobs. */
-function toCountedLane(row: Row, limit: number): CountedLane {
+function toCountedLane(row: LaneCountRow, limit: number): CountedLane {
   const [due, scheduled] = [Number(row.due), Number(row.scheduled)];
 
   return {
@@ -543,9 +543,8 @@ function toCountedLane(row: Row, limit: number): CountedLane {
   };
 }
 
-function toLaneKey(row: Row): LaneKey {
-  const { queue, name, version } = row as unknown as LaneKey;
-  return { queue, name, version, priority: Number(row.priority) };
+function toLaneKey({ queue, name, version, priority }: LaneKeyRow): LaneKey {
+  return { queue, name, version, priority: Number(priority) };
 }
 
 /** Sums the lanes that differ only in priority, because a lane in the public API is queue + name + version. */

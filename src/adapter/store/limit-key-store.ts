@@ -18,11 +18,10 @@ import type { JobState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { definedLimits } from '../../core/stores/executor-metadata.ts';
 import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
-import type { KeyStatements } from '../sql/claims/key-statements.ts';
+import type { KeyStatements, KeyStateRow } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import { changeKey, findKeys, interruptedKeys, keyBacklog, limitMetadata } from '../sql/limit-keys.ts';
 import type { Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
 import { AuditTrail } from './audit-trail.ts';
 import { readIfMigrated } from './batches.ts';
 import { findLanes } from './lane-queries.ts';
@@ -61,9 +60,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const { read, tables } = this.#reads;
     const isEmpty = search.keys.length === 0 && search.configured === undefined;
 
-    return isEmpty
-      ? []
-      : (await read(findKeys(tables, this.#sql.predicates, search))).map(row => row.limit_key as string);
+    return isEmpty ? [] : (await read(findKeys(tables, this.#sql.predicates, search))).map(row => row.limit_key);
   }
 
   async states(keys: readonly string[]): Promise<KeyState[]> {
@@ -85,7 +82,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
             ),
           );
     for (const { limit_key: key, next_run_at: dueAt, ...job } of holders) {
-      byKey.set(key, { ...byKey.get(key)!, first: { ...job, nextRunAt: Number(dueAt) } as KeyState['first'] });
+      byKey.set(key, { ...byKey.get(key)!, first: { ...job, nextRunAt: Number(dueAt) } });
     }
     // SQLite is synchronous, and the caller may have more batches.
     await nextTurn();
@@ -105,7 +102,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const rows = questions.length === 0 ? [] : await read(this.#sql.nthNewestStarts(tables, questions));
     const answers = questions.map(() => new Map<string, Micros>());
     for (const row of rows.filter(({ started_at }) => started_at !== null)) {
-      answers[Number(row.question)]!.set(row.limit_key as string, Number(row.started_at));
+      answers[Number(row.question)]!.set(row.limit_key, Number(row.started_at));
     }
 
     return answers;
@@ -139,16 +136,16 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
 
   async interruptedKeys(names: readonly string[], limit: number): Promise<string[]> {
     const { read, tables } = this.#reads;
-    return (await read(interruptedKeys(tables, names, limit))).map(row => row.limit_key as string);
+    return (await read(interruptedKeys(tables, names, limit))).map(row => row.limit_key);
   }
 }
 
 type SettingsColumns = [boolean | number, number | null, number | null, number, string | null, Micros | null];
 type JobColumns = [string, string, string, string, string, JobState, Micros];
 
-function toKeyState(row: Row): KeyState {
+function toKeyState(row: KeyStateRow): KeyState {
   return {
-    key: row.limit_key as string,
+    key: row.limit_key,
     settings: parsed(row.settings, toSettings) ?? defaultKeySettings,
     running: Number(row.running),
     first: parsed(row.first_job, ([scope, id, queue, name, version, state, nextRunAt]: JobColumns) => {
@@ -162,6 +159,6 @@ function toSettings([paused, concurrency, max, perMs, changedBy, updatedAt]: Set
   return { isPaused: Boolean(paused), concurrency, rate: max === null ? null : { max, perMs }, changedBy, updatedAt };
 }
 
-function parsed<Columns, T>(json: unknown, convert: (columns: Columns) => T): T | null {
-  return json === null ? null : convert((typeof json === 'string' ? JSON.parse(json) : json) as Columns);
+function parsed<Values, T>(json: string | unknown[] | null, convert: (columns: Values) => T): T | null {
+  return json === null ? null : convert((typeof json === 'string' ? JSON.parse(json) : json) as Values);
 }

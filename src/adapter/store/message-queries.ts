@@ -14,7 +14,7 @@ import type {
   ReplayAnswer,
   StuckCriteria,
 } from '../../core/contracts/messages.ts';
-import { contentOf, type Message, type OutboxState, type StopCode } from '../../core/messages/message.ts';
+import { contentOf, type Message } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
@@ -35,9 +35,11 @@ import {
   readMessage,
   resendMessages,
   unsentMessages,
+  type ListedMessageRow,
+  type MessageIdRow,
 } from '../sql/outbox.ts';
 import type { Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
+import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -62,7 +64,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
 
     return rows.map(row => ({
       message: toSnapshot(row),
-      position: { at: Number(row.created_at), id: row.id as string, consumer: '' },
+      position: { at: Number(row.created_at), id: row.id, consumer: '' },
     }));
   }
 
@@ -72,7 +74,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
 
     return row === undefined
       ? null
-      : Object.freeze({ ...toSnapshot(row), content: contentOf(row.document as string) ?? (row.document as string) });
+      : Object.freeze({ ...toSnapshot(row), content: contentOf(row.document) ?? row.document });
   }
 
   async counts(): Promise<OutboxCounts> {
@@ -110,8 +112,8 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
   async change(filter: OutboxFilter, { to, limit, ...by }: OutboxChange): Promise<number> {
     const isResent = to === 'resent';
     const statement = isResent ? resendMessages : discardMessages;
-    const write = this.#audit.write(by, ({ id }) => {
-      const message = { scope: null, id: id as string };
+    const write = this.#audit.write(by, ({ id }: MessageIdRow) => {
+      const message = { scope: null, id };
       return noteOf(isResent ? 'resend_message' : 'discard_message', message, isResent ? 'pending' : 'discarded');
     });
     const how = { actor: by.actor ?? null, limit, now: this.#clock.now() };
@@ -130,28 +132,28 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
   }
 }
 
-function toSnapshot(row: Row): OutboxMessageSnapshot {
-  const state = row.state as OutboxState;
+function toSnapshot(row: ListedMessageRow): OutboxMessageSnapshot {
+  const state = row.state;
   const sendCount = Number(row.send_count);
   const instantOf = (value: unknown) => (value === null ? null : dateOf(Number(value)));
 
   return Object.freeze({
-    id: row.id as string,
-    name: row.name as string,
-    version: row.version as string,
-    destination: row.destination as string | null,
-    key: row.ordering_key as string | null,
+    id: row.id,
+    name: row.name,
+    version: row.version,
+    destination: row.destination,
+    key: row.ordering_key,
     state,
-    stopCode: row.stop_code as StopCode | null,
+    stopCode: row.stop_code,
     mayHaveArrived: state !== 'sent' && sendCount > 0,
     sendCount,
     failureCount: Number(row.failure_count),
-    lastError: row.last_error as string | null,
+    lastError: row.last_error,
     nextSendAt: state === 'pending' || state === 'sending' ? instantOf(row.next_send_at) : null,
     sendBefore: instantOf(row.send_deadline),
-    receipt: row.receipt as string | null,
-    correlationId: row.correlation_id as string | null,
-    changedBy: row.changed_by as string | null,
+    receipt: row.receipt,
+    correlationId: row.correlation_id,
+    changedBy: row.changed_by,
     createdAt: dateOf(Number(row.created_at)),
     finishedAt: instantOf(row.finished_at),
   });
@@ -180,16 +182,16 @@ export class MikroOrmInboxQueries implements InboxQueries {
 
     return rows.map(row => ({
       message: Object.freeze({
-        id: row.message_id as string,
-        consumer: row.consumer as string,
-        name: row.name as string,
-        version: row.version as string,
+        id: row.message_id,
+        consumer: row.consumer,
+        name: row.name,
+        version: row.version,
         failureCount: Number(row.failure_count),
         lastError: listedError(row),
         receivedAt: dateOf(Number(row.received_at)),
         deadLetteredAt: dateOf(Number(row.finished_at)),
       }),
-      position: { at: Number(row.finished_at), id: row.message_id as string, consumer: row.consumer as string },
+      position: { at: Number(row.finished_at), id: row.message_id, consumer: row.consumer },
     }));
   }
 
@@ -197,7 +199,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
     const { tables, read } = this.#session;
     const rows = await read(stuckReceipts(this.#dialect.recentReceipts(tables), criteria, limit));
 
-    return rows.map(row => row.consumer as string);
+    return rows.map(row => row.consumer);
   }
 
   async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {
@@ -213,7 +215,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
 
       // Resend from this outbox only if it holds the very same message: another application may use the same ids.
       const [sent] = await run(readMessage(tables, messageId));
-      const document = sent?.document as string | undefined;
+      const document = sent?.document;
       const isSame =
         document !== undefined &&
         sent!.name === receipt.name &&
@@ -233,8 +235,8 @@ export class MikroOrmInboxQueries implements InboxQueries {
   }
 }
 
-function listedError(row: Row): string | null {
-  const lastError = row.last_error as string | null;
+function listedError(row: TableRow<'inbox', 'state' | 'last_error'>): string | null {
+  const lastError = row.last_error;
   if (row.state === 'dead_lettered') {
     return lastError;
   }

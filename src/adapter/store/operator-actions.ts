@@ -216,7 +216,7 @@ async function requeueDescendants(deps: StoreDeps, root: JobKey, options: Requeu
   while (parents.length > 0) {
     const parentKeys = parents.splice(0, maxKeys).map(hashedKey);
     const rows = await read(cancelledChildren(tables, deps.dialect.childrenOf(tables, parentKeys), read.currentRead));
-    const children = rows.map(({ id }) => ({ scope: root.scope, id: id as string }));
+    const children = rows.map(({ id }) => ({ scope: root.scope, id }));
 
     for (const keys of slicesOf(children, maxKeys)) {
       for (const { item, result } of (await applyTransitions(deps, keys, request)).decisions) {
@@ -244,7 +244,7 @@ async function redoSteps(
 
   const job = hashedKey(key);
   const steps = await run(readStepNames(tables, job, run.currentRead));
-  const names = steps.map(row => row.name as string).filter(name => isRedone(name, redo));
+  const names = steps.map(row => row.name).filter(name => isRedone(name, redo));
 
   if (names.length > 0) {
     await run(dialect.steps.delete(tables, isForgotten(tables, job, names)));

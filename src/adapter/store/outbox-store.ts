@@ -20,12 +20,12 @@ import {
   deleteMessagesById,
   finishedMessageIds,
   neverClaimed,
+  type ClaimedMessageRow,
   type MessageClaim,
   type MessageOutcomeRow,
 } from '../sql/outbox.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
 
 /** How long claims resume from `#cursor` before they scan from the beginning again. */
 const cursorTtl: Micros = 1_000_000;
@@ -98,7 +98,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
 
     const write = (some: readonly MessageOutcomeRow[]) =>
       withPriority(() => this.#deps.dialect.settleMessages(this.#deps.session, token, some));
-    return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id as string));
+    return new Set((await this.#refused.settle.write(rows, write, onRefused)).map(({ id }) => id));
   }
 
   async prune(finishedBefore: Micros, limit: number, onRefused?: OnRowRefused): Promise<number> {
@@ -137,7 +137,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
    * Claims due messages without an ordering key, in one statement. If some must be skipped (`request.except`, or rows
    * that a constraint or trigger refused), it reads the ids first.
    */
-  async #claimUnordered(claim: Claim): Promise<Row[]> {
+  async #claimUnordered(claim: Claim): Promise<ClaimedMessageRow[]> {
     const { mark, limit, skipped } = claim;
     const rows = skipped.size > 0 ? null : await unlessRefused(this.#claimDue(mark, limit));
     if (rows !== null) {
@@ -149,7 +149,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     return this.#claimById(without(due, skipped).slice(0, limit), claim);
   }
 
-  async #claimDue(mark: Mark, limit: number): Promise<Row[]> {
+  async #claimDue(mark: Mark, limit: number): Promise<ClaimedMessageRow[]> {
     if (mark.now - this.#cursorSince > cursorTtl || mark.now < this.#cursorSince) {
       this.#cursor = 0;
       this.#cursorSince = mark.now;
@@ -176,7 +176,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
    * Claims the oldest unfinished message of each ordering key, if it is due. Reads the keys in sort order, resuming
    * after the last scan, until it claims a message or has seen every key.
    */
-  async #claimFirstOfKeys(claim: Claim): Promise<Row[]> {
+  async #claimFirstOfKeys(claim: Claim): Promise<ClaimedMessageRow[]> {
     const { mark, limit, skipped } = claim;
     const { tables, read } = this.#deps.session;
     let hasBegunAnew = this.#lastKey === '';
@@ -185,7 +185,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
       const keys = await read(this.#deps.dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
       const due = keys.filter(({ isDue }) => Boolean(isDue));
       const isLast = keys.length < limit;
-      this.#lastKey = isLast ? '' : (keys.at(-1)!.key as string);
+      this.#lastKey = isLast ? '' : keys.at(-1)!.key;
 
       const rows = await this.#claimById(without(due, skipped), claim);
       if (rows.length > 0 || (isLast && hasBegunAnew)) {
@@ -196,12 +196,12 @@ export class MikroOrmOutboxStore implements OutboxStore {
     }
   }
 
-  async #claimById(messages: readonly Identified[], { mark, onRefused }: Claim): Promise<Row[]> {
+  async #claimById(messages: readonly Identified[], { mark, onRefused }: Claim): Promise<ClaimedMessageRow[]> {
     const write = (some: readonly Identified[]) => this.#claimRows({ ...mark, of: 'ids', ids: idsOf(some) });
     return messages.length === 0 ? [] : this.#refused.claim.write(messages, write, onRefused);
   }
 
-  #claimRows(claim: MessageClaim): Promise<Row[]> {
+  #claimRows(claim: MessageClaim): Promise<ClaimedMessageRow[]> {
     return this.#deps.dialect.claimMessages(this.#deps.session, claim);
   }
 }
@@ -220,7 +220,7 @@ interface Identified {
 }
 
 /** Null if a constraint or trigger refused one of the rows. */
-async function unlessRefused(statement: Promise<Row[]>): Promise<Row[] | null> {
+async function unlessRefused<R>(statement: Promise<R[]>): Promise<R[] | null> {
   try {
     return await statement;
   } catch (error) {
@@ -231,8 +231,8 @@ async function unlessRefused(statement: Promise<Row[]>): Promise<Row[] | null> {
   }
 }
 
-function without(rows: readonly Row[], skipped: ReadonlySet<string>): Identified[] {
-  return rows.map(({ id }) => ({ id: id as string })).filter(({ id }) => !skipped.has(id));
+function without(rows: readonly Identified[], skipped: ReadonlySet<string>): Identified[] {
+  return rows.filter(({ id }) => !skipped.has(id));
 }
 
 function idsOf(messages: readonly Identified[]): string[] {
@@ -240,9 +240,9 @@ function idsOf(messages: readonly Identified[]): string[] {
 }
 
 /** The driver may return numbers as strings. */
-function toStored(row: Row): StoredMessage {
+function toStored(row: ClaimedMessageRow): StoredMessage {
   return {
-    ...(row as unknown as StoredMessage),
+    ...row,
     sendDeadline: row.sendDeadline === null ? null : Number(row.sendDeadline),
     sendCount: Number(row.sendCount),
     failureCount: Number(row.failureCount),
@@ -305,11 +305,11 @@ class RefusedRows {
   }
 
   /** Writes all rows that the database accepts. A rejected batch is bisected and retried. */
-  async write<T extends { readonly id: string }>(
+  async write<T extends { readonly id: string }, R>(
     items: readonly T[],
-    write: (items: readonly T[]) => Promise<Row[]>,
+    write: (items: readonly T[]) => Promise<R[]>,
     onRefused: OnRowRefused | undefined,
-  ): Promise<Row[]> {
+  ): Promise<R[]> {
     try {
       return await write(items);
     } catch (error) {

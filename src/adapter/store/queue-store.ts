@@ -4,7 +4,7 @@ import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
 import { limitQueue, pauseQueue, readQueues } from '../sql/queues.ts';
 import type { Session } from '../sql/session.ts';
-import type { Row } from '../sql/statement.ts';
+import type { TableRows } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -42,12 +42,12 @@ export class MikroOrmQueueStore implements QueueStore {
   }
 }
 
-function toSettings(row: Row): QueueSettings {
+function toSettings(row: TableRows['queue']): QueueSettings {
   return Object.freeze({
-    name: row.name as string,
+    name: row.name,
     isPaused: Boolean(row.paused),
     maxRunning: row.max_running === null ? null : Number(row.max_running),
-    changedBy: row.changed_by as string | null,
+    changedBy: row.changed_by,
     updatedAt: dateOf(Number(row.updated_at)),
   });
 }

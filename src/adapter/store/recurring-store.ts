@@ -19,7 +19,7 @@ import type { Submission } from '../../core/job/submission.ts';
 import { occurrencesOf } from '../../core/recurring/occurrences-of.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
-import type { JobKeyRow, RecurringAdvance } from '../sql/dialect.ts';
+import type { RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import {
   activeOfRecurring,
@@ -82,7 +82,7 @@ export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchRea
     });
 
     this.#changed();
-    return removed.map(row => row.id as string);
+    return removed.map(row => row.id);
   }
 
   async getRecurring(key: JobKey): Promise<RecurringJob | null> {
@@ -171,8 +171,8 @@ export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchRea
   async farthest(): ReturnType<Required<RecurringStore>['farthest']> {
     const { session } = this.#deps;
     return (await session.read(farthestRecurring(session.tables))).map(row => ({
-      cron: row.cron as string,
-      timeZone: row.time_zone as string,
+      cron: row.cron,
+      timeZone: row.time_zone,
       nextFireAt: Number(row.next_fire_at),
     }));
   }
@@ -220,7 +220,7 @@ export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchRea
     const { dialect, session } = this.#deps;
     const { tables } = session;
     const skipping = wanted.filter(([{ overlap }]) => overlap === 'skip').map(([job]) => hashedKey(job));
-    const busy = skipping.length === 0 ? [] : ((await run(busyRecurring(tables, skipping))) as JobKeyRow[]);
+    const busy = skipping.length === 0 ? [] : await run(busyRecurring(tables, skipping));
     const isBusy = new Set(busy.map(rowKey));
 
     const makerOf = new Map<Submission, RecurringJob>();

@@ -9,7 +9,7 @@ import { definedLimits } from '../../core/stores/executor-metadata.ts';
 import { mayNeedSparing, sparedJobs } from '../../core/stores/limit-keys.ts';
 import { anyBatch, hasOwner } from '../sql/batches.ts';
 import { isPermissionDenied, isRowRejected } from '../sql/database-errors.ts';
-import type { JobStateRow, Prunable, SqlDialect } from '../sql/dialect.ts';
+import type { DeletedRow, Prunable, SqlDialect } from '../sql/dialect.ts';
 import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
 import { limitMetadata, longestOverriddenPeriod, pageOfKeys } from '../sql/limit-keys.ts';
 import {
@@ -72,7 +72,7 @@ export class FinishedJobs {
     return (await this.#delete(prunable, by.actor ? each => this.#deleteAudited(each, keys, by) : undefined)).length;
   }
 
-  #deleteAudited(prunable: Prunable, keys: readonly JobKey[], by: DoneBy): Promise<JobStateRow[]> {
+  #deleteAudited(prunable: Prunable, keys: readonly JobKey[], by: DoneBy): Promise<DeletedRow[]> {
     const asked = new Map(keys.map(key => [rowKeyOf(key), key]));
 
     return this.#session.atomically(async run => {
@@ -93,7 +93,7 @@ export class FinishedJobs {
   async #delete(
     prunable: Prunable,
     deleteRows = (each: Prunable) => this.#dialect.deleteFinished(this.#session, each),
-  ): Promise<JobStateRow[]> {
+  ): Promise<DeletedRow[]> {
     const deleted = await deleteRows(prunable).catch((error: unknown) => {
       if (this.#session.isTransaction || !(error instanceof SchemaMissingError || isPermissionDenied(error))) {
         throw error;
@@ -117,13 +117,13 @@ const maxRefusals = 100;
  */
 class ExpiredJobs {
   readonly #session: Session;
-  readonly #delete: (prunable: Prunable) => Promise<JobStateRow[]>;
+  readonly #delete: (prunable: Prunable) => Promise<DeletedRow[]>;
   /** Per job state, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
   readonly #positions = new Map<FinishedState, ExpiredRow>();
   /** Where the last batch ended, if it was full. Each batch would otherwise read all spared jobs before it again. */
   #resume: { readonly state: FinishedState; readonly from: Micros } | null = null;
 
-  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<JobStateRow[]>) {
+  constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<DeletedRow[]>) {
     this.#session = session;
     this.#delete = deleteJobs;
   }
@@ -174,7 +174,7 @@ class ExpiredJobs {
   /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
   async #deleteByKey(page: Page): Promise<void> {
     const { read, tables } = this.#session;
-    const rows = (await read(expiredKeys(tables, page, this.#positions.get(page.state)))) as ExpiredRow[];
+    const rows = await read(expiredKeys(tables, page, this.#positions.get(page.state)));
     let tried = 0;
 
     for (let size = 1, refusals = 0; tried < rows.length && refusals < maxRefusals;) {
@@ -260,7 +260,7 @@ export async function pruneLimitKeys(
   after: string,
   limit: number,
 ): Promise<string | null> {
-  const keys = (await read(pageOfKeys(tables, after, tables.syntax.limit(limit)))).map(row => row.limit_key as string);
+  const keys = (await read(pageOfKeys(tables, after, tables.syntax.limit(limit)))).map(row => row.limit_key);
   if (keys.length > 0) {
     await write(dialect.keys.deleteUnusedKeys(tables, after, keys.at(-1)!));
   }
@@ -277,7 +277,7 @@ export async function pruneOrphanedSteps(
   limit: number,
 ): Promise<string | null> {
   const position = after === '' ? beforeAll : (JSON.parse(after) as StepOwner);
-  const jobs = (await session.read(pageOfStepOwners(session.tables, position, limit))) as StepOwner[];
+  const jobs = await session.read(pageOfStepOwners(session.tables, position, limit));
   const deleted = jobs.filter(job => job.is_deleted).map(ownerOf);
   if (deleted.length > 0) {
     await dialect.deleteOrphanedSteps(session, deleted);

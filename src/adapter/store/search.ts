@@ -1,4 +1,4 @@
-import { microsOf, type Micros } from '../../core/basics/clock.ts';
+import { microsOf } from '../../core/basics/clock.ts';
 import type {
   JobFilter,
   JobOrder,
@@ -13,28 +13,30 @@ import { finishedStates, isFinished, type FinishedState } from '../../core/job/s
 import { storedMetadataOf } from '../../core/job/stored-fields.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { oneOf } from '../sql/conditions.ts';
-import { toSnapshot } from '../sql/job-row.ts';
+import { toSnapshot, type FoundJobRow } from '../sql/job-row.ts';
 import { hasOnly, matching } from '../sql/search/filters.ts';
-import { memberSetOf } from '../sql/search/queries.ts';
+import { memberSetOf, type BriefRow } from '../sql/search/queries.ts';
 import { afterCursor, allLanes, countSets, orders, smallSetsFor, type SmallSet } from '../sql/search/ranges.ts';
 import {
   createdAtBound,
   finishedAtBound,
+  type BoundRow,
   type DueTimesPart,
+  type DueTimesRow,
   type InstantRange,
   type SearchStatements,
   type SearchTimes,
 } from '../sql/search/search-statements.ts';
 import type { Session } from '../sql/session.ts';
-import { sql, type Row, type Statement } from '../sql/statement.ts';
+import { sql, type Statement } from '../sql/statement.ts';
 
-interface FoundRow {
-  readonly row: Row;
+interface FoundRow<R> {
+  readonly row: R;
   readonly position: SearchPosition;
 }
 
-interface Found extends Omit<SearchAnswer, 'jobs'> {
-  readonly rows: readonly FoundRow[];
+interface Found<R> extends Omit<SearchAnswer, 'jobs'> {
+  readonly rows: ReadonlyArray<FoundRow<R>>;
 }
 
 /**
@@ -42,16 +44,16 @@ interface Found extends Omit<SearchAnswer, 'jobs'> {
  * matches, it reads that index. If a few jobs that an index finds (`SmallSet`, for example by id) include all matches,
  * it reads and sorts them all. Otherwise it scans the index of the sort order.
  */
-export class JobSearch {
+export class JobSearch<R extends BriefRow> {
   readonly #session: Session;
-  readonly #statements: SearchStatements;
+  readonly #statements: SearchStatements<R>;
 
-  constructor(session: Session, statements: SearchStatements) {
+  constructor(session: Session, statements: SearchStatements<R>) {
     this.#session = session;
     this.#statements = statements;
   }
 
-  async find(filter: JobFilter, request: SearchRequest): Promise<Found> {
+  async find(filter: JobFilter, request: SearchRequest): Promise<Found<R>> {
     const members = await this.#fewMembers(filter);
     if (members !== null) {
       const others = matching(this.#session.tables, { ...filter, batchOf: undefined }, this.#statements);
@@ -71,14 +73,19 @@ export class JobSearch {
   }
 
   /** Lists matching jobs, newest first. */
-  async list(filter: JobFilter, after: ListPosition | null, limit: number): Promise<ListedJob[]> {
+  async list(
+    this: JobSearch<FoundJobRow>,
+    filter: JobFilter,
+    after: ListPosition | null,
+    limit: number,
+  ): Promise<ListedJob[]> {
     let place: SearchPosition | null = after && {
       at: after.createdAt,
       createdAt: after.createdAt,
       scopeHash: scopeHash(after.scope),
       id: after.id,
     };
-    let found: Found;
+    let found: Found<FoundJobRow>;
     // Keep searching past empty pages, because an empty result means the end of the list.
     do {
       found = await this.find(filter, { order: 'created', after: place, limit, examine: Infinity });
@@ -91,16 +98,16 @@ export class JobSearch {
     });
   }
 
-  async #inSet(set: SmallSet, matches: Statement, filter: JobFilter, request: SearchRequest): Promise<Found> {
+  async #inSet(set: SmallSet, matches: Statement, filter: JobFilter, request: SearchRequest): Promise<Found<R>> {
     const { read, tables } = this.#session;
     const part = { matching: sql`${afterCursor(request.order, request.after)} ${matches}`, limit: request.limit + 1 };
 
     return pageOf(await read(this.#statements.readSmallSet(tables, set, orders[request.order], part)), filter, request);
   }
 
-  async #inOrder(order: SearchOrder, filter: JobFilter, request: SearchRequest): Promise<Found> {
+  async #inOrder(order: SearchOrder<R>, filter: JobFilter, request: SearchRequest): Promise<Found<R>> {
     const { limit, examine } = request;
-    const rows: Row[] = [];
+    const rows: R[] = [];
     let left = examine ?? this.#statements.examined;
     let place = request.after;
 
@@ -156,7 +163,7 @@ export class JobSearch {
     const most = Math.min(maxScopes, Math.floor(this.#statements.maxSmallSetSize / Math.max(1, ids?.length ?? 1)));
     const rows = await read(this.#statements.scopeHashes(tables, '', most + 1));
 
-    return rows.length > most ? null : rows.map(({ hash }) => hash as string);
+    return rows.length > most ? null : rows.map(({ hash }) => hash);
   }
 }
 
@@ -164,7 +171,7 @@ export class JobSearch {
 const maxScopes = 500;
 
 /** Cuts the rows to the page size. An extra row means that there is a next page. */
-function pageOf(rows: readonly Row[], filter: JobFilter, { order, limit }: SearchRequest): Found {
+function pageOf<R extends BriefRow>(rows: readonly R[], filter: JobFilter, { order, limit }: SearchRequest): Found<R> {
   const found = rows.slice(0, limit).map(row => ({ row, position: positionOf(row, order) }));
 
   return {
@@ -174,9 +181,9 @@ function pageOf(rows: readonly Row[], filter: JobFilter, { order, limit }: Searc
   };
 }
 
-function positionOf(row: Row, order: JobOrder): SearchPosition {
+function positionOf(row: BriefRow, order: JobOrder): SearchPosition {
   const at = { created: row.created_at, ended: row.finished_at, due: row.next_run_at }[order];
-  const key = { scopeHash: row.scope_hash as string, id: row.id as string };
+  const key = { scopeHash: row.scope_hash, id: row.id };
 
   return { at: Number(at), createdAt: Number(row.created_at), ...key };
 }
@@ -185,7 +192,7 @@ function positionOf(row: Row, order: JobOrder): SearchPosition {
  * Rechecks the filter's metadata entries (labels) exactly. The SQL compares them as text, which over-matches labels
  * made only of punctuation.
  */
-function hasLabels(row: Row, labels: Readonly<Record<string, string>>): boolean {
+function hasLabels(row: BriefRow, labels: Readonly<Record<string, string>>): boolean {
   const metadata = storedMetadataOf(row.metadata);
   return Object.entries(labels).every(([label, value]) => metadata[label] === value);
 }
@@ -204,7 +211,7 @@ const afterAllHashes = 'g';
  * Orders queued jobs by due time. Their index is sorted only within a lane (queue + name + version + priority), so the
  * next due times of all lanes are merged here to determine how far each lane must be read.
  */
-function byDueTime({ session: { read, tables }, statements, filter, matching }: OrderParts): SearchOrder {
+function byDueTime<R>({ session: { read, tables }, statements, filter, matching }: OrderParts<R>): SearchOrder<R> {
   const isExact = hasOnly(filter, ['states', 'queues', 'names', 'dueAfter']);
   const lanes = sql`${oneOf(sql`lane_queue`, filter.queues)} ${oneOf(sql`lane_name`, filter.names)}`;
   const endOf = async (after: SearchPosition | null, count: number, part: Pick<DueTimesPart, 'most' | 'share'>) => {
@@ -262,8 +269,8 @@ interface LaneTimes {
   readonly times: readonly SearchTimes[];
 }
 
-function timesOf({ times, share }: Row): LaneTimes {
-  const pairs = times === null ? [] : (times as string).split(',').map(pair => pair.split(' ').map(Number));
+function timesOf({ times, share }: DueTimesRow): LaneTimes {
+  const pairs = times === null ? [] : times.split(',').map(pair => pair.split(' ').map(Number));
   return { share: Number(share), times: pairs.map(([at, createdAt]) => ({ at: at!, createdAt: createdAt! })) };
 }
 
@@ -272,27 +279,27 @@ function compareTimes(a: SearchTimes, b: SearchTimes): number {
 }
 
 /** Reads jobs by creation, finish or due time, one time range per call, so that each statement scans few rows. */
-interface SearchOrder {
+interface SearchOrder<R> {
   /** Whether every job in the index range that is read matches the filter, so that a read needs no end bound. */
   readonly isExact: boolean;
   /** Reads up to `limit` matching jobs between `after` and `to`. @param to null for no end bound */
-  read(after: SearchPosition | null, to: SearchTimes | null, limit: number): Promise<Row[]>;
+  read(after: SearchPosition | null, to: SearchTimes | null, limit: number): Promise<R[]>;
   /** The `to` for the next `read`: the timestamps of the job about `count` rows past `after`. Null if fewer remain. */
   endOf(after: SearchPosition | null, count: number): Promise<SearchTimes | null>;
 }
 
-interface OrderParts {
+interface OrderParts<R> {
   readonly session: Session;
-  readonly statements: SearchStatements;
+  readonly statements: SearchStatements<R>;
   readonly filter: JobFilter;
   readonly matching: Statement;
 }
 
-function searchOrderFor(order: JobOrder, parts: OrderParts): SearchOrder {
+function searchOrderFor<R>(order: JobOrder, parts: OrderParts<R>): SearchOrder<R> {
   return { created: byCreation, ended: byEnd, due: byDueTime }[order](parts);
 }
 
-function byCreation({ session: { read, tables }, statements, filter, matching }: OrderParts): SearchOrder {
+function byCreation<R>({ session: { read, tables }, statements, filter, matching }: OrderParts<R>): SearchOrder<R> {
   const rangeOf = rangesWithin(filter.createdFrom, filter.createdBefore);
   const isExact = hasOnly(filter, ['createdFrom', 'createdBefore']);
   const conditions = isExact ? nothingElse : matching;
@@ -306,7 +313,7 @@ function byCreation({ session: { read, tables }, statements, filter, matching }:
   };
 }
 
-function byEnd({ session: { read, tables }, statements, filter, matching }: OrderParts): SearchOrder {
+function byEnd<R>({ session: { read, tables }, statements, filter, matching }: OrderParts<R>): SearchOrder<R> {
   const asked = filter.states ?? finishedStates;
   const states = [...new Set(asked.filter((state): state is FinishedState => isFinished(state)))];
   const rangeOf = rangesWithin(filter.finishedFrom, filter.finishedBefore);
@@ -343,7 +350,7 @@ function rangesWithin(from: Date | undefined, before: Date | undefined) {
   };
 }
 
-function endIn([row]: readonly Row[]): SearchTimes | null {
-  const end = row?.part_end as Micros | string | null | undefined;
+function endIn([row]: readonly BoundRow[]): SearchTimes | null {
+  const end = row?.part_end;
   return end === null || end === undefined ? null : { at: Number(end), createdAt: 0 };
 }

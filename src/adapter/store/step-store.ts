@@ -3,9 +3,8 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
-import type { DueLane } from '../../core/contracts/claims.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
-import { isFinished, type JobState } from '../../core/job/states.ts';
+import { isFinished } from '../../core/job/states.ts';
 import {
   exceededLimit,
   listedName,
@@ -14,8 +13,6 @@ import {
   type Checkpoint,
   type SignalAnswer,
   type SignalLimit,
-  type StepKind,
-  type StepState,
   type StepUsage,
   type StoredStep,
 } from '../../core/job/steps.ts';
@@ -33,9 +30,11 @@ import {
   readSignalStep,
   readStepUsage,
   wakeJob,
+  type RecipientRow,
 } from '../sql/signals.ts';
-import { sql, type Row, type Run, type Statement } from '../sql/statement.ts';
+import { sql, type Run, type Statement } from '../sql/statement.ts';
 import { armJob, isStepOf, readSteps, renewBudget, toStoredStep } from '../sql/steps.ts';
+import type { TableRow } from '../sql/table-rows.ts';
 import type { Tables } from '../sql/tables.ts';
 import { AuditTrail } from './audit-trail.ts';
 import { MikroOrmBatchStore } from './batches.ts';
@@ -100,7 +99,7 @@ function checkpointError({ name }: Checkpoint, error: unknown): unknown {
     : cause;
 }
 
-type WokenJob = Row & Pick<DueLane, 'queue' | 'name' | 'version'>;
+type WokenJob = TableRow<'job', 'state' | 'queue' | 'name' | 'version'>;
 
 interface Outcome {
   readonly answer: SignalAnswer | SignalLimit;
@@ -172,7 +171,7 @@ async function trySignal(
   const [scopeHash, jobId] = hashedKey(key);
   const job = await reader.read([scopeHash, jobId], signal.name);
   const step = job?.step_kind
-    ? { name: signal.name, kind: job.step_kind, state: job.step_state, value: job.step_value }
+    ? { name: signal.name, kind: job.step_kind, state: job.step_state!, value: job.step_value ?? null }
     : undefined;
 
   const refusal =
@@ -195,22 +194,13 @@ async function trySignal(
     return null;
   }
 
-  const woken = (await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead))) as WokenJob[];
+  const woken = await run(wakeJob(tables, stepKey, deps.clock.now(), run.currentRead));
   const isSent = woken.length > 0 && (await run(deliverSignal(tables, stepKey, sent, now))).length > 0;
   return isSent ? { answer: 'sent', woken } : null;
 }
 
-function usageOf(job: Recipient): StepUsage {
+function usageOf(job: RecipientRow): StepUsage {
   return { unreadSignals: Number(job.unread), unreadBytes: Number(job.unread_bytes), bytes: Number(job.bytes) };
-}
-
-interface Recipient extends Row {
-  readonly name: string;
-  readonly version: string;
-  readonly state: JobState;
-  readonly step_kind?: StepKind | null;
-  readonly step_state: StepState;
-  readonly step_value: string | null;
 }
 
 /** The job's row, its step with the signal's name, or the size of all its steps. */
@@ -232,10 +222,10 @@ class RecipientReader {
     this.#dialect = dialect;
   }
 
-  async read(key: RowKey, name: string): Promise<Recipient | undefined> {
+  async read(key: RowKey, name: string): Promise<RecipientRow | undefined> {
     const [t, dialect] = [this.#tables, this.#dialect];
     if (this.#locked.size === 0) {
-      const [seen] = (await this.#run(readRecipient(t, dialect, key, name))) as Recipient[];
+      const [seen] = await this.#run(readRecipient(t, dialect, key, name));
       if (seen === undefined || !(await this.#mayHaveEnded(key, seen))) {
         return seen;
       }
@@ -249,7 +239,7 @@ class RecipientReader {
 
     const isOfJob = isStepOf(t, key, Number(job.created_at));
     const step = await this.#readPart('step', readSignalStep(t, isOfJob, name));
-    return { ...job, ...step, ...(await this.#readPart('usage', readStepUsage(t, dialect, isOfJob))) } as Recipient;
+    return { ...job, ...step, ...(await this.#readPart('usage', readStepUsage(t, dialect, isOfJob)))! };
   }
 
   /** Makes later reads return the latest state of these parts. @returns whether the last read may have been older */
@@ -261,17 +251,17 @@ class RecipientReader {
   }
 
   /** Whether the job of an old snapshot may have finished since, or made way for another job with its id. */
-  async #mayHaveEnded(key: RowKey, seen: Recipient): Promise<boolean> {
+  async #mayHaveEnded(key: RowKey, seen: RecipientRow): Promise<boolean> {
     if (this.#run.readCommitted === undefined) {
       return false;
     }
 
     const [job] = (await this.#run.readCommitted(readRecipientJob(this.#tables, key))) ?? [];
-    return job === undefined || job.created_at !== seen.created_at || isFinished(job.state as JobState);
+    return job === undefined || job.created_at !== seen.created_at || isFinished(job.state);
   }
 
   /** The lock is exclusive, because two senders that held shared locks would deadlock when they write. */
-  async #readPart(part: RecipientPart, query: Statement): Promise<Row | undefined> {
-    return (await this.#run(this.#locked.has(part) ? sql`${query} ${this.#dialect.rowLock}` : query))[0];
+  async #readPart<R>(part: RecipientPart, query: Statement<R>): Promise<R | undefined> {
+    return (await this.#run(this.#locked.has(part) ? sql<R>`${query} ${this.#dialect.rowLock}` : query))[0];
   }
 }

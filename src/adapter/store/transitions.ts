@@ -9,12 +9,12 @@ import { failureJobLookup, type FailureJobLookup } from '../../core/stores/execu
 import { creationTimeOf, orderedKeysOf } from '../../core/stores/insert-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { failureOf, failureSubmission } from '../../core/transitions/executor-transitions.ts';
-import type { JobRecord, ParentsState, Transition, TransitionContext } from '../../core/transitions/transition.ts';
+import type { JobRecord, Transition, TransitionContext } from '../../core/transitions/transition.ts';
 import { isLockTimeout } from '../sql/database-errors.ts';
 import { parentsState } from '../sql/dependencies.ts';
-import type { JobKeyRow, JobsRead, TransitionedRow } from '../sql/dialect.ts';
+import type { JobsRead, TransitionedRow } from '../sql/dialect.ts';
 import { readExecutorMetadata } from '../sql/executors.ts';
-import { patchBatch, recordColumns, toRecord } from '../sql/job-patch.ts';
+import { patchBatch, recordColumns, toRecord, type RecordRow } from '../sql/job-patch.ts';
 import { hashedKey, newJobRow, rowKey, type RowKey } from '../sql/job-row.ts';
 import { insertFailureJobs } from '../sql/jobs.ts';
 import { conditionOf, readExecutors } from '../sql/search/queries.ts';
@@ -154,7 +154,7 @@ function lockedPass<Item extends JobKey, Result>(
 
 interface Planned<Item, Result> extends Transition<Result> {
   readonly item: Item;
-  readonly row: JobKeyRow;
+  readonly row: RecordRow;
   readonly failureJob?: FailureJob | undefined;
 }
 
@@ -167,20 +167,18 @@ async function readAndDecide<Item extends JobKey, Result>(
 ): Promise<Array<Planned<Item, Result>>> {
   const { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
-  const columns = sql`
+  const columns = sql<RecordRow>`
     ${recordColumns}, (1 = 1 ${conditionOf(tables, onlyIf, dialect)}) as is_match
     ${needsParents ? sql`, ${parentsState(tables, dialect.dependenciesBy, run.currentRead)} as parents` : sql``}
   `;
   const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
-  const rows = new Map((read as JobKeyRow[]).map(row => [rowKey(row), row]));
+  const rows = new Map(read.map(row => [rowKey(row), row]));
   const now = clock.now();
 
   const planned = items.flatMap(item => {
     const [hash, id] = primaryKeyOf(item);
     const row = rows.get(rowKey({ scope_hash: hash, id }));
-    return row?.is_match
-      ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents as ParentsState | undefined }, item) }]
-      : [];
+    return row?.is_match ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents }, item) }] : [];
   });
 
   const failureJobs = await request.failureJobs?.plan(run, planned);
@@ -206,9 +204,8 @@ async function write<Item, Result>(
     } else if (written === undefined) {
       skipped.push(item);
     } else {
-      const stored = row as JobKeyRow & ChangedJob;
-      const { state = stored.state, queue = stored.queue } = job;
-      const { name, version } = stored;
+      const { state = row.state, queue = row.queue } = job;
+      const { name, version } = row;
       decisions.push({ item, result, written: { ...written, state, queue, name, version }, failureJob });
     }
   }
@@ -235,15 +232,10 @@ export function writtenRows(decisions: ReadonlyArray<Decision<unknown, unknown>>
 type FailureJobDeps = Pick<StoreDeps, 'session' | 'dialect' | 'clock' | 'creationClock' | 'hints'>;
 
 /** A job as `applyTransitions` reads it. */
-type OriginalRow = JobKeyRow &
-  Pick<JobRecord, 'scope' | 'name' | 'version'> & {
-    readonly executor_id: string | null;
-    readonly failure_limit_key: string | null;
-  };
 
 /** A failure job to insert if the transition of `original` is written. */
 interface FailureJob {
-  readonly original: OriginalRow;
+  readonly original: RecordRow;
   readonly options: FailureJobOptions;
   readonly failure: JobFailure;
 }
@@ -275,13 +267,13 @@ export class FailureJobs {
   /** @returns the failure jobs that these transitions need, by the original's row */
   async plan(
     run: Run,
-    transitions: ReadonlyArray<Transition<unknown> & { readonly row: JobKeyRow }>,
-  ): Promise<Map<JobKeyRow, FailureJob>> {
+    transitions: ReadonlyArray<Transition<unknown> & { readonly row: RecordRow }>,
+  ): Promise<Map<RecordRow, FailureJob>> {
     const lookups = new Map<string | null, FailureJobLookup>();
-    const planned = new Map<JobKeyRow, FailureJob>();
+    const planned = new Map<RecordRow, FailureJob>();
 
     for (const transition of transitions) {
-      const original = transition.row as OriginalRow;
+      const original = transition.row;
       const failure = failureOf(original, transition);
       if (failure !== null) {
         const lookup = lookups.get(original.executor_id) ?? (await this.#lookupOf(run, original.executor_id));

@@ -82,7 +82,7 @@ async function orderAfterStored(
   for (let start = 0; start < keys.length; start += batchSize) {
     const some = keys.slice(start, start + batchSize);
     for (const { key, createdAt } of await session.dialect.newestOfKeys(session, some)) {
-      newest.set(key as string, Math.max(Number(createdAt), newest.get(key as string) ?? 0));
+      newest.set(key, Math.max(Number(createdAt), newest.get(key) ?? 0));
     }
   }
 
@@ -127,7 +127,7 @@ async function write(session: Sending, messages: readonly NewMessage[]): Promise
 async function withoutStored({ tables, write }: Sending, messages: readonly NewMessage[], lock?: Raw) {
   const ids = messages.map(({ id }) => id);
   const rows = ids.length === 0 ? [] : await write(readOutboxMessages(tables, ids, lock));
-  const stored = new Map((rows as unknown as StoredMessage[]).map(row => [row.id, row]));
+  const stored = new Map(rows.map(row => [row.id, row]));
   messages.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
 
   return messages.filter(({ id }) => !stored.has(id));

@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import type { Suspicion } from '../../../core/contracts/claims.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
+import type { TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
 /** A lane: the jobs with the same queue, name, version and priority. Within a lane, jobs are ordered by due time. */
@@ -10,6 +11,8 @@ export interface LaneKey {
   readonly version: string;
   readonly priority: number;
 }
+
+export type LaneKeyRow = TableRow<'job', keyof LaneKey>;
 
 export const beforeAllLanes: LaneKey = Object.freeze({ queue: '', name: '', version: '', priority: 0 });
 

@@ -1,22 +1,30 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import type { LaneKey, LanePosition } from '../dialect.ts';
 import { hasState } from '../conditions.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import { Raw, sql, type Selected, type Statement } from '../statement.ts';
 import { unionAll, type RowOf } from '../syntax.ts';
+import { columnsOf, type Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
+import type { LaneKeyRow } from './conditions.ts';
+
+export type LaneCountRow = LaneKeyRow & {
+  readonly first_due_at: Numeric | null;
+  readonly due: Numeric;
+  readonly scheduled: Numeric;
+};
 
 /**
  * For each lane (the jobs with one queue, name, version and priority): the earliest due time, and the numbers of due
  * and scheduled jobs, each up to `limit`. The counts are ordered like the index `durable_job_claim`: without an order,
  * PostgreSQL would scan the whole table for a lane's few jobs.
  */
-export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number): Statement {
+export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: number) {
   const rows = lanes.map(lane => laneRow(t, lane));
 
   return t.syntax.selectForEach('lanes', rows, lane => {
     const jobs = jobsOfLane(t, lane);
 
-    return sql`
+    return sql<LaneCountRow>`
       ${laneColumns(lane)}, (select j.next_run_at ${jobs} order by j.next_run_at limit 1) as first_due_at,
       (select count(*) from (
         select 1 ${jobs} and j.next_run_at <= ${now} order by j.next_run_at limit ${limit}
@@ -32,7 +40,7 @@ export function countLanes(t: Tables, lanes: readonly LaneKey[], now: Micros, li
  * The first queued jobs of the lanes after this one, in the order of `durable_job_claim`. It checks the skip scans, so it
  * must use none of their techniques: every bound is a constant, and every range has an `order by`.
  */
-export function jobsAfterLane(t: Tables, lane: LaneKey, limit: number): Statement {
+export function jobsAfterLane(t: Tables, lane: LaneKey, limit: number) {
   const order = ['queue', 'name', 'version', 'priority desc', 'next_run_at'];
   const ranges = [
     sql`queue > ${lane.queue}`,
@@ -42,14 +50,16 @@ export function jobsAfterLane(t: Tables, lane: LaneKey, limit: number): Statemen
   ].map(
     (range, equalColumns) => sql`
       select * from (
-        select queue, name, version, priority, next_run_at, limit_key from ${t.job} ${t.syntax.useIndex('durable_job_claim')}
+        select ${columnsOf('job', ['queue', 'name', 'version', 'priority', 'next_run_at', 'limit_key'])} from ${t.job} ${t.syntax.useIndex('durable_job_claim')}
         where state = 'queued' and ${range}
         order by ${new Raw(order.slice(equalColumns).join(', '))} limit ${t.syntax.limit(limit)}
       ) as part
     `,
   );
 
-  return sql`select * from (${unionAll(ranges)}) as parts order by ${new Raw(order.join(', '))} limit ${limit}`;
+  return sql<
+    Selected<(typeof ranges)[number]>
+  >`select * from (${unionAll(ranges)}) as parts order by ${new Raw(order.join(', '))} limit ${limit}`;
 }
 
 type LaneRow = RowOf<keyof LaneKey>;
@@ -75,9 +85,9 @@ interface JobPosition extends LanePosition {
   readonly priority: number;
 }
 
-export function positionOfJob(t: Tables, scopeHash: string, id: string): Statement {
+export function positionOfJob(t: Tables, scopeHash: string, id: string) {
   return sql`
-    select priority, next_run_at, created_at
+    select ${columnsOf('job', ['priority', 'next_run_at', 'created_at'])}
     from ${t.job}
     where scope_hash = ${scopeHash} and id = ${id} and ${hasState('state', 'queued')}
   `;
@@ -94,7 +104,7 @@ export function countLanesBefore(
   position: JobPosition,
   now: Micros,
   limit: number,
-): Statement {
+) {
   const { syntax } = t;
   const rows = lanes.map(lane => {
     const end = lane.priority > position.priority ? { nextRunAt: now + 1, createdAt: 0 } : position;
@@ -108,7 +118,7 @@ export function countLanesBefore(
   return syntax.selectForEach('lanes', rows, lane => {
     const isBefore = syntax.compare(['j.next_run_at', 'j.created_at'], '<', [lane.end_run_at, lane.end_created_at]);
 
-    return sql`
+    return sql<LaneCountRow>`
       ${laneColumns(lane)}, 0 as first_due_at, 0 as scheduled, (
         select count(*) from (select 1 ${jobsOfLane(t, lane)} and ${isBefore} order by j.next_run_at limit ${limit}) as counted
       ) as due

@@ -4,8 +4,9 @@ import type { LaneKey, LanePosition, Start } from '../dialect.ts';
 import { hasState } from '../conditions.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 import { ofSuspendedHolder } from '../steps.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import type { KeyClaim, KeyedLane, KeyFragments, KeyScan, SweptLane } from './key-statements.ts';
+import type { KeyClaim, KeyedLane, KeyFragments, KeyScan, ScannedRow, SweptLane, SweptRow } from './key-statements.ts';
 import { andSuspicionAtMost, isStartable, queueMayStart } from './conditions.ts';
 
 // The SQL form of `effectiveLimit` and `keyCapacity`. The fragments read a row `l` of `effectiveLimits`.
@@ -167,7 +168,7 @@ const packedKey = sql`substr(l.packed, 19)`;
  * - `wrapped`: the skip scan has passed the lane's last key.
  * - `unfinished`: the skip scan ran out of steps, so the lane may have other keys.
  */
-export function scanKeys(t: Tables, dialect: KeyFragments, scan: KeyScan): Statement {
+export function scanKeys(t: Tables, dialect: KeyFragments, scan: KeyScan) {
   const now = opaqueTime(scan.now);
   const lanes = scan.lanes.map(({ lane, after }, index) => ({ ...positionRow(lane, index, lane.first), after }));
   const given = scan.lanes.flatMap(({ keys }, lane) => keys.map(key => ({ lane, limit_key: key })));
@@ -184,7 +185,7 @@ export function scanKeys(t: Tables, dialect: KeyFragments, scan: KeyScan): State
     select l.*, found.limit_key, found.step, found.first_due_at from found cross join lanes l where l.lane = found.lane and ${isAnyLane('found')}
   )`;
 
-  return sql`
+  return sql<ScannedRow>`
     with recursive
     lanes as ${t.syntax.materialized} (select * from ${dialect.rows(lanes, { ...positionTypes, after: 'varchar' })} given),
     turns(lane, queue, name, version, priority, after, packed, step, has_wrapped) as (
@@ -246,7 +247,7 @@ export function sweepLanes(
   lanes: readonly SweptLane[],
   jobs: number,
   now: Micros,
-): Statement {
+): Statement<SweptRow> {
   const rows = lanes.map(({ lane, from }, index) => positionRow(lane, index, from));
   const where = isDueFromPosition(opaqueTime(now));
   const swept = dialect.joinJobs(t, { where, orderBy: byDueTime, limit: jobs, atMost: maxSweptJobs });
@@ -258,8 +259,8 @@ export function sweepLanes(
  * Returns a row for each lane and limit key of the jobs `j`, also for null: `n` jobs, of which the first was due at
  * `due_at`. The row with a lane's last job has its position in `next_run_at` and `created_at`.
  */
-export function sweptKeys(jobs: Statement, lane: Raw): Statement {
-  return sql`
+export function sweptKeys(jobs: Statement, lane: Raw) {
+  return sql<SweptRow>`
     select lane, limit_key, count(*) as n, min(next_run_at) as due_at,
       max(case when is_last then next_run_at end) as next_run_at, max(case when is_last then created_at end) as created_at
     from (
@@ -344,9 +345,9 @@ export const keepOfStarted = sql`case when limit_key in (select k.limit_key from
  * What keeps a queued job from starting without locks: its queue's concurrency limit, or its limit key. A job with a key
  * has a row for each active executor, whose `metadata` has the limits of its definitions. The starting one comes first.
  */
-export function limitsOfJob(t: Tables, { scopeHash, id, executorId }: Omit<Start, 'lockedQueue'>): Statement {
+export function limitsOfJob(t: Tables, { scopeHash, id, executorId }: Omit<Start, 'lockedQueue'>) {
   return sql`
-    select j.queue, j.name, j.version, j.limit_key, q.max_running, e.metadata
+    select ${columnsOf('job', ['queue', 'name', 'version', 'limit_key'], 'j')}, ${columnsOf('queue', ['max_running'], 'q')}, ${columnsOf('executor', ['metadata'], 'e')}
     from ${t.job} j
     left join ${t.queue} q on q.name = j.queue
     left join ${t.executor} e on j.limit_key <> '' and e.state = 'active'

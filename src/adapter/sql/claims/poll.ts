@@ -1,6 +1,7 @@
 import type { Micros } from '../../../core/basics/clock.ts';
-import type { LaneKey, Poll, QueuedRange } from '../dialect.ts';
+import type { LaneKey, Poll, PolledRow, QueuedRange } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { isStartable } from './conditions.ts';
 
@@ -19,13 +20,13 @@ type JoinFirstQueued = (tables: Tables, ranges: readonly QueuedRange[]) => State
  *
  * The empty select gives `definitions` the columns' collation, so that its names sort as they do in the index.
  */
-export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Poll): Statement {
+export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Poll) {
   const { definitions, queues, depth, floor, now } = poll;
   // If the right side is a bare column, SQLite sorts all jobs of the queue instead of reading the first in index order.
   const inQueue = queues === null ? sql`j.queue >= queues.queue` : sql`j.queue = (queues.queue || '')`;
   const step = sql`case when j.next_run_at > ${now} then 0 when j.priority <= ${floor ?? null} then ${depth} else 1 end`;
 
-  return sql`
+  return sql<PolledRow>`
     with recursive
     queues(queue) as (${values([...new Set(queues ?? [''])].map(queue => [queue]))}),
     definitions(name, version) as (
@@ -84,7 +85,7 @@ function rangesAfterLane({ queues, depth }: Poll): QueuedRange[] {
  * The jobs with a cancel request or no attempt left, among the first 1,000 due jobs of a lane (one queue, name, version
  * and priority). No claim can start them, so they block the jobs that are due after them.
  */
-export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros): Statement {
+export function unstartableJobs(t: Tables, { queue, name, version, priority }: LaneKey, now: Micros) {
   return sql`
     with head as ${t.syntax.materialized} (
       select j.scope_hash, j.scope, j.id, ${isStartable('j')} as is_startable
@@ -94,6 +95,6 @@ export function unstartableJobs(t: Tables, { queue, name, version, priority }: L
       order by j.next_run_at, j.created_at
       limit 1000
     )
-    select scope_hash, scope, id from head where not is_startable
+    select ${columnsOf('job', ['scope_hash', 'scope', 'id'])} from head where not is_startable
   `;
 }

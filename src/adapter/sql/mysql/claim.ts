@@ -8,20 +8,22 @@ import {
   queueMayStart,
   type Lane,
   type LaneKey,
+  type LaneKeyRow,
   type LanePosition,
 } from '../claims/conditions.ts';
-import type { Claim, JobKeyRow, Poll, Start } from '../dialect.ts';
-import { attemptColumns, rowKey, type RowKey } from '../job-row.ts';
-import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import type { Claim, Poll, PolledRow, Start } from '../dialect.ts';
+import { attemptColumns, rowKey, type JobKeyRow, type RowKey } from '../job-row.ts';
+import { list, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './fragments.ts';
 import { readRooms } from './read-keys.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
 /** Starts due jobs of the lanes of each claim, skipping locked ones. Call it in a transaction. */
-export async function claimJobs(run: Run, t: Tables, claims: readonly Claim[]): Promise<Row[]> {
-  const jobs: Row[] = [];
+export async function claimJobs(run: Run, t: Tables, claims: readonly Claim[]): Promise<LockedRow[]> {
+  const jobs: LockedRow[] = [];
   for (const claim of claims) {
     jobs.push(...(await (claim.lanes.length === 1 ? lockInLane : lockInLanes)(run, t, claim)));
   }
@@ -29,7 +31,7 @@ export async function claimJobs(run: Run, t: Tables, claims: readonly Claim[]): 
   return startJobs(run, t, jobs, claims[0]!);
 }
 
-function lockInLane(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
+function lockInLane(run: Run, t: Tables, claim: Claim): Promise<LockedRow[]> {
   const lane = claim.lanes[0]!;
 
   return run(sql`
@@ -42,10 +44,10 @@ function lockInLane(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
  * Merges the lanes in their index, and then locks the first jobs by key: a locking read of each lane would lock many
  * more jobs than the claim starts. It reads deeper if other transactions hold too many of them.
  */
-async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
+async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<LockedRow[]> {
   const { lanes, limit } = claim;
   const tried = new Set<string>();
-  const jobs: Row[] = [];
+  const jobs: LockedRow[] = [];
   // Otherwise an executor that has lost its lease would try to lock every due job.
   const isActive = sql`and ${executorMayStart(t, claim.executorId)}`;
 
@@ -55,9 +57,9 @@ async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<Row[]> {
       return sql`(select j.scope_hash, j.id, j.priority, j.next_run_at, j.created_at ${due} limit ${depth})`;
     });
     const found = await run(
-      sql`${joined(heads, ' union all ')} order by priority desc, next_run_at, created_at limit ${depth}`,
+      sql<JobKeyRow>`${joined(heads, ' union all ')} order by priority desc, next_run_at, created_at limit ${depth}`,
     );
-    const candidates = (found as JobKeyRow[]).filter(job => tried.size < tried.add(rowKey(job)).size);
+    const candidates = found.filter(job => tried.size < tried.add(rowKey(job)).size);
 
     while (jobs.length < limit && candidates.length > 0) {
       const keys = jobKeysOf(candidates.splice(0, limit - jobs.length));
@@ -92,7 +94,12 @@ function dueInLane(t: Tables, lane: Lane, from: LanePosition | undefined, claim:
 }
 
 /** The select list for the jobs that are given to `startJobs`. InnoDB has no row id but the primary key. */
-export const startedColumns = sql`scope_hash, ${attemptColumns}, limit_key, concat(scope_hash, id) as row_id`;
+export const startedColumns = columnsOf('job', ['scope_hash'])
+  .and(attemptColumns)
+  .and(columnsOf('job', ['limit_key']))
+  .and<{ row_id: string }>('concat(scope_hash, id) as row_id');
+
+type LockedRow = Selected<typeof startedColumns>;
 
 export function keyOfRowId(rowId: string): RowKey {
   return [rowId.slice(0, 64), rowId.slice(64)];
@@ -110,14 +117,19 @@ type Starter = Pick<Claim, 'executorId' | 'now'> & {
  *
  * @returns the jobs as they are now
  */
-export async function startJobs(run: Run, t: Tables, jobs: readonly Row[], starter: Starter): Promise<Row[]> {
+export async function startJobs(
+  run: Run,
+  t: Tables,
+  jobs: readonly LockedRow[],
+  starter: Starter,
+): Promise<LockedRow[]> {
   if (jobs.length === 0) {
     return [];
   }
 
   const { executorId, now, token, ratedKeys = [] } = starter;
   const prefix = uuidV4().slice(0, 24);
-  const position = sql`field(concat(scope_hash, id), ${list(jobs.map(job => job.row_id as string))})`;
+  const position = sql`field(concat(scope_hash, id), ${list(jobs.map(job => job.row_id))})`;
   const keep = ratedKeys.length === 0 ? sql`` : sql`, keep = if(limit_key in (${list(ratedKeys)}), null, keep)`;
   const isStarted = isOneOfJobs(jobKeysOf(jobs));
   await run(sql`
@@ -133,7 +145,7 @@ export async function startJobs(run: Run, t: Tables, jobs: readonly Row[], start
 
   return jobs.map((job, index) => ({
     ...job,
-    keep: ratedKeys.includes(job.limit_key as string) ? null : job.keep,
+    keep: ratedKeys.includes(job.limit_key!) ? null : job.keep,
     attempt_count: Number(job.attempt_count) + 1,
     attempt_token: token ?? prefix + String(index + 1).padStart(12, '0'),
   }));
@@ -145,7 +157,7 @@ export function mayStart(t: Tables, { executorId, now }: Starter): Statement {
 }
 
 /** Starts one job by key. Call it in a transaction, which must hold the lock of `start.lockedKey`. */
-export async function startJob(run: Run, t: Tables, start: Start): Promise<Row[]> {
+export async function startJob(run: Run, t: Tables, start: Start): Promise<LockedRow[]> {
   const jobs = await run(sql`
     select ${startedColumns} from ${t.job} j ${byPrimaryKey}
     where j.scope_hash = ${start.scopeHash} and j.id = ${start.id} and ${mayStart(t, start)}
@@ -164,8 +176,8 @@ export async function startJob(run: Run, t: Tables, start: Start): Promise<Row[]
   return startJobs(run, t, isAllowed ? jobs : [], { ...start, ratedKeys: limit.rate ? [key!] : [] });
 }
 
-export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
-  return sql`with recursive ${queuedLanes(t, after, limit)} select queue, name, version, priority from lanes order by ordinal`;
+export function nextLanes(t: Tables, after: LaneKey, limit: number) {
+  return sql<LaneKeyRow>`with recursive ${queuedLanes(t, after, limit)} select queue, name, version, priority from lanes order by ordinal`;
 }
 
 /** The recursive CTE `lanes`, with the row id of each lane's first job. */
@@ -196,7 +208,7 @@ export function firstQueued(t: Tables, from: string, range: Statement, value?: R
 }
 
 /** See `SqlDialect.pollLanes`. A skip scan in which each row of `lanes` points to the first job of the next lane. */
-export function pollLanes(t: Tables, poll: Poll): Statement {
+export function pollLanes(t: Tables, poll: Poll) {
   const { definitions, queues, now } = poll;
   // With the name last, the names of a version are one list, in which the server searches by bisection.
   const isRequested = sql`${isInQueues('c', queues)} and ${hasKey(
@@ -208,7 +220,7 @@ export function pollLanes(t: Tables, poll: Poll): Statement {
   `;
   const next = firstQueued(t, 'lanes.next_id', afterLane(poll, sql`${isRequested} and ${depth} < ${poll.depth}`));
 
-  return withDeepRecursion(sql`
+  return withDeepRecursion(sql<PolledRow>`
     with recursive lanes as (
       select * from (
         select queue, name, version, priority, next_run_at, created_at, 0 as is_startable, 0 as is_requested, 0 as depth,

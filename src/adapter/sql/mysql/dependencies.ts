@@ -1,10 +1,12 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import type { Micros } from '../../../core/basics/clock.ts';
+import type { ParentsState } from '../../../core/transitions/transition.ts';
 import { isLockTimeout } from '../database-errors.ts';
 import { parentsState, resolveCandidates, type Candidates, type DependenciesBy } from '../dependencies.ts';
-import type { WritingSession } from '../dialect.ts';
-import type { RowKey } from '../job-row.ts';
-import { Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import type { ResolvedRow, WritingSession } from '../dialect.ts';
+import { jobKeyColumns, type JobKeyRow, type RowKey } from '../job-row.ts';
+import { Columns, Raw, sql, type Run, type Statement } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf, lockWithin } from './fragments.ts';
 
@@ -27,12 +29,12 @@ export function childrenOf(t: Tables, parents: readonly RowKey[]): Statement {
  * See `SqlDialect.resolveJobs`. Descendants are cancelled one generation at a time, because the servers limit the depth
  * of a recursive query. Outside a transaction, a locked job is left to the lock's holder or to maintenance.
  */
-export function resolveJobs(session: WritingSession, candidates: Candidates, now: Micros): Promise<Row[]> {
+export function resolveJobs(session: WritingSession, candidates: Candidates, now: Micros): Promise<ResolvedRow[]> {
   const { tables: t } = session;
   const lock = new Raw(session.isTransaction ? 'for update' : 'for update skip locked');
 
   return session.write(async run => {
-    const resolved: Row[][] = [];
+    const resolved: ResolvedRow[][] = [];
     const pending = [candidates];
     for (const next of pending) {
       for (const verdicts of slicesOf(await run(verdictsOf(t, next, run.currentRead)), maxKeys)) {
@@ -50,8 +52,8 @@ export function resolveJobs(session: WritingSession, candidates: Candidates, now
 }
 
 /** The candidates that need not wait any longer. A job without dependencies waits for its `dedupe` key instead. */
-function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefined): Statement {
-  return sql`
+function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefined) {
+  return sql<JobKeyRow & { parents: ParentsState }>`
     with candidates(scope_hash, id) as (${resolveCandidates(t, candidates, childrenOf)})
     select j.scope_hash, j.id, ${parentsState(t, dependenciesBy, currentRead)} as parents
     from candidates c straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = c.scope_hash and j.id = c.id
@@ -61,14 +63,18 @@ function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefi
   `;
 }
 
+const resolvedColumns = new Columns<Pick<ResolvedRow, 'state'>>('as state').and(
+  columnsOf('job', ['scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key']),
+);
+
 async function moveTo(
   state: 'queued' | 'cancelled',
   run: Run,
   t: Tables,
   { keys, lock, now }: { readonly keys: readonly RowKey[]; readonly lock: Raw; readonly now: Micros },
-): Promise<Row[]> {
+): Promise<ResolvedRow[]> {
   const read = sql`
-    select scope_hash, id, ${state} as state, scope, name, version, queue, dedupe_hash, limit_key
+    select ${jobKeyColumns}, ${state} ${resolvedColumns}
     from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(keys)} and j.state = 'awaiting' ${lock}
   `;
   const jobs = keys.length === 0 ? [] : await run(read);
@@ -93,7 +99,7 @@ async function moveTo(
 export async function touchParents({ write, tables: t }: WritingSession, children: readonly RowKey[]): Promise<void> {
   const touch = async (run: Run) => {
     const running = await run(sql`
-      select distinct j.scope_hash, j.id from ${t.dependency} d ${byPrimaryKey}
+      select distinct ${columnsOf('job', ['scope_hash', 'id'], 'j')} from ${t.dependency} d ${byPrimaryKey}
       straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = d.scope_hash and j.id = d.parent_id
       where ${hasKeyPrefix(['d.scope_hash', 'd.job_id'], 'd.parent_id', children)} and j.state = 'running'
     `);

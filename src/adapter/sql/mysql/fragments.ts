@@ -1,6 +1,7 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { mysqlCollation } from '../../../entities/mysql-schema.ts';
 import { isCancelledStatement } from '../database-errors.ts';
+import type { JobKeyRow } from '../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Script, type Statement, type Value } from '../statement.ts';
 import { joined } from '../syntax.ts';
 
@@ -64,8 +65,8 @@ export function isOneOfJobs(keys: ReadonlyArray<readonly [scopeHash: string, id:
   return hasKey(['j.scope_hash', 'j.id'], keys);
 }
 
-export function jobKeysOf(rows: readonly Row[]): Array<readonly [scopeHash: string, id: string]> {
-  return rows.map(row => [row.scope_hash as string, row.id as string]);
+export function jobKeysOf(rows: readonly JobKeyRow[]): Array<readonly [scopeHash: string, id: string]> {
+  return rows.map(row => [row.scope_hash, row.id]);
 }
 
 /**
@@ -162,7 +163,7 @@ class TextLiteral {
 }
 
 /** Limits the time of a query. */
-export function withTimeLimit(ms: number, query: Statement): Statement {
+export function withTimeLimit<R>(ms: number, query: Statement<R>): Statement<R> {
   return withSetting(query, `max_execution_time(${ms})`, `max_statement_time = ${ms / 1000}`);
 }
 
@@ -170,7 +171,7 @@ export function withTimeLimit(ms: number, query: Statement): Statement {
  * Gives a query an optimizer hint on MySQL, or a variable on MariaDB; each server ignores the other's comment. The query
  * can't be nested afterwards, and its main `select` must not be in parentheses.
  */
-export function withSetting(query: Statement, hint: string, variable: string): Statement {
+export function withSetting<R>(query: Statement<R>, hint: string, variable: string): Statement<R> {
   let depth = 0;
   let isHinted = false;
   const hinted = query.sql.replace(/`[^`]*`|[()]|\bselect\b( \/\*\+)?/g, (token, hasHints?: string) => {
@@ -185,7 +186,7 @@ export function withSetting(query: Statement, hint: string, variable: string): S
 }
 
 /** Sets a variable of MariaDB for one statement. */
-export function withVariable(statement: Statement, variable: string): Statement {
+export function withVariable<R>(statement: Statement<R>, variable: string): Statement<R> {
   const { sql: text } = statement;
   const prefix = '/*M! set statement ';
   const rest = text.startsWith(prefix) ? `, ${text.slice(prefix.length)}` : ` for */ ${text}`;
@@ -197,7 +198,7 @@ export function withVariable(statement: Statement, variable: string): Statement 
  * Runs a locking read that waits at most `ms`, and then fails with a lock timeout. `innodb_lock_wait_timeout` would
  * outlast the transaction, and counts whole seconds.
  */
-export async function lockWithin(run: Run, ms: number, select: Statement): Promise<Row[]> {
+export async function lockWithin<R>(run: Run, ms: number, select: Statement<R>): Promise<R[]> {
   try {
     return await run(withTimeLimit(ms, select));
   } catch (error) {
@@ -212,7 +213,7 @@ export async function lockWithin(run: Run, ms: number, select: Statement): Promi
  *
  * @param query puts `lock` at the end of each `select`
  */
-export function readLatest(query: (lock: Raw) => Statement): Script {
+export function readLatest<R>(query: (lock: Raw) => Statement<R>): Script<R> {
   return async run => {
     const plain = query(new Raw(''));
     const committed = run.currentRead === undefined ? [] : await run.readCommitted?.(plain);

@@ -1,15 +1,37 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import { oneOf } from '../conditions.ts';
-import { awaitingOfKeys, isAwaitingKey, mergedColumns, type MergeStatements } from '../dedupe.ts';
-import { isParent } from '../dependencies.ts';
-import type { JobKeyRow, JobsRead, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
-import { upsertAttempts, type PatchBatch } from '../job-patch.ts';
-import { insertedColumns, insertedValues, rowKey, snapshotColumns, type NewJobRow, type RowKey } from '../job-row.ts';
+import { awaitingOfKeys, isAwaitingKey, mergedColumns, type MergedJobRow, type MergeStatements } from '../dedupe.ts';
+import { asIsParent, isParent } from '../dependencies.ts';
+import type { DeletedRow, JobsRead, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
+import { upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
+import {
+  insertedColumns,
+  insertedValues,
+  jobKeyColumns,
+  rowKey,
+  snapshotColumns,
+  type JobKeyRow,
+  type NewJobRow,
+  type RowKey,
+} from '../job-row.ts';
 import { insertNewJobs, type ReadStored } from '../jobs.ts';
-import { lastFired, recurringColumns } from '../recurring.ts';
+import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
-import { Raw, runnerOf, sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import {
+  Columns,
+  Raw,
+  runnerOf,
+  sql,
+  values,
+  type NoColumns,
+  type Run,
+  type Selected,
+  type Statement,
+  type Value,
+} from '../statement.ts';
+import type { StepOwner } from '../steps.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import {
   byPrimaryKey,
@@ -29,7 +51,7 @@ import { deleteByKey } from './mysql-syntax.ts';
 /** See `SqlDialect.insertJobs`. A skipped job's duplicate stays locked until the transaction ends. */
 export async function insertJobs(run: Run, t: Tables, rows: readonly NewJobRow[], mayExist = true) {
   const insertAll = async (within: Run) => {
-    const inserted: Array<readonly Row[]> = [];
+    const inserted: Array<readonly JobKeyRow[]> = [];
     for (const slice of slicesBySize(rows)) {
       // A failed insert keeps a shared lock, and two transactions that then insert again would deadlock.
       const isInserted = !mayExist && (await within(insertNewJobs(t, slice))).length > 0;
@@ -38,17 +60,17 @@ export async function insertJobs(run: Run, t: Tables, rows: readonly NewJobRow[]
     return inserted.flat();
   };
 
-  return (await run(rows.length === 1 ? insertNewJobs(t, rows) : insertAll)) as JobKeyRow[];
+  return await run(rows.length === 1 ? insertNewJobs(t, rows) : insertAll);
 }
 
 /** Tells the inserted rows from duplicates by a revision that no committed job has, and then corrects it. */
-async function insertMissing(run: Run, t: Tables, rows: readonly NewJobRow[]): Promise<Row[]> {
+async function insertMissing(run: Run, t: Tables, rows: readonly NewJobRow[]): Promise<JobKeyRow[]> {
   await run(sql`
     insert into ${t.job} (${insertedColumns}) ${values(rows.map(row => insertedValues({ ...row, revision: -1 })))}
     on duplicate key update revision = revision
   `);
   const inserted = await run(sql`
-    select scope_hash, id from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(jobKeysOf(rows))} and revision = -1
+    select ${jobKeyColumns} from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(jobKeysOf(rows))} and revision = -1
   `);
   if (inserted.length > 0) {
     await run(sql`update ${t.job} j ${byPrimaryKey} set revision = 1 where ${isOneOfJobs(jobKeysOf(inserted))}`);
@@ -57,45 +79,52 @@ async function insertMissing(run: Run, t: Tables, rows: readonly NewJobRow[]): P
   return inserted;
 }
 
-export const readStored: ReadStored = (t, wanted, lock) => {
-  const columns = sql`j.scope_hash, j.unique_hash, ${snapshotColumns('j')}`;
-  const from = (index: string, key: readonly string[], keys: ReadonlyArray<readonly Value[]>) =>
-    sql`from ${t.job} j ${t.syntax.useIndex(index)} where ${hasKey(key, keys)} ${lock ?? sql``}`;
-  if ('keys' in wanted) {
-    return sql`select ${columns}, j.payload ${from('primary', ['j.scope_hash', 'j.id'], wanted.keys)}`;
-  }
+const storedColumns = columnsOf('job', ['scope_hash', 'unique_hash'], 'j').and(snapshotColumns('j'));
+
+export const readStored: ReadStored<Selected<typeof storedColumns>> = {
+  byKey: (t, keys, lock) =>
+    sql`select ${storedColumns}, ${columnsOf('job', ['payload'], 'j')} ${fromIndex(t, 'primary', ['j.scope_hash', 'j.id'], keys, lock)}`,
 
   // Only a lookup by a whole unique key locks no gap.
-  const { holdersOf: rows } = wanted;
-  const keys = rows
-    .filter(row => row.unique_key !== null)
-    .map(row => [row.unique_key, row.scope_hash, row.unique_hash]);
-  const hashes = rows.filter(row => row.unique_key === null).map(row => [row.dedupe_hash, row.unique_hash]);
-  return sql`
-    (select ${columns} ${from('durable_job_unique_key', ['j.unique_key', 'j.scope_hash', 'j.unique_hash'], keys)})
+  holdersOf: (t, rows, _, lock) => {
+    const keys = rows
+      .filter(row => row.unique_key !== null)
+      .map(row => [row.unique_key, row.scope_hash, row.unique_hash]);
+    const hashes = rows.filter(row => row.unique_key === null).map(row => [row.dedupe_hash, row.unique_hash]);
+    return sql`
+      (select ${storedColumns} ${fromIndex(t, 'durable_job_unique_key', ['j.unique_key', 'j.scope_hash', 'j.unique_hash'], keys, lock)})
     union all
-    (select ${columns} ${from('durable_job_unique_dedupe', ['j.dedupe_hash', 'j.unique_hash'], hashes)})
-  `;
+      (select ${storedColumns} ${fromIndex(t, 'durable_job_unique_dedupe', ['j.dedupe_hash', 'j.unique_hash'], hashes, lock)})
+    `;
+  },
 };
+
+function fromIndex(t: Tables, index: string, key: string[], keys: ReadonlyArray<readonly Value[]>, lock?: Raw) {
+  return sql`from ${t.job} j ${t.syntax.useIndex(index)} where ${hasKey(key, keys)} ${lock ?? sql``}`;
+}
 
 /**
  * What `writeJobs` compares. The creation time tells a job from a deleted one with the same key, and the state reveals
  * a manual update that left `revision` alone.
  */
-const rowVersion = sql`concat(j.revision, ' ', j.created_at, ' ', j.state) as row_version`;
+const rowVersion = new Columns<{ row_version: string }>(
+  `concat(j.revision, ' ', j.created_at, ' ', j.state) as row_version`,
+);
 
 /** Reads jobs by key. Rows are locked in the order of the primary key. */
-export function readJobs(run: Run, t: Tables, { keys, columns, lock }: JobsRead): Promise<Row[]> {
-  const read = sql`select ${columns}, ${rowVersion} from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(keys)}`;
+export function readJobs(run: Run, t: Tables, { keys, columns, lock }: JobsRead): Promise<RecordRow[]> {
+  const read = sql<RecordRow>`select ${columns}, ${rowVersion} from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(keys)}`;
   switch (lock) {
     case 'none':
       return run(read);
     case 'briefly':
-      return lockWithin(run, 500, sql`${read} for update`);
+      return lockWithin(run, 500, sql<RecordRow>`${read} for update`);
     case 'wait':
-      return run(sql`${read} for update`);
+      return run(sql<RecordRow>`${read} for update`);
   }
 }
+
+const writtenColumns = columnsOf('job', ['scope_hash', 'id', 'dedupe_hash', 'limit_key'], 'j');
 
 /**
  * A compare-and-set of jobs and their attempts that never waits for a job's lock. Call it in a transaction.
@@ -105,14 +134,14 @@ export function readJobs(run: Run, t: Tables, { keys, columns, lock }: JobsRead)
  * older snapshot may lack children, so every job then counts as a parent.
  */
 export async function writeJobs(run: Run, t: Tables, batch: PatchBatch): Promise<WrittenRow[]> {
-  const byKey = new Map(batch.rows.map(row => [`${row.o_hash as string}/${row.o_id as string}`, row]));
-  const locked = (await run(sql`
-    select j.scope_hash, j.id, j.dedupe_hash, j.limit_key, ${rowVersion},
-      ${run.currentRead ? true : isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+  const byKey = new Map(batch.rows.map(row => [`${row.o_hash}/${row.o_id}`, row]));
+  const locked = await run(sql`
+    select ${writtenColumns}, ${rowVersion},
+      ${run.currentRead ? true : isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} ${asIsParent}
     from ${t.job} j ${byPrimaryKey}
-    where ${isOneOfJobs(batch.rows.map(row => [row.o_hash as string, row.o_id as string]))}
+    where ${isOneOfJobs(batch.rows.map(row => [row.o_hash, row.o_id]))}
     for update skip locked
-  `)) as WrittenRow[];
+  `);
   const unchanged = locked.filter(job => job.row_version === byKey.get(rowKey(job))!.o_version);
   if (unchanged.length === 0) {
     return [];
@@ -158,12 +187,14 @@ export const mysqlMerge: MergeStatements = {
   },
 
   lockAwaiting: (t, hashes) => async run => {
-    const found = await run(sql`select j.scope_hash, j.id ${awaitingOfKeys(t, hashes)}`);
+    const found = await run(sql`select ${columnsOf('job', ['scope_hash', 'id'], 'j')} ${awaitingOfKeys(t, hashes)}`);
     const keys = jobKeysOf(found).sort((a, b) => compareTexts(a.join(''), b.join('')));
-    const locked: Row[][] = [];
+    const locked: MergedJobRow[][] = [];
     for (const some of slicesOf(keys, jobsPerLock)) {
       const read = sql`select ${mergedColumns}, ${rowVersion} from ${t.job} j ${byPrimaryKey}`;
-      locked.push(await run(sql`${read} where ${isOneOfJobs(some)} and ${isAwaitingKey} for update`));
+      locked.push(
+        await run(sql<Selected<typeof read>>`${read} where ${isOneOfJobs(some)} and ${isAwaitingKey} for update`),
+      );
     }
 
     return locked.flat();
@@ -171,7 +202,7 @@ export const mysqlMerge: MergeStatements = {
 
   deleteUnchanged: (t, jobs) => async run => {
     const rows = await run(sql`
-      select j.scope_hash, j.id, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+      select ${columnsOf('job', ['scope_hash', 'id'], 'j')}, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} ${asIsParent}
       from ${t.job} j ${byPrimaryKey} where ${hasKeyOf(['scope_hash', 'revision', 'id'], jobs)} for update
     `);
     if (rows.length > 0) {
@@ -192,13 +223,17 @@ export const mysqlMerge: MergeStatements = {
  * See `SqlDialect.advanceRecurring`. Locked rows are skipped: an application's open transaction may hold one for any
  * length of time, and must not delay the other schedules. Call it in a transaction.
  */
-export async function advanceRecurring(run: Run, t: Tables, advances: readonly RecurringAdvance[]): Promise<Row[]> {
+export async function advanceRecurring(
+  run: Run,
+  t: Tables,
+  advances: readonly RecurringAdvance[],
+): Promise<RecurringRow[]> {
   const expected = advances.map(({ scope_hash, id, expected }) => [scope_hash, id, expected]);
   const rows = await run(sql`
     select ${recurringColumns} from ${t.recurring} ${byPrimaryKey}
     where ${hasKey(['scope_hash', 'id', 'next_fire_at'], expected)} and not paused for update skip locked
   `);
-  const locked = new Set((rows as JobKeyRow[]).map(rowKey));
+  const locked = new Set(rows.map(rowKey));
   const won = advances.filter(({ scope_hash, id }) => locked.has(rowKey({ scope_hash, id })));
 
   if (won.length > 0) {
@@ -217,18 +252,18 @@ export async function advanceRecurring(run: Run, t: Tables, advances: readonly R
  * being retried. Dependencies on a job that didn't succeed remain, so that its children count it as cancelled. Call it
  * in a transaction.
  */
-export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable): Promise<Row[]> {
+export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable): Promise<DeletedRow[]> {
   const found = await run(prunableJobs(t, prunable, dependenciesBy));
   const isStillFinished =
     prunable.of === 'state'
       ? sql`and j.state = ${prunable.state} and j.finished_at < ${prunable.before}`
       : oneOf(sql`j.state`, prunable.states);
   const lock = sql`
-    select j.scope_hash, j.id, j.state, j.limit_key, j.created_at, j.finished_at from ${t.job} j ${byPrimaryKey}
+    select ${columnsOf('job', ['scope_hash', 'id', 'state', 'limit_key', 'created_at', 'finished_at'], 'j')} from ${t.job} j ${byPrimaryKey}
     where ${isOneOfJobs(jobKeysOf(found))} ${isStillFinished} ${prunable.condition ?? sql``}
     for update skip locked
   `;
-  const jobs = found.length === 0 ? found : await run(lock);
+  const jobs = found.length === 0 ? [] : await run(lock);
   if (jobs.length === 0) {
     return jobs;
   }
@@ -245,15 +280,17 @@ export async function deleteFinishedJobs(run: Run, t: Tables, prunable: Prunable
 }
 
 /** Deletes the steps of these jobs, and the member lists of their batches. Call it in a transaction. */
-export async function deleteSteps(run: Run, t: Tables, jobs: readonly Row[]): Promise<void> {
-  const keys = jobs.map(job => [job.scope_hash, job.id, Number(job.created_at)] as Value[]);
+export async function deleteSteps(run: Run, t: Tables, jobs: readonly StepOwner[]): Promise<void> {
+  const keys = jobs.map(job => [job.scope_hash, job.id, Number(job.created_at)]);
   const columns = ['scope_hash', 'job_id', 'job_created_at'];
   const steps = await run(
-    sql`select distinct scope_hash, batch_id as id from ${t.step} ${byPrimaryKey} where ${hasKeyPrefix(columns, 'name', keys)}`,
+    sql<
+      JobKeyRow | { id: null }
+    >`select distinct scope_hash, batch_id as id from ${t.step} ${byPrimaryKey} where ${hasKeyPrefix(columns, 'name', keys)}`,
   );
 
   if (steps.length > 0) {
-    const batches = jobKeysOf(steps.filter(({ id }) => id !== null));
+    const batches = jobKeysOf(steps.filter(step => step.id !== null));
     if (batches.length > 0) await run(deleteByPrefix(t.dependency, ['scope_hash', 'job_id'], batches));
     await run(deleteByPrefix(t.step, columns, keys));
   }
@@ -272,7 +309,7 @@ export function deleteDependencies(
   t: Tables,
   children: readonly RowKey[],
   parents: readonly RowKey[] = [],
-): Promise<Row[]> {
+): Promise<NoColumns[]> {
   const edges = sql`select scope_hash, job_id, parent_id from ${t.dependency}`;
   // With an `or`, the server may scan the table.
   const chosen = sql`

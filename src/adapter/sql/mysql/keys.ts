@@ -1,20 +1,28 @@
 import { isRealKey } from '../../../core/job/limit.ts';
 import { holdingStates } from '../../../core/job/states.ts';
 import { andSuspicionAtMost, isStartable, queueMayStart, type LaneKey } from '../claims/conditions.ts';
-import type { KeyClaim, KeyScan, KeyStatements, ProposedKey } from '../claims/key-statements.ts';
+import type {
+  KeyClaim,
+  KeyScan,
+  KeyStatements,
+  NewestJobRow,
+  ProposedKey,
+  ScannedRow,
+} from '../claims/key-statements.ts';
 import { sweptKeys, unlimitedRoom } from '../claims/keyed.ts';
-import { byClaimOrder, numberOrNull } from '../job-row.ts';
+import { byClaimOrder, numberOrNull, type StartedRow } from '../job-row.ts';
 import { suspendedHolders, isConfigured } from '../limit-keys.ts';
-import { list, Raw, sql, type Row, type Run } from '../statement.ts';
+import { Columns, list, Raw, sql, type Run } from '../statement.ts';
 import { joined } from '../syntax.ts';
+import { columnsOf, type CountRow, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf, readLatest } from './fragments.ts';
 import { keyOfRowId, mayStart, startedColumns, startJobs } from './claim.ts';
 import {
-  newestStartAmong,
   dueJobs,
   firstJobOf,
   isQueuedIn,
+  newestStartAmong,
   nextKeys,
   nthNewestStarts,
   oldestIn,
@@ -23,6 +31,8 @@ import {
   readRooms,
   unionOfRanges,
   type KeyRoom,
+  type KeyRow,
+  type LaneJobRow,
 } from './read-keys.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 
@@ -41,7 +51,7 @@ export const mysqlKeys: KeyStatements = {
   newestOfLimitKeys: (t, keys) =>
     readLatest(lock => {
       const newest = (key: string) => (state: string) =>
-        sql`
+        sql<NewestJobRow>`
         select limit_key, created_at from ${t.job} force index (durable_job_key_order)
         where state = ${state} and limit_key = ${key} and created_at >= 0 order by created_at desc limit 1 ${lock}
       `;
@@ -57,7 +67,7 @@ export const mysqlKeys: KeyStatements = {
         true,
       ),
     );
-    const attempts = await run(sql`
+    const attempts = await run(sql<{ limit_key: string; name: string; version: string; at: Numeric }>`
       select a.limit_key, j.name, j.version, coalesce(a.ended_at, a.started_at) as at
       from (${nthNewestStarts(t, [{ keys, n: 1, after: -1, until }])}) as a
       straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = a.scope_hash and j.id = a.job_id
@@ -79,7 +89,7 @@ export const mysqlKeys: KeyStatements = {
     const ranges = lanes.map((lane, index) => ({ index, lane, after: null }));
 
     return [
-      ...(await run(sql`select * from (${unionOfRanges(oldest)}) as oldest`)),
+      ...(await run(sql<LaneJobRow>`select * from (${unionOfRanges(oldest)}) as oldest`)),
       ...(await run(nextKeys(t, ranges, limit))),
     ]
       .map(job => ({ ...job, first_due_at: Number(job.next_run_at) }))
@@ -88,7 +98,7 @@ export const mysqlKeys: KeyStatements = {
 
   countBeforeInKey: (t, scopeHash, id, now, upTo) => async run => {
     const [own] = await run(sql`
-      select queue, name, version, priority, limit_key, next_run_at, created_at from ${t.job} j ${byPrimaryKey}
+      select ${columnsOf('job', ['queue', 'name', 'version', 'priority', 'limit_key', 'next_run_at', 'created_at'])} from ${t.job} j ${byPrimaryKey}
       where ${isOneOfJobs([[scopeHash, id]])} and state = 'queued' and next_run_at <= ${now}
     `);
     if (own === undefined) {
@@ -96,9 +106,9 @@ export const mysqlKeys: KeyStatements = {
     }
 
     const position = [Number(own.next_run_at), Number(own.created_at)];
-    return run(sql`
+    return run(sql<CountRow>`
       select count(*) as count from (
-        select 1 ${queuedIn(t, own as unknown as LaneKey, 'key_claim')} and j.limit_key = ${own.limit_key as string}
+        select 1 ${queuedIn(t, own, 'key_claim')} and j.limit_key = ${own.limit_key}
           and ${t.syntax.compare(['j.next_run_at', 'j.created_at'], '<', position)}
         limit ${upTo}
       ) as counted
@@ -127,7 +137,7 @@ export const mysqlKeys: KeyStatements = {
   },
 };
 
-function stateOf(row: Row): Row {
+function stateOf(row: KeyRow) {
   const first = firstJobOf(row);
   const limits = [row.paused, row.max_running, row.max_starts, row.period_ms].map(numberOrNull);
 
@@ -139,23 +149,28 @@ function stateOf(row: Row): Row {
 }
 
 /** Returns the rows of the shared `scanKeys`. Its statements have different snapshots, but it only proposes keys. */
-async function scanKeys(run: Run, t: Tables, scan: KeyScan): Promise<Row[]> {
+async function scanKeys(run: Run, t: Tables, scan: KeyScan): Promise<ScannedRow[]> {
   const [ends, turns] = [await readEnds(run, t, scan), await readTurns(run, t, scan)];
-  const rows: Row[] = [];
+  const rows: ScannedRow[] = [];
 
   const keys = scan.lanes.flatMap(({ lane, keys: given }, index) => {
     const { first, last, scheduled } = ends[index]!;
     const { keys: found, kinds } = turns[index]!;
     rows.push(
-      ...[...kinds, ...(first.length === scan.endJobs ? ['more'] : [])].map(kind => ({ kind, lane: index })),
-      ...scheduled.map(job => ({ kind: 'scheduled', lane: index, limit_key: job.limit_key, due_at: job.next_run_at })),
+      ...[...kinds, ...(first.length === scan.endJobs ? ['more' as const] : [])].map(kind => ({ kind, lane: index })),
+      ...scheduled.map(job => ({
+        kind: 'scheduled' as const,
+        lane: index,
+        limit_key: job.limit_key,
+        due_at: job.next_run_at,
+      })),
     );
     for (const jobs of [first, last]) {
       const times = jobs.filter(job => job.limit_key === null).map(job => Number(job.next_run_at));
       if (times.length > 0) rows.push({ kind: 'unkeyed', lane: index, n: times.length, due_at: Math.min(...times) });
     }
 
-    const all = new Set([...found, ...[...first, ...last].flatMap(job => (job.limit_key as string) ?? []), ...given]);
+    const all = new Set([...found, ...[...first, ...last].flatMap(job => job.limit_key ?? []), ...given]);
     return [...all].map((key, step) => ({
       key,
       lane,
@@ -168,7 +183,7 @@ async function scanKeys(run: Run, t: Tables, scan: KeyScan): Promise<Row[]> {
   const rooms = await readRooms(run, t, keys, scan.now);
   return rows.concat(
     keys.map(({ key, lane, index, n }, at) => ({
-      kind: 'key',
+      kind: 'key' as const,
       lane: index,
       limit_key: key,
       n,
@@ -179,14 +194,14 @@ async function scanKeys(run: Run, t: Tables, scan: KeyScan): Promise<Row[]> {
 
 async function readEnds(run: Run, t: Tables, { lanes, endJobs, now }: KeyScan) {
   const queries = lanes.flatMap(({ lane }, index) => [
-    sql`${dueJobs(t, 3 * index, lane, now, lane.first)} order by j.next_run_at, j.created_at limit ${endJobs}`,
-    sql`${dueJobs(t, 3 * index + 1, lane, now, lane.first)} order by j.next_run_at desc, j.created_at desc limit ${endJobs}`,
-    sql`
+    sql<LaneJobRow>`${dueJobs(t, 3 * index, lane, now, lane.first)} order by j.next_run_at, j.created_at limit ${endJobs}`,
+    sql<LaneJobRow>`${dueJobs(t, 3 * index + 1, lane, now, lane.first)} order by j.next_run_at desc, j.created_at desc limit ${endJobs}`,
+    sql<LaneJobRow>`
       select ${3 * index + 2}, j.limit_key, j.next_run_at, j.created_at ${queuedIn(t, lane, 'claim')} and j.next_run_at > ${now}
       order by j.next_run_at, j.created_at limit 1
     `,
   ]);
-  const jobs = queries.map((): Row[] => []);
+  const jobs = queries.map((): LaneJobRow[] => []);
   (await run(unionOfRanges(queries))).forEach(job => jobs[Number(job.lane)]!.push(job));
 
   return lanes.map((_, index) => ({
@@ -201,7 +216,7 @@ async function readTurns(run: Run, t: Tables, { lanes, steps }: KeyScan) {
   const ranges = lanes.map(({ lane, after }, index) => ({ index, lane, after, keys: [] as string[] }));
   const read = async (some: typeof ranges, count: number) => {
     const rows = some.length === 0 ? [] : await run(nextKeys(t, some, count));
-    rows.forEach(row => ranges[Number(row.lane)]!.keys.push(row.limit_key as string));
+    rows.forEach(row => ranges[Number(row.lane)]!.keys.push(row.limit_key!));
   };
 
   await read(ranges, steps);
@@ -213,12 +228,15 @@ async function readTurns(run: Run, t: Tables, { lanes, steps }: KeyScan) {
     const keys = [...new Set(range.keys)].slice(0, steps);
     return {
       keys,
-      kinds: [...(wrapped.has(range) ? ['wrapped'] : []), ...(keys.length === steps ? ['unfinished'] : [])],
+      kinds: [
+        ...(wrapped.has(range) ? ['wrapped' as const] : []),
+        ...(keys.length === steps ? ['unfinished' as const] : []),
+      ],
     };
   });
 }
 
-function scannedStateOf({ row, limit, first, room, full, nextStartAt }: KeyRoom, lane: LaneKey): Row {
+function scannedStateOf({ row, limit, first, room, full, nextStartAt }: KeyRoom, lane: LaneKey): Partial<ScannedRow> {
   const isInLane = (['queue', 'name', 'version', 'priority'] as const).every(field => first?.[field] === lane[field]);
   const firstDueAt = isInLane && first!.state === 'queued' ? first!.next_run_at : null;
 
@@ -249,7 +267,7 @@ async function lockKeys(run: Run, t: Tables, keys: readonly ProposedKey[]): Prom
     `);
   }
 
-  const lock = sql`
+  const lock = sql<TableRow<'limitKey', 'limit_key'>>`
     select limit_key from ${t.limitKey} ${byPrimaryKey} where limit_key in (${list(real.map(({ key }) => key))}) for update skip locked
   `;
   const locked = new Set((real.length === 0 ? [] : await run(lock)).map(row => row.limit_key));
@@ -257,8 +275,12 @@ async function lockKeys(run: Run, t: Tables, keys: readonly ProposedKey[]): Prom
   return keys.filter(({ key }) => !isRealKey(key) || locked.has(key));
 }
 
+const turnColumns = new Columns<{ turn: Numeric }>('as turn').and(
+  columnsOf('job', ['scope_hash', 'id', 'priority', 'next_run_at', 'created_at'], 'j'),
+);
+
 /** The rule of `jobsInTurns`: the first job of each key, then the second of each, as far as the keys have room. */
-async function claimKeys(run: Run, t: Tables, claim: KeyClaim): Promise<Row[]> {
+async function claimKeys(run: Run, t: Tables, claim: KeyClaim): Promise<StartedRow[]> {
   const { keys, now, depth } = claim;
   const rooms = await readRooms(
     run,
@@ -269,10 +291,10 @@ async function claimKeys(run: Run, t: Tables, claim: KeyClaim): Promise<Row[]> {
   const queries = keys.flatMap(({ key, lane }, turn) => {
     const { room, limit, first } = rooms[turn]!;
     const jobs = limit.ordered
-      ? sql`from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(first ? [keyOfRowId(first.row_id as string)] : [])} and ${isQueuedIn(lane)}`
+      ? sql`from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(first ? [keyOfRowId(first.row_id)] : [])} and ${isQueuedIn(lane)}`
       : queuedIn(t, lane, 'key_claim');
     const lock = sql`
-      select ${turn} as turn, j.scope_hash, j.id, j.priority, j.next_run_at, j.created_at ${jobs}
+      select ${turn} ${turnColumns} ${jobs}
         and j.limit_key = ${key} and j.next_run_at <= ${now} and ${isStartable('j')} ${andSuspicionAtMost(claim.maxSuspicion)}
       order by j.next_run_at, j.created_at limit ${Math.min(room, depth)} for update skip locked
     `;

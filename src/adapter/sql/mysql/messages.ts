@@ -2,13 +2,18 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import {
   abandonedError,
   claimedColumns,
+  messageIdColumn,
   outcomeAssignments,
   outcomeColumns,
+  type ClaimedMessageRow,
+  type FirstMessageRow,
   type MessageClaim,
+  type MessageIdRow,
   type MessageOutcomeRow,
   type MessageStatements,
+  type NewestMessageRow,
 } from '../outbox.ts';
-import { list, sql, type Raw, type Row, type Run, type Statement } from '../statement.ts';
+import { list, sql, type Raw, type Run, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf, jsonRecords, readLatest, slicesBySize } from './fragments.ts';
@@ -31,8 +36,8 @@ export const mysqlMessages: MessageStatements = {
   settleMessages: ({ write, tables }, token, rows) => write(run => settleMessages(run, tables, token, rows)),
 };
 
-function newestOfKeys({ outbox }: Tables, keys: readonly string[], lock: Raw): Statement {
-  const newestOf = (key: string) => sql`(
+function newestOfKeys({ outbox }: Tables, keys: readonly string[], lock: Raw): Statement<NewestMessageRow> {
+  const newestOf = (key: string) => sql<NewestMessageRow>`(
     select ordering_key as "key", created_at as "createdAt" from ${outbox} force index (durable_outbox_message_key)
     where finished_at is null and ordering_key = ${key} order by created_at desc limit 1 ${lock}
   )`;
@@ -44,15 +49,21 @@ function newestOfKeys({ outbox }: Tables, keys: readonly string[], lock: Raw): S
  * Reads the index in pages, each of which starts after the last key of the page before. A loose index scan would be
  * shorter, but the optimizer may read a key's whole backlog instead.
  */
-async function firstOfKeys(run: Run, { outbox }: Tables, after: string, limit: number, now: Micros): Promise<Row[]> {
-  const firsts: Row[] = [];
+async function firstOfKeys(
+  run: Run,
+  { outbox }: Tables,
+  after: string,
+  limit: number,
+  now: Micros,
+): Promise<FirstMessageRow[]> {
+  const firsts: FirstMessageRow[] = [];
   while (firsts.length < limit) {
-    const page = await run(sql`
+    const page = await run(sql<FirstMessageRow>`
       select m.ordering_key as "key", m.id, m.state <> 'review' and m.next_send_at <= ${now} as "isDue"
       from (
         select id, row_number() over (partition by ordering_key order by created_at, id) as ordinal from (
           select id, ordering_key, created_at from ${outbox} force index (durable_outbox_message_key)
-          where finished_at is null and ordering_key > ${(firsts.at(-1)?.key as string | undefined) ?? after}
+          where finished_at is null and ordering_key > ${firsts.at(-1)?.key ?? after}
           order by ordering_key, created_at limit ${Math.min(limit, keyPageSize)}
         ) as page
       ) as ranked straight_join ${outbox} m ${byPrimaryKey} on m.id = ranked.id
@@ -66,18 +77,18 @@ async function firstOfKeys(run: Run, { outbox }: Tables, after: string, limit: n
 }
 
 /** With a column that is always null in the `order by`, the server would sort the whole range. */
-function dueMessageIds(t: Tables, due: { from: Micros; now: Micros; limit: number }, lock: Statement): Statement {
+function dueMessageIds(t: Tables, due: { from: Micros; now: Micros; limit: number }, lock: Statement) {
   const inState = (state: string) => sql`(
     select id, next_send_at from ${t.outbox} force index (durable_outbox_message_due)
     where state = ${state} and ordering_key is null and next_send_at between ${due.from} and ${due.now}
     order by next_send_at limit ${due.limit} ${lock}
   )`;
 
-  return sql`${inState('pending')} union all ${inState('sending')} order by next_send_at limit ${due.limit}`;
+  return sql<MessageIdRow>`${inState('pending')} union all ${inState('sending')} order by next_send_at limit ${due.limit}`;
 }
 
 /** A message that is still `sending` was abandoned by its relay, which counts as a failure. */
-async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<Row[]> {
+async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<ClaimedMessageRow[]> {
   const { token, leaseUntil, spread, now } = claim;
   const messages = sql`${t.outbox} ${byPrimaryKey}`;
   const lock = sql`for update skip locked`;
@@ -85,12 +96,12 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
     claim.of === 'unordered'
       ? dueMessageIds(t, claim, lock)
       : sql`
-          select id from ${messages}
+          select ${messageIdColumn} from ${messages}
           where id in (${list(claim.ids)}) and state in ('pending', 'sending') and next_send_at <= ${now} ${lock}
         `,
   );
   if (locked.length === 0) {
-    return locked;
+    return [];
   }
 
   const isLocked = hasKeyOf(['id'], locked);
@@ -106,9 +117,14 @@ async function claimMessages(run: Run, t: Tables, claim: MessageClaim): Promise<
   return run(sql`select ${claimedColumns} from ${messages} where ${isLocked}`);
 }
 
-async function settleMessages(run: Run, t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Promise<Row[]> {
+async function settleMessages(
+  run: Run,
+  t: Tables,
+  token: string,
+  rows: readonly MessageOutcomeRow[],
+): Promise<MessageIdRow[]> {
   const held = await run(sql`
-    select id from ${t.outbox} ${byPrimaryKey}
+    select ${messageIdColumn} from ${t.outbox} ${byPrimaryKey}
     where ${hasKeyOf(['id'], rows)} and lock_token = ${token} and state = 'sending' for update
   `);
   const heldIds = new Set(held.map(({ id }) => id));

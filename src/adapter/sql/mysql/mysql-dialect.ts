@@ -1,6 +1,7 @@
 import { IsolationLevel } from '@mikro-orm/core';
-import type { JobStateRow, ResolvedRow, SqlDialect, WrittenRow } from '../dialect.ts';
+import type { SqlDialect } from '../dialect.ts';
 import { list, Raw, sql } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import { byPrimaryKey, inlineValue, withTimeLimit } from './fragments.ts';
 import { claimJobs, nextLanes, pollLanes, startJob } from './claim.ts';
 import {
@@ -22,6 +23,8 @@ import { accessTo, describeTables, setup } from './setup.ts';
 import { mayEndTransaction } from './error-codes.ts';
 import { mysqlSearch } from './search.ts';
 import { settleSuccesses } from './settlement.ts';
+
+const queueColumns = columnsOf('queue', ['name', 'paused', 'max_running']);
 
 /**
  * MySQL and MariaDB, in the SQL that both have. A write is one transaction of several statements: it locks its rows,
@@ -46,7 +49,8 @@ export const mysqlDialect: SqlDialect = {
   locate: (_, tables) => Promise.resolve(tables),
   describeTables: tables => run => describeTables(run, tables),
   hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
-  isGaleraNode: async run => (await run(sql`show global variables like 'wsrep_on'`))[0]?.Value === 'ON',
+  isGaleraNode: async run =>
+    (await run(sql<{ Value: string }>`show global variables like 'wsrep_on'`))[0]?.Value === 'ON',
   transaction: (run, work) => work(run),
 
   insertJobs,
@@ -55,14 +59,12 @@ export const mysqlDialect: SqlDialect = {
   nextLanes,
   pollLanes,
   lockQueues: (run, tables, names) =>
-    run(
-      sql`select name, paused, max_running from ${tables.queue} ${byPrimaryKey} where name in (${list(names)}) for update`,
-    ),
+    run(sql`select ${queueColumns} from ${tables.queue} ${byPrimaryKey} where name in (${list(names)}) for update`),
   claimJobs: ({ write, tables }, claim) => write(run => claimJobs(run, tables, [claim])),
   claimFromQueues: ({ write, tables }, claims) => write(run => claimJobs(run, tables, claims)),
   startJob: async ({ write, tables }, start) => (await write(run => startJob(run, tables, start)))[0],
   readJobs,
-  writeJobs: async (run, tables, batch) => (await run(within => writeJobs(within, tables, batch))) as WrittenRow[],
+  writeJobs: async (run, tables, batch) => await run(within => writeJobs(within, tables, batch)),
   settleSuccesses: ({ atomically, tables }, attempts, now) =>
     atomically(run => settleSuccesses(run, tables, attempts, now)),
 
@@ -77,10 +79,9 @@ export const mysqlDialect: SqlDialect = {
   childrenOf,
   dependenciesBy,
   deleteDependencies: (tables, jobs) => run => deleteDependencies(run, tables, jobs),
-  resolveJobs: async (session, candidates, now) => (await resolveJobs(session, candidates, now)) as ResolvedRow[],
+  resolveJobs: async (session, candidates, now) => await resolveJobs(session, candidates, now),
   touchParents,
-  deleteFinished: async ({ write, tables }, prunable) =>
-    (await write(run => deleteFinishedJobs(run, tables, prunable))) as JobStateRow[],
+  deleteFinished: async ({ write, tables }, prunable) => await write(run => deleteFinishedJobs(run, tables, prunable)),
   deleteOrphanedSteps: ({ atomically, tables }, jobs) => atomically(run => deleteSteps(run, tables, jobs)),
 
   ...mysqlMessages,

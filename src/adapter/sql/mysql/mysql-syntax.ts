@@ -1,6 +1,7 @@
 import { isUniqueViolation } from '../database-errors.ts';
 import { counted, Raw, sql, values, type Run, type Statement, type Value } from '../statement.ts';
-import { assignmentsOf, joined, names, unionAll, type Insert, type Syntax } from '../syntax.ts';
+import { assignmentsOf, joined, names, setList, unionAll, type Insert, type Syntax } from '../syntax.ts';
+import { namesOf } from '../table-rows.ts';
 import { byPrimaryKey, hasKeyOf, inIndexOrder, jsonTable, slicesBySize } from './fragments.ts';
 
 /** MySQL has no `returning`, so a write first locks and reads the keys of its rows, and then changes them by key. */
@@ -35,7 +36,7 @@ export const mysqlSyntax: Syntax = {
 
     return from(0);
   },
-  selectForEach: (_, rows, select) => unionAll(rows.map(row => sql`select ${select(row)}`)),
+  selectForEach: (_, rows, select) => unionAll(rows.map(row => sql<never>`select ${select(row)}`)),
 
   insertNew: insert => {
     const positions = insert.returning.map(column => [column, insert.columns.indexOf(column)] as const);
@@ -45,7 +46,7 @@ export const mysqlSyntax: Syntax = {
       for (const rows of slices) {
         inserted.push(...(await insertNew(run, { ...insert, rows })));
       }
-      return inserted.map(row => Object.fromEntries(positions.map(([column, index]) => [column, row[index]])));
+      return inserted.map(row => Object.fromEntries(positions.map(([column, index]) => [column, row[index]])) as never);
     };
 
     return Object.assign(script, { canAutocommit: slices.length === 1 && insert.maySkipOthers === true });
@@ -71,7 +72,7 @@ export const mysqlSyntax: Syntax = {
       }
 
       const isStored = sql`${hasKeyOf(Object.keys(key), [key])} and (${where})`;
-      return run(mysqlSyntax.update({ ...update, key: Object.keys(key), where: isStored }));
+      return run(mysqlSyntax.update({ ...update, key: namesOf(key), where: isStored }));
     },
 
   update:
@@ -79,24 +80,26 @@ export const mysqlSyntax: Syntax = {
     async run => {
       const target = sql`${table} ${new Raw(alias)}`;
       const isMatch = chosen === undefined ? where : sql`${hasKeyOf(key, await run(chosen))} and (${where})`;
-      const rows = await run(sql`select ${names(key)} from ${target} ${byPrimaryKey} where ${isMatch} for update`);
+      const rows = await run(
+        sql<never>`select ${names(key)} from ${target} ${byPrimaryKey} where ${isMatch} for update`,
+      );
       if (rows.length === 0) {
         return rows;
       }
 
       const isLocked = hasKeyOf(key, rows);
-      await run(sql`update ${target} ${byPrimaryKey} set ${set} where ${isLocked}`);
+      await run(sql`update ${target} ${byPrimaryKey} set ${setList(set)} where ${isLocked}`);
 
       return returning === undefined
         ? rows
-        : run(sql`select ${returning} from ${target} ${byPrimaryKey} where ${isLocked} for update`);
+        : run(sql<never>`select ${returning} from ${target} ${byPrimaryKey} where ${isLocked} for update`);
     },
 
   delete:
     ({ table, key, chosen, where = sql`1 = 1` }) =>
     async run => {
-      const found = await run(sql`with chosen(${names(key)}) as (${chosen}) select * from chosen`);
-      const lock = sql`
+      const found = await run(sql<never>`with chosen(${names(key)}) as (${chosen}) select * from chosen`);
+      const lock = sql<never>`
         select ${names(key)} from ${table} ${byPrimaryKey} where ${hasKeyOf(key, found)} and (${where}) for update
       `;
       const rows = found.length === 0 ? found : await run(lock);
@@ -124,8 +127,12 @@ function useIndex(name: string): Raw {
  *
  * @returns the inserted rows
  */
-async function insertNew(run: Run, { table, columns, rows, maySkipOthers }: Insert): Promise<Insert['rows']> {
-  const insert = (some: Insert['rows']) => sql`insert into ${table} (${names(columns)}) ${values(some)}`;
+async function insertNew<R>(
+  run: Run,
+  { table, columns, rows, maySkipOthers }: Insert<R, string>,
+): Promise<ReadonlyArray<readonly Value[]>> {
+  const insert = (some: ReadonlyArray<readonly Value[]>) =>
+    sql`insert into ${table} (${names(columns)}) ${values(some)}`;
   if (rows.length > 1) {
     try {
       await run(insert(rows));
@@ -149,7 +156,7 @@ async function insertNew(run: Run, { table, columns, rows, maySkipOthers }: Inse
  * Reports a duplicate key as an insert id other than 0, because the count of affected rows depends on the connection's
  * flags. That also sets the session's `last_insert_id()`, so it repeats the id that the application may yet read.
  */
-function orLockDuplicate(insert: Statement, anyColumn: string): Statement {
+function orLockDuplicate(insert: Statement, anyColumn: string) {
   const column = new Raw(anyColumn);
   // MariaDB would compute `if()` as a decimal, which overflows for the highest ids.
   const report = sql`last_insert_id(last_insert_id() | (last_insert_id() = 0))`;

@@ -1,19 +1,30 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import type { StartQuestion } from '../../../core/contracts/limits.ts';
 import { effectiveLimit, isRealKey, type Limit } from '../../../core/job/limit.ts';
-import { holdingStates } from '../../../core/job/states.ts';
+import { holdingStates, type JobState } from '../../../core/job/states.ts';
 import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../core/stores/limit-keys.ts';
-import type { LaneKey, LanePosition } from '../claims/conditions.ts';
-import { numberOrNull } from '../job-row.ts';
-import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import type { LaneKey, LaneKeyRow, LanePosition } from '../claims/conditions.ts';
+import type { NthStartRow } from '../claims/key-statements.ts';
+import { numberOrNull, type NewJobRow } from '../job-row.ts';
+import { list, Raw, sql, type Run, type Statement } from '../statement.ts';
 import { ofSuspendedHolder } from '../steps.ts';
 import { joined } from '../syntax.ts';
+import type { Flag, Nullable, Numeric, TableRow, TableRows } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, inIndexOrder, jsonTable } from './fragments.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
 /** The job that holds an ordered key: a suspended workflow, or else its oldest that is unfinished or interrupted. */
-type FirstJob = LaneKey & Row & { readonly next_run_at: Micros; readonly created_at: Micros };
+type FirstJob = Pick<NewJobRow, (typeof fields)[number]> & { readonly row_id: string };
+
+export type KeyRow = Nullable<Omit<TableRows['limitKey'], 'limit_key'>> &
+  Partial<Record<'suspended' | `first_${JobState}`, string | null>> & {
+    readonly has_row: Flag;
+    readonly running: Numeric;
+    readonly due_at: Numeric | null;
+  };
+
+export type LaneJobRow = TableRow<'job', 'limit_key' | 'next_run_at'> & { readonly lane: Numeric };
 
 interface AskedKey {
   readonly key: string;
@@ -22,7 +33,7 @@ interface AskedKey {
 }
 
 export interface KeyRoom extends KeyCapacity {
-  readonly row: Row;
+  readonly row: KeyRow;
   /** With the operator's overrides. */
   readonly limit: Limit;
   /** Only of an ordered key. */
@@ -30,7 +41,7 @@ export interface KeyRoom extends KeyCapacity {
 }
 
 const noLimit: Limit = { concurrency: null, rate: null, ordered: false };
-const fields = ['scope', 'id', 'queue', 'name', 'version', 'priority', 'state', 'next_run_at', 'created_at'];
+const fields = ['scope', 'id', 'queue', 'name', 'version', 'priority', 'state', 'next_run_at', 'created_at'] as const;
 const asFirstJob = new Raw(`cast(json_object(
   'row_id', concat(j.scope_hash, j.id), ${fields.map(field => `'${field}', j.${field}`).join(', ')}
 ) as char)`);
@@ -49,7 +60,7 @@ export function readKeys(
   keys: ReadonlyArray<Omit<AskedKey, 'limit'>>,
   withFirst: boolean,
   readsSteps = false,
-): Statement {
+) {
   const rows = keys.map(({ key, lane }, n) => [n, key, lane?.queue, lane?.name, lane?.version, lane?.priority ?? 0]);
   const firsts = holdingStates.map(state => sql`, ${oldestIn(t, state, asFirstJob)} as first_${new Raw(state)}`);
   if (readsSteps) {
@@ -60,7 +71,7 @@ export function readKeys(
     firsts.push(sql`, ${ofSuspendedHolder(t, sql`k.limit_key`, sql`${asFirstJob}`, startedAt)} as suspended`);
   }
 
-  return sql`
+  return sql<KeyRow>`
     select o.limit_key is not null as has_row, o.paused, o.max_running, o.max_starts, o.period_ms, o.changed_by, o.updated_at, (
       select count(*) from ${t.job} j force index (durable_job_key_order) where j.state = 'running' and j.limit_key = k.limit_key
     ) as running, (
@@ -84,13 +95,13 @@ export function newestStartAmong(t: Tables, keys: readonly string[]): Statement 
   return sql`case k.limit_key ${joined(cases, ' ')} end`;
 }
 
-export function firstJobOf(row: Row): FirstJob | null {
+export function firstJobOf(row: KeyRow): FirstJob | null {
   if (typeof row.suspended === 'string') {
     return JSON.parse(row.suspended) as FirstJob;
   }
 
-  const jobs = holdingStates.map(state => JSON.parse((row[`first_${state}`] ?? 'null') as string) as FirstJob | null);
-  const byAge = (a: FirstJob, b: FirstJob) => a.created_at - b.created_at || (a.row_id! < b.row_id! ? -1 : 1);
+  const jobs = holdingStates.map(state => JSON.parse(row[`first_${state}`] ?? 'null') as FirstJob | null);
+  const byAge = (a: FirstJob, b: FirstJob) => a.created_at - b.created_at || (a.row_id < b.row_id ? -1 : 1);
 
   return jobs.filter(job => job !== null).sort(byAge)[0] ?? null;
 }
@@ -131,7 +142,7 @@ export async function readRooms(run: Run, t: Tables, keys: readonly AskedKey[], 
   });
 }
 
-function withOverrides(limit: Limit, row: Row): Limit {
+function withOverrides(limit: Limit, row: KeyRow): Limit {
   const rate = row.max_starts === null ? null : { max: Number(row.max_starts), perMs: Number(row.period_ms) };
   return effectiveLimit(limit, { isPaused: Boolean(row.paused), concurrency: numberOrNull(row.max_running), rate });
 }
@@ -147,14 +158,19 @@ async function readStarts(run: Run, t: Tables, keys: readonly AskedKey[], now: M
   }
 
   const counts = [...byRate].map(([id, question]) => {
-    return sql`select ${id} as rate, a.limit_key, count(*) as n, min(a.started_at) as started_at ${startsOf(t, question)} group by a.limit_key`;
+    return sql<{
+      rate: string;
+      limit_key: string;
+      n: Numeric;
+      started_at: Numeric;
+    }>`select ${id} as rate, a.limit_key, count(*) as n, min(a.started_at) as started_at ${startsOf(t, question)} group by a.limit_key`;
   });
   const rows = counts.length === 0 ? [] : await run(unionOfRanges(counts));
-  const exceeded = rows.filter(row => Number(row.n) > byRate.get(row.rate as string)!.n);
-  const questions = exceeded.map(row => ({ ...byRate.get(row.rate as string)!, keys: [row.limit_key as string] }));
+  const exceeded = rows.filter(row => Number(row.n) > byRate.get(row.rate)!.n);
+  const questions = exceeded.map(row => ({ ...byRate.get(row.rate)!, keys: [row.limit_key] }));
   const nths = questions.length === 0 ? [] : await run(nthNewestStarts(t, questions));
-  const corrected = nths.map(({ question, started_at }): Row => ({ ...exceeded[Number(question)], started_at }));
-  const found = new Map([...rows, ...corrected].map(row => [`${row.rate as string} ${row.limit_key as string}`, row]));
+  const corrected = nths.map(({ question, started_at }) => ({ ...exceeded[Number(question)]!, started_at }));
+  const found = new Map([...rows, ...corrected].map(row => [`${row.rate} ${row.limit_key}`, row]));
 
   return ({ key, limit }: AskedKey) => {
     const row = found.get(`${rateIdOf(limit)} ${key}`);
@@ -162,7 +178,7 @@ async function readStarts(run: Run, t: Tables, keys: readonly AskedKey[], now: M
   };
 }
 
-export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]): Statement {
+export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]) {
   const nthOf = (question: StartQuestion, index: number) => (key: string) =>
     sql`
     select ${index} as question, a.limit_key, a.started_at, a.ended_at, a.scope_hash, a.job_id
@@ -171,7 +187,7 @@ export function nthNewestStarts(t: Tables, questions: readonly StartQuestion[]):
 
   const ranges = questions.flatMap((question, index) => question.keys.map(nthOf(question, index)));
 
-  return sql`select * from (${unionOfRanges(ranges)}) as starts`;
+  return sql<NthStartRow>`select * from (${unionOfRanges(ranges)}) as starts`;
 }
 
 function startsOf(t: Tables, { keys, after, until }: StartQuestion): Statement {
@@ -182,16 +198,16 @@ function startsOf(t: Tables, { keys, after, until }: StartQuestion): Statement {
 }
 
 /** Reads several index ranges, each with its own `limit`. MariaDB has no lateral join. */
-export function unionOfRanges(queries: readonly Statement[]): Statement {
-  return sql`(${joined(queries, ') union all (')})`;
+export function unionOfRanges<R>(queries: ReadonlyArray<Statement<R>>): Statement<R> {
+  return sql<R>`(${joined(queries, ') union all (')})`;
 }
 
 /** The `from` and `where` for the queued jobs `j` of a lane. */
-export function queuedIn(t: Tables, lane: LaneKey, index: 'claim' | 'key_claim'): Statement {
+export function queuedIn(t: Tables, lane: LaneKeyRow, index: 'claim' | 'key_claim'): Statement {
   return sql`from ${t.job} j ${t.syntax.useIndex(`durable_job_${index}`)} where ${isQueuedIn(lane)}`;
 }
 
-export function isQueuedIn({ queue, name, version, priority }: LaneKey): Statement {
+export function isQueuedIn({ queue, name, version, priority }: LaneKeyRow): Statement {
   return sql`j.state = 'queued' and j.queue = ${queue} and j.name = ${name} and j.version = ${version} and j.priority = ${priority}`;
 }
 
@@ -217,7 +233,7 @@ const isInSameLane = new Raw(
 );
 
 /** Skip-scans `durable_job_key_claim` for the next keys of each lane, and returns each with its first due time, in order. */
-export function nextKeys(t: Tables, ranges: readonly KeyRange[], steps: number): Statement {
+export function nextKeys(t: Tables, ranges: readonly KeyRange[], steps: number) {
   const firsts = ranges.map(({ index, lane, after }) => {
     return sql`
       select ${index} as lane, ${rowIdOf('j')} as job, 1 as step ${queuedIn(t, lane, 'key_claim')}
@@ -232,7 +248,7 @@ export function nextKeys(t: Tables, ranges: readonly KeyRange[], steps: number):
     sql`${isInSameLane} and j.limit_key > l.limit_key`,
   );
 
-  return withDeepRecursion(sql`
+  return withDeepRecursion(sql<LaneJobRow>`
     with recursive turns as (
       select * from (${unionOfRanges(firsts)}) as firsts
       union all

@@ -3,18 +3,21 @@ import { caseVariants } from '../../../core/input/search.ts';
 import { hasOwner } from '../batches.ts';
 import { beforeAllLanes } from '../claims/conditions.ts';
 import { isBatch } from '../dependencies.ts';
-import { snapshotColumns, type RowKey } from '../job-row.ts';
+import { foundColumns, type FoundJobRow, type RowKey } from '../job-row.ts';
 import { jobsWithId } from '../search/queries.ts';
 import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
 import {
   rangeScans,
   type DuePart,
   type DueTimesPart,
+  type DueTimesRow,
+  type GraphRow,
   type SearchStatements,
   type SearchTimes,
 } from '../search/search-statements.ts';
-import { Raw, sql, type Row, type Run, type Script, type Statement, type Value } from '../statement.ts';
+import { Raw, sql, type Run, type Script, type Statement } from '../statement.ts';
 import { unionAll, type Comparison } from '../syntax.ts';
+import type { Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, hasKeyPrefix } from './fragments.ts';
 import { firstQueued, queuedLanes } from './claim.ts';
@@ -33,7 +36,7 @@ export const mysqlSearch: SearchStatements = {
   maxSmallSetSize: 5000,
   positionOf: new Raw('instr'),
   containsText,
-  scopeHashes: (t, after, limit) => sql`
+  scopeHashes: (t, after, limit) => sql<{ hash: string }>`
     with recursive heads(row_id, ordinal) as (
       select * from (
         select ${rowIdOf('j')} as row_id, 1 as ordinal from ${t.job} j ${byPrimaryKey}
@@ -64,7 +67,7 @@ export const mysqlSearch: SearchStatements = {
   due,
   dueTimes,
   readSmallSet: (t, set, order, { matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from (${jobsOfSet(t, set, 'scope_hash as few_hash, id as few_id', 2 * mysqlSearch.maxSmallSetSize)}) as few_jobs
     straight_join ${t.job} ${byPrimaryKey} on scope_hash = few_hash and id = few_id
     where true ${matching}
@@ -87,11 +90,11 @@ function containsText(column: Raw, text: string): Statement {
 }
 
 /** A breadth-first search with one query per level, because a recursive query can't stop at a limit on MariaDB. */
-async function dependencyGraph(run: Run, t: Tables, [scopeHash, id]: RowKey, limit: number): Promise<Row[]> {
+async function dependencyGraph(run: Run, t: Tables, [scopeHash, id]: RowKey, limit: number): Promise<GraphRow[]> {
   const ids = new Set([id]);
   for (let level = [id]; level.length > 0 && ids.size < limit;) {
     const keys = level.map(each => [scopeHash, each]);
-    const near = await run(sql`
+    const near = await run(sql<{ id: string }>`
       select * from (
         select distinct parent_id as id from ${t.dependency} ${byPrimaryKey}
         where ${hasKeyPrefix(['scope_hash', 'job_id'], 'parent_id', keys)} limit ${limit}
@@ -101,7 +104,7 @@ async function dependencyGraph(run: Run, t: Tables, [scopeHash, id]: RowKey, lim
         where ${hasKeyPrefix(['scope_hash', 'parent_id'], 'job_id', keys)} and not ${isBatch('job_id')} limit ${limit}
       )
     `);
-    level = near.map(row => row.id as string).filter(each => ids.size < ids.add(each).size);
+    level = near.map(row => row.id).filter(each => ids.size < ids.add(each).size);
   }
 
   const closest = [...ids].slice(0, limit);
@@ -115,22 +118,22 @@ const lanesPerQuery = 200;
 const beginning: SearchTimes = { at: 0, createdAt: 0 };
 
 /** See `SearchStatements.due`. It names the lanes as literals, because a join would read each lane from its start. */
-async function due(run: Run, t: Tables, part: DuePart): Promise<Statement> {
+async function due(run: Run, t: Tables, part: DuePart): Promise<Statement<FoundJobRow>> {
   const { after, to, matching, limit } = part;
   const lanes = (await lanesAfter(run, t, part)).filter(lane => Number(lane.first_due_at) <= to.at);
   const parts = (lanes.length === 0 ? [[]] : slicesOf(lanes, lanesPerQuery)).map(some => {
     return sql`(
-      select scope_hash, ${snapshotColumns()} ${jobsAfter(t, some, after)} and ${isDue(t, '<=', to)}
+      select ${foundColumns} ${jobsAfter(t, some, after)} and ${isDue(t, '<=', to)}
         ${afterCursor('due', after)} ${matching}
       order by ${orders.due} limit ${limit}
     )`;
   });
 
-  return sql`select * from (${unionAll(parts)}) as parts order by ${orders.due} limit ${limit}`;
+  return sql<FoundJobRow>`select * from (${unionAll(parts)}) as parts order by ${orders.due} limit ${limit}`;
 }
 
 /** See `SearchStatements.dueTimes`. The times are joined here, because `group_concat` truncates. */
-function dueTimes(t: Tables, part: DueTimesPart): Script {
+function dueTimes(t: Tables, part: DueTimesPart): Script<DueTimesRow> {
   return async run => {
     const all = await lanesAfter(run, t, part, part.share);
     const lanes = all.sort((a, b) => Number(a.first_due_at) - Number(b.first_due_at)).slice(0, part.most);
@@ -144,7 +147,11 @@ function dueTimes(t: Tables, part: DueTimesPart): Script {
           order by next_run_at, created_at limit ${share}
         )`;
       });
-      const jobs = await run(sql`select * from (${unionAll(heads)}) as heads order by next_run_at, created_at`);
+      const jobs = await run(
+        sql<
+          Record<'lane' | 'next_run_at' | 'created_at', Numeric>
+        >`select * from (${unionAll(heads)}) as heads order by next_run_at, created_at`,
+      );
       jobs.forEach(job => times[Number(job.lane)]!.push(`${Number(job.next_run_at)} ${Number(job.created_at)}`));
     }
 
@@ -152,8 +159,16 @@ function dueTimes(t: Tables, part: DueTimesPart): Script {
   };
 }
 
+type DueLaneRow = Record<'lane_queue' | 'lane_name' | 'lane_version', string> &
+  Record<'lane_priority' | 'first_due_at' | 'share', Numeric | null>;
+
 /** The requested lanes with jobs at or after the cursor's times, and the due time of the first such job. */
-function lanesAfter(run: Run, t: Tables, part: Pick<DuePart, 'lanes' | 'after'>, share = sql`0`): Promise<Row[]> {
+function lanesAfter(
+  run: Run,
+  t: Tables,
+  part: Pick<DuePart, 'lanes' | 'after'>,
+  share = sql`0`,
+): Promise<DueLaneRow[]> {
   const { at, createdAt } = part.after ?? beginning;
   const start = [at, createdAt].map(time => sql`${time} + 0 * l.priority`);
   const follows = sql`
@@ -163,7 +178,7 @@ function lanesAfter(run: Run, t: Tables, part: Pick<DuePart, 'lanes' | 'after'>,
   const firstDueAt = firstQueued(t, 'lane.row_id', follows, new Raw('j.next_run_at'));
 
   return run(
-    withDeepRecursion(sql`
+    withDeepRecursion(sql<DueLaneRow>`
       with recursive ${queuedLanes(t, beforeAllLanes, allLanes)},
       lane(lane_queue, lane_name, lane_version, lane_priority, row_id, ordinal) as (select * from lanes)
       select lane.*, ${firstDueAt} as first_due_at, ${share} as share from lane where true ${part.lanes}
@@ -171,8 +186,8 @@ function lanesAfter(run: Run, t: Tables, part: Pick<DuePart, 'lanes' | 'after'>,
   ).then(lanes => lanes.filter(lane => lane.first_due_at !== null));
 }
 
-function jobsAfter(t: Tables, lanes: readonly Row[], after: SearchTimes | null): Statement {
-  const keys = lanes.map(lane => [lane.lane_queue, lane.lane_name, lane.lane_version, lane.lane_priority] as Value[]);
+function jobsAfter(t: Tables, lanes: readonly DueLaneRow[], after: SearchTimes | null): Statement {
+  const keys = lanes.map(lane => [lane.lane_queue, lane.lane_name, lane.lane_version, lane.lane_priority]);
 
   return sql`
     from ${t.job} force index (durable_job_claim)

@@ -1,12 +1,23 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
-import { isParent } from '../dependencies.ts';
+import { asIsParent, isParent } from '../dependencies.ts';
 import type { SettledTokens, Successes } from '../dialect.ts';
-import { sql, values, type Row, type Run, type Statement, type Value } from '../statement.ts';
+import { sql, values, type Run, type Selected, type Statement, type Value } from '../statement.ts';
+import { columnsOf, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, isOneOfJobs, jobKeysOf, jsonRecords, slicesBySize } from './fragments.ts';
 import { keyOfRowId } from './claim.ts';
 import { deleteByKey } from './mysql-syntax.ts';
+
+const lockedColumns = columnsOf('job', [
+  'scope_hash', 'id', 'attempt_count', 'attempt_token', 'executor_id', 'progress', 'progress_message',
+], 'j')
+  .and<{ started_at: Numeric }>('coalesce(j.started_at, j.next_run_at) as started_at')
+  .and(columnsOf('job', ['dedupe_hash'], 'j')); // prettier-ignore
+
+type LockedRow = Selected<typeof lockedColumns> & Selected<typeof asIsParent>;
+
+type SucceededRow = LockedRow & TableRow<'job', 'result_ref' | 'result'>;
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
@@ -19,9 +30,8 @@ import { deleteByKey } from './mysql-syntax.ts';
 export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, now: Micros): Promise<SettledTokens> {
   const { keep, tokens } = attempts;
   const locked = await run(sql`
-    select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, j.progress, j.progress_message,
-      coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash,
-      not ${hasNoOtherRows('j')} or ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+    select ${lockedColumns},
+      not ${hasNoOtherRows('j')} or ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} ${asIsParent}
     from ${t.job} j ${byPrimaryKey}
     where ${isOneOfJobs(attempts.rowIds.map(keyOfRowId))} and j.state = 'running' and j.cancel_requested_at is null
       ${keep === 'everything' ? sql`` : sql`and ${hasNoOtherRows('j')}`}
@@ -29,8 +39,8 @@ export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, 
   `);
   const positions = new Map(tokens.map((token, index) => [token, index]));
   const jobs = locked
-    .filter(job => positions.has(job.attempt_token as string))
-    .map(job => withResult(job, attempts, positions.get(job.attempt_token as string)!));
+    .filter(job => positions.has(job.attempt_token!))
+    .map(job => withResult(job, attempts, positions.get(job.attempt_token!)!));
 
   for (const slice of slicesBySize(jobs)) {
     await run(
@@ -42,13 +52,13 @@ export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, 
   }
 
   return {
-    tokens: jobs.map(job => job.attempt_token as string),
-    parents: jobs.filter(job => job.is_parent).map(job => job.attempt_token as string),
-    dedupeHashes: jobs.flatMap(job => (job.dedupe_hash as string | null) ?? []),
+    tokens: jobs.map(job => job.attempt_token!),
+    parents: jobs.filter(job => job.is_parent).map(job => job.attempt_token!),
+    dedupeHashes: jobs.flatMap(job => job.dedupe_hash ?? []),
   };
 }
 
-function withResult(job: Row, { results, json, tokens }: Successes, position: number): Row {
+function withResult(job: LockedRow, { results, json, tokens }: Successes, position: number): SucceededRow {
   const given = results?.[position];
 
   return {
@@ -60,7 +70,7 @@ function withResult(job: Row, { results, json, tokens }: Successes, position: nu
   };
 }
 
-function succeed(t: Tables, jobs: readonly Row[], { keep, results, json }: Successes, now: Micros): Statement {
+function succeed(t: Tables, jobs: readonly SucceededRow[], { keep, results, json }: Successes, now: Micros): Statement {
   const assignments = sql`
     j.state = 'succeeded', j.attempt_token = null, ${keep === 'job' ? sql`` : sql`j.executor_id = null,`}
     j.failure_reason = null, j.finished_at = ${now}, j.unique_hash = null, j.revision = j.revision + 1
@@ -77,9 +87,9 @@ function succeed(t: Tables, jobs: readonly Row[], { keep, results, json }: Succe
 }
 
 /** The values for `recordAttempts`. */
-function attemptOf(job: Row, now: Micros): Value[] {
+function attemptOf(job: SucceededRow, now: Micros): Value[] {
   const identity = [job.scope_hash, job.id, job.attempt_count, job.attempt_token, job.executor_id];
   const outcome = ['succeeded', job.progress, job.progress_message, null, null, job.result_ref];
 
-  return [...identity, ...outcome, job.started_at, now] as Value[];
+  return [...identity, ...outcome, job.started_at, now];
 }

@@ -1,12 +1,28 @@
 import { SchemaMissingError, UnsupportedDatabaseError } from '../../../core/basics/errors.ts';
 import { mysqlCollations } from '../../../entities/mysql-schema.ts';
 import { isPermissionDenied } from '../database-errors.ts';
-import type { DatabaseSetup } from '../dialect.ts';
-import { list, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import type { DatabaseSetup, DescribedRow } from '../dialect.ts';
+import { list, Raw, sql, type Run, type Statement } from '../statement.ts';
 import type { TableDefinition } from '../tables.ts';
 import { inIndexOrder, withSetting, withVariable } from './fragments.ts';
 
-const settings = sql`
+/** The values are unknown until `assertSupported` has checked the options of the driver. */
+type SettingsRow = Partial<
+  Record<
+    | 'version'
+    | 'sql_mode'
+    | 'autocommit'
+    | 'big_number'
+    | 'binlog_format'
+    | 'sent'
+    | 'received'
+    | 'charset'
+    | 'safe_updates',
+    unknown
+  >
+>;
+
+const settings = sql<SettingsRow>`
   select version() as version, @@sql_mode as sql_mode, @@autocommit as autocommit, 1700000000000000 as big_number,
     if(@@log_bin and @@sql_log_bin, @@binlog_format, null) as binlog_format, hex('é😀') as sent,
     convert(x'C3A9F09F9880' using utf8mb4) as received, @@character_set_connection as charset,
@@ -21,7 +37,9 @@ export async function setup(run: Run): Promise<DatabaseSetup> {
   const [row] = await run(settings);
   assertSupported(row!);
   const isMariadb = /mariadb/i.test(String(row!.version));
-  const [snapshotIsolation] = isMariadb ? await run(sql`show variables like 'innodb_snapshot_isolation'`) : [];
+  const [snapshotIsolation] = isMariadb
+    ? await run(sql<{ Value: string }>`show variables like 'innodb_snapshot_isolation'`)
+    : [];
   const isolation = isMariadb && isBefore(row!, 11, 1) ? 'tx' : 'transaction';
   const changes = [
     [`${isolation}_isolation`, `'READ-COMMITTED'`],
@@ -79,7 +97,7 @@ function withoutSnapshotIsolation(statement: Statement): Statement {
 }
 
 /** @param row the result of `settings` */
-export function assertSupported(row: Row): void {
+export function assertSupported(row: SettingsRow): void {
   const refuse = (setting: string, found: string, fix: string) => {
     throw new UnsupportedDatabaseError(setting, found, fix);
   };
@@ -112,7 +130,7 @@ export function assertSupported(row: Row): void {
   }
 }
 
-function isBefore({ version }: Row, major: number, minor: number, patch = 0): boolean {
+function isBefore({ version }: SettingsRow, major: number, minor: number, patch = 0): boolean {
   const [foundMajor = 0, foundMinor = 0, foundPatch = 0] = (String(version).match(/\d+/g) ?? []).map(Number);
   return (foundMajor - major || foundMinor - minor || foundPatch - patch) < 0;
 }
@@ -120,8 +138,8 @@ function isBefore({ version }: Row, major: number, minor: number, patch = 0): bo
 const privileges = ['select', 'insert', 'update'];
 const unknownDatabase = 1049;
 
-export async function describeTables(run: Run, tables: readonly TableDefinition[]): Promise<Row[]> {
-  const catalogs = new Map<string | null, readonly Row[]>();
+export async function describeTables(run: Run, tables: readonly TableDefinition[]): Promise<DescribedRow[]> {
+  const catalogs = new Map<string | null, readonly CatalogRow[]>();
   const described = [];
 
   for (const table of tables) {
@@ -159,13 +177,19 @@ function databaseIn({ name, quoted }: TableDefinition): string | null {
   return quoted.sql.slice(1, -`\`.\`${name}\``.length).replaceAll('``', '`') || null;
 }
 
+type CatalogRow = Record<'name' | 'field' | 'granted' | 'collated' | 'engine', string | null>;
+
 /** One row per table and one per column, because `group_concat` truncates. */
-function readCatalog(run: Run, database: string | null, tables: readonly TableDefinition[]): Promise<readonly Row[]> {
+function readCatalog(
+  run: Run,
+  database: string | null,
+  tables: readonly TableDefinition[],
+): Promise<readonly CatalogRow[]> {
   const isSought = sql`
     table_schema = ${database ?? sql`database()`} and table_name in (${list(tables.map(({ name }) => name))})
   `;
 
-  return run(sql`
+  return run(sql<CatalogRow>`
     select table_name as name, column_name as field, privileges as granted, collation_name as collated, null as engine
     from information_schema.columns where ${isSought}
     union all
@@ -173,11 +197,11 @@ function readCatalog(run: Run, database: string | null, tables: readonly TableDe
   `);
 }
 
-function describe({ name, columns }: TableDefinition, rows: readonly Row[]): Row {
-  const own = rows.filter(row => columns.includes(row.field as string));
+function describe({ name, columns }: TableDefinition, rows: readonly CatalogRow[]): DescribedRow {
+  const own = rows.filter(row => columns.includes(row.field!));
   const granted = own.flatMap(row => String(row.granted).split(','));
   const engine = rows.find(row => row.engine !== null)?.engine ?? 'InnoDB';
-  const collated = own.find(row => row.collated !== null && !mysqlCollations.includes(row.collated as string));
+  const collated = own.find(row => row.collated !== null && !mysqlCollations.includes(row.collated));
 
   return {
     name,
@@ -185,8 +209,7 @@ function describe({ name, columns }: TableDefinition, rows: readonly Row[]): Row
     denied: privileges.filter(privilege => !granted.includes(privilege)).join() || null,
     defect:
       engine !== 'InnoDB'
-        ? `${name} uses the ${engine as string} engine instead of InnoDB`
-        : collated &&
-          `${name} uses the collation ${collated.collated as string} instead of ${mysqlCollations.join(' or ')}`,
+        ? `${name} uses the ${engine} engine instead of InnoDB`
+        : collated && `${name} uses the collation ${collated.collated} instead of ${mysqlCollations.join(' or ')}`,
   };
 }

@@ -35,6 +35,6 @@ export function firstInRange(
 }
 
 /** Lifts the limit of 1,000 iterations of a recursive query, at which MariaDB would return a partial result. */
-export function withDeepRecursion(query: Statement): Statement {
+export function withDeepRecursion<R>(query: Statement<R>): Statement<R> {
   return withSetting(query, 'set_var(cte_max_recursion_depth = 10000000)', 'max_recursive_iterations = 10000000');
 }

@@ -1,6 +1,6 @@
-import { isOpenBatch, pendingMember } from '../batches.ts';
+import { isOpenBatch, pendingMember, type OpenBatch } from '../batches.ts';
 import { hashedKey } from '../job-row.ts';
-import { sql, type Row, type Run, type Statement } from '../statement.ts';
+import { sql, type Run } from '../statement.ts';
 import {
   hasStepKey,
   locksJob,
@@ -10,6 +10,7 @@ import {
   type StepStatements,
 } from '../steps.ts';
 import { names, unionAll } from '../syntax.ts';
+import { columnsOf, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf } from './fragments.ts';
 
@@ -38,13 +39,17 @@ export const mysqlSteps: StepStatements = {
 };
 
 /** In a handler's transaction it reads only with locks, because that may have an old snapshot. */
-async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Promise<Row[]> {
+async function writeCheckpoint(
+  run: Run,
+  t: Tables,
+  write: CheckpointWrite,
+): Promise<Array<TableRow<'job', 'cancel_requested_at'>>> {
   const { attempt, step, from, isInTransaction, now } = write;
   const { name, state, value, deadline, total, batchId, startedAt = now } = step;
   const kind = storedKindOf(step);
   const [scopeHash, jobId] = hashedKey(attempt);
   const [job] = await run(sql`
-    select created_at, cancel_requested_at from ${t.job} ${byPrimaryKey}
+    select ${columnsOf('job', ['created_at', 'cancel_requested_at'])} from ${t.job} ${byPrimaryKey}
     where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token}
     ${locksJob(write) ? sql`for update` : sql``}
   `);
@@ -64,10 +69,7 @@ async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Pro
     table: t.step,
     alias: 's',
     key: stepKeyColumns,
-    set: sql`
-      kind = ${kind},
-      state = ${state}, value = ${value}, deadline = ${deadline}, total = ${total}, batch_id = ${batchId}, updated_at = ${now}
-    `,
+    set: { kind, state, value, deadline, total, batch_id: batchId, updated_at: now },
     where: sql`
       ${hasStepKey({ scopeHash, jobId, jobCreatedAt, name })} and (s.state = ${from} ${isInTransaction ? sql`` : isRepeated})
     `,
@@ -76,9 +78,12 @@ async function writeCheckpoint(run: Run, t: Tables, write: CheckpointWrite): Pro
   return (await run(insert)).length > 0 || (await run(update)).length > 0 ? [job] : [];
 }
 
-function probeOf(t: Tables, { scope_hash, batch_id, position }: Row, index: number): Statement {
-  const batch = { scopeHash: sql`${scope_hash as string}`, id: sql`${batch_id as string}` };
-  const from = position === null ? undefined : sql`${position as string}`;
+function probeOf(t: Tables, { scope_hash, batch_id, position }: OpenBatch, index: number) {
+  const batch = { scopeHash: sql`${scope_hash}`, id: sql`${batch_id}` };
+  const from = position === null ? undefined : sql`${position}`;
 
-  return sql`select ${index} as batch, (${pendingMember(t, batch, from)}) as parent_id`;
+  return sql<{
+    batch: Numeric;
+    parent_id: string | null;
+  }>`select ${index} as batch, (${pendingMember(t, batch, from)}) as parent_id`;
 }

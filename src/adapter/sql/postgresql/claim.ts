@@ -4,8 +4,10 @@ import { recordStarts } from '../attempts.ts';
 import { andSuspicionAtMost, andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../claims/conditions.ts';
 import { hasState } from '../conditions.ts';
 import type { Claim, Lane, LanePosition } from '../dialect.ts';
-import { attemptColumnNames, attemptColumns } from '../job-row.ts';
+import { attemptColumnNames, attemptColumns, type StartedRow } from '../job-row.ts';
+import type { Batch } from '../session.ts';
 import { preparedOnce, Raw, sql, values, type Placeholders, type Statement, type Value } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
 /**
@@ -23,7 +25,7 @@ const plannedFor = [100, 500];
  *
  * @param limitedQueue a locked queue, whose free capacity also limits the number of jobs
  */
-export function claimJobs(t: Tables, claim: Claim, limitedQueue?: string): Statement {
+export function claimJobs(t: Tables, claim: Claim, limitedQueue?: string): Statement<StartedRow> {
   if (claim.lanes.length !== 1) {
     return lockAndStart(t, claim, 'lanes', { levels: JSON.stringify(levelsOf(claim)) }, limitedQueue, lock => {
       const limit = hidden(lock.limit);
@@ -50,7 +52,7 @@ export function claimJobs(t: Tables, claim: Claim, limitedQueue?: string): State
 }
 
 /** See `SqlDialect.claimFromQueues`. The text doesn't depend on the number of queues, so it is prepared once. */
-export function claimFromQueues(t: Tables, claims: readonly Claim[]): Statement {
+export function claimFromQueues(t: Tables, claims: readonly Claim[]): Statement<StartedRow> {
   const all = { ...claims[0]!, limit: claims.reduce((sum, { limit }) => sum + limit, 0) };
   const queues = JSON.stringify(claims.map(claim => ({ slots: claim.limit, levels: levelsOf(claim) })));
 
@@ -87,7 +89,7 @@ function lockAndStart<V extends Record<string, Value>>(
   own: V,
   limitedQueue: string | undefined,
   lock: (parts: Lock & Placeholders<V>) => Statement,
-): Statement {
+): Statement<StartedRow> {
   const planned = plannedFor.find(most => limit <= most);
   const atMost = planned ?? 2 ** Math.ceil(Math.log2(limit));
   const [isUnkeyed, isLimited] = [unkeyedSince !== undefined, limitedQueue !== undefined];
@@ -106,7 +108,7 @@ function lockAndStart<V extends Record<string, Value>>(
     const conditions = sql`${andSuspicionAtMost(maxSuspicion)}${andUnkeyed(isUnkeyed ? given.since : undefined)}`;
     const due = sql`select ctid from due${isLimited ? sql` limit (${freeCapacityOf(t, given.limited)})` : sql``}`;
 
-    return sql`
+    return sql<StartedRow>`
       with due as (${lock({ ...placeholders, atMost: new Raw(String(atMost)), conditions })}),
       ${startedJobs(t, startDueJobs(t, given, due))}
     `;
@@ -261,16 +263,18 @@ function toRecord({ queue, name, version, hasConcurrencyLimit, first = beginning
   };
 }
 
+const startedColumns = attemptColumnNames.and(columnsOf('job', ['limit_key'])).and<{ row_id: string }>('row_id');
+
 /**
  * The end of a statement that starts jobs: writes their attempt rows and returns the jobs.
  *
  * @param update an update of the jobs `j`
  */
-export function startedJobs(t: Tables, update: Statement): Statement {
+export function startedJobs(t: Tables, update: Statement): Statement<StartedRow> {
   return sql`
     started as (${update} returning ${attemptColumns}, scope_hash, executor_id, started_at, limit_key, ctid as row_id),
     attempts as (${recordStarts(t, sql`started j where true`)})
-    select ${attemptColumnNames}, limit_key, row_id from started
+    select ${startedColumns} from started
   `;
 }
 
@@ -282,7 +286,7 @@ export function startedJobs(t: Tables, update: Statement): Statement {
  * The server commits these statements even if the process has exited meanwhile, which leaves jobs `interrupted` that
  * never began. So a long wait for the lock fails with a lock timeout.
  */
-export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Statement[] {
+export function claimWithinLimit(t: Tables, claim: Claim, queue: string): Batch<StartedRow> {
   return [...batchSettings, lockQueues(t, [queue]), claimJobs(t, claim, queue)];
 }
 
@@ -300,14 +304,16 @@ export function freeCapacityOf(t: Tables, queue: string | Statement): Statement 
   `;
 }
 
+const queueColumns = columnsOf('queue', ['name', 'paused', 'max_running'], 'q');
+
 /**
  * Locks the rows of queues with a concurrency limit, in name order. Running jobs must be counted in a separate
  * statement: this one's snapshot predates the lock (measured: 11 jobs ran under a limit of 3).
  */
-export function lockQueues(t: Tables, names: readonly string[]): Statement {
+export function lockQueues(t: Tables, names: readonly string[]) {
   return sql`
     with limited(name) as (${values(names.map(name => [name]))})
-    select q.name, q.paused, q.max_running
+    select ${queueColumns}
     from ${t.queue} q
     where q.name in (select name from limited)
     order by q.name

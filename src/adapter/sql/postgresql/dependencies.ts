@@ -1,8 +1,10 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { resolveCandidates, stateOfParent, type Candidates, type DependenciesBy } from '../dependencies.ts';
+import type { ResolvedRow } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Selected, type Statement } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { hasKey, type LockWaitPolicy } from './locks.ts';
 
@@ -43,6 +45,10 @@ export function touchParents(t: Tables, children: readonly RowKey[]): Statement 
   `;
 }
 
+const resolvedColumns = columnsOf('job', [
+  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key',
+], 'j'); // prettier-ignore
+
 /**
  * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
  * along with their awaiting descendants.
@@ -54,8 +60,8 @@ export function touchParents(t: Tables, children: readonly RowKey[]): Statement 
  * Every table is read by key, in a subquery for each row. As joins, these reads are quadratic if the statistics show
  * few awaiting jobs or an empty table.
  */
-export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lockWaitPolicy: LockWaitPolicy): Statement {
-  return sql`
+export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lockWaitPolicy: LockWaitPolicy) {
+  return sql<Selected<typeof resolvedColumns> & Pick<ResolvedRow, 'state'>>`
     with recursive
     candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (
@@ -105,7 +111,7 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lock
         revision = j.revision + 1
     from locked l
     where ${hasKey('j', 'l')} and l.state = 'awaiting'
-    returning j.scope_hash, j.id, j.state, j.scope, j.name, j.version, j.queue, j.dedupe_hash, j.limit_key
+    returning ${resolvedColumns}
   `;
 }
 

@@ -1,12 +1,21 @@
 import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
-import { isParent } from '../dependencies.ts';
-import type { JobKeyRow, JobsRead, Prunable, RecurringAdvance, SqlDialect, WrittenRow } from '../dialect.ts';
-import { deleteAttempts, upsertAttempts, type PatchBatch } from '../job-patch.ts';
-import { insertedColumns, insertedDefinitions, insertedNames, rowKey, type NewJobRow } from '../job-row.ts';
-import { lastFired, recurringColumns } from '../recurring.ts';
+import { asIsParent, isParent } from '../dependencies.ts';
+import type { JobsRead, Prunable, RecurringAdvance, SqlDialect, WrittenRow } from '../dialect.ts';
+import { deleteAttempts, upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
+import {
+  insertedColumns,
+  insertedDefinitions,
+  insertedNames,
+  jobKeyColumns,
+  rowKey,
+  type JobKeyRow,
+  type NewJobRow,
+} from '../job-row.ts';
+import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
-import { prepared, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { Columns, prepared, Raw, sql, type Run, type Statement } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
+import { columnsOf, type CountRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy, fromDependencies } from './dependencies.ts';
 import { hasKey, inScope, keyLimit } from './locks.ts';
@@ -22,7 +31,7 @@ import { hasKey, inScope, keyLimit } from './locks.ts';
  * - `offset 0` keeps the checks as index lookups per row. As anti joins they scan the table for each row once an
  *   ANALYZE has seen only this transaction's uncommitted rows.
  */
-export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
+export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement<JobKeyRow> {
   return prepared(sql`
     insert into ${t.job} (${insertedColumns})
     select ${insertedColumns}
@@ -34,7 +43,7 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
       and (x.unique_hash is null or not exists (select 1 from ${t.job} j where j.unique_hash = x.unique_hash offset 0))
     order by x.unique_hash nulls first, x.scope_hash, x.id collate "C"
     on conflict do nothing
-    returning scope_hash, id
+    returning ${jobKeyColumns}
   `);
 }
 
@@ -94,7 +103,7 @@ export function insertSimilarJobs(
   similar: NewJobRow,
   jobs: ReadonlyArray<{ readonly id: string; readonly payload: string; readonly position: number }>,
   mayExist: boolean,
-): Statement {
+): Statement<Partial<CountRow>> {
   const ids = jobs.map(({ id }) => id).join(separator);
   const payloads = jobs.map(({ payload }) => payload).join(separator);
   const positions = `{${jobs.map(({ position }) => position).join()}}`;
@@ -115,7 +124,7 @@ export function insertSimilarJobs(
     return prepared(insert);
   }
 
-  return prepared(sql`
+  return prepared(sql<CountRow>`
     with inserted as (
       ${insert}
       where not exists (
@@ -134,13 +143,13 @@ export function insertSimilarJobs(
  * locked in key order (unordered batches deadlocked 320 times in 300 rounds). Ordering by `j.scope_hash` would let
  * the planner scan the whole primary key (see `inScope`).
  */
-export async function readJobs(run: Run, t: Tables, request: JobsRead): Promise<Row[]> {
+export async function readJobs(run: Run, t: Tables, request: JobsRead): Promise<RecordRow[]> {
   const { keys, columns, lock, isFrequent } = request;
   if (lock === 'briefly') {
     await run(sql`set local lock_timeout = '500ms'`);
   }
 
-  const read = sql`
+  const read = sql<RecordRow>`
     select ${columns}, j.xmin::text as row_version
     from (
       select value ->> 0 as k_hash, value ->> 1 as k_id from json_array_elements(${JSON.stringify(keys)}::json)
@@ -155,7 +164,7 @@ export async function readJobs(run: Run, t: Tables, request: JobsRead): Promise<
   }
 
   // `for update` omits jobs that row-level security lets the role read but not update. They must not count as missing.
-  const locked = new Set((rows as JobKeyRow[]).map(rowKey));
+  const locked = new Set(rows.map(rowKey));
   const omitted = keys.filter(([hash, id]) => !locked.has(rowKey({ scope_hash: hash, id })));
   return rows.concat(await readJobs(run, t, { ...request, keys: omitted, lock: 'none' }));
 }
@@ -168,6 +177,10 @@ export async function readJobs(run: Run, t: Tables, request: JobsRead): Promise<
 function isWritable(t: Tables): Statement {
   return sql`not exists (select 1 from ${t.job} where false for update)`;
 }
+
+const writtenColumns = new Columns<JobKeyRow>('o_hash as scope_hash, o_id as id').and(
+  columnsOf('job', ['dedupe_hash', 'limit_key']),
+);
 
 /**
  * A compare-and-set of jobs and their attempts, in one statement that never waits for a job's lock.
@@ -197,10 +210,10 @@ export async function writeJobs(run: Run, t: Tables, batch: PatchBatch, isFreque
     )
     ${upsertsAttempts ? sql`, upserted as (${upsertAttempts(t, sql`written`)})` : sql``}
     ${deletesAttempts ? sql`, deleted as (${deleteAttempts(t, sql`written`)})` : sql``}
-    select o_hash as scope_hash, o_id as id, dedupe_hash, limit_key, ${isParent(t, { scopeHash: 'o.o_hash', id: 'o.o_id' })} as is_parent
+    select ${writtenColumns}, ${isParent(t, { scopeHash: 'o.o_hash', id: 'o.o_id' })} ${asIsParent}
     from written o
   `;
-  return (await run(isFrequent ? prepared(write) : write)) as WrittenRow[];
+  return await run(isFrequent ? prepared(write) : write);
 }
 
 export const postgresqlMerge: MergeStatements = {
@@ -226,7 +239,7 @@ export const postgresqlMerge: MergeStatements = {
       limit ${keyLimit(jobs.length)}
     ) as seen
     where ${inScope('j', 'seen.scope_hash')} and j.id = seen.id and (j.revision = seen.revision) is true
-    returning j.scope_hash, j.id, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} as is_parent
+    returning ${columnsOf('job', ['scope_hash', 'id'], 'j')}, ${isParent(t, { scopeHash: 'j.scope_hash', id: 'j.id' })} ${asIsParent}
   `,
 };
 
@@ -235,7 +248,7 @@ export const postgresqlMerge: MergeStatements = {
  * rechecked under the lock. Locked rows are skipped: an application's open transaction may hold one for any length of
  * time, and must not delay the other schedules.
  */
-export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[]): Statement {
+export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[]): Statement<RecurringRow> {
   return sql`
     with advanced as materialized (
       select r.scope_hash as advanced_scope_hash, r.id as advanced_id, m.new_next, m.new_last
@@ -263,7 +276,7 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
  * for dependencies, which are never updated. The null limit limits nothing, but divides the estimated cost by ten, which
  * keeps a batch of 1,000 jobs from being JIT-compiled.
  */
-export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
+export function deleteFinishedJobs(t: Tables, prunable: Prunable) {
   const job = { scopeHash: 'x.scope_hash', id: 'x.id' };
 
   return sql`
@@ -285,7 +298,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
     )
     delete from ${t.job} j using prunable x
     where ${hasKey('j', 'x')}
-    returning j.scope_hash, j.id, j.state, j.limit_key, j.finished_at
+    returning ${columnsOf('job', ['scope_hash', 'id', 'state', 'limit_key', 'finished_at'], 'j')}
   `;
 }
 

@@ -4,6 +4,7 @@ import type { KeyClaim, KeyFragments, KeyStatements, ProposedKey } from '../clai
 import { jobsInTurns, keepOfStarted, keyRuleOf } from '../claims/keyed.ts';
 import { hasState } from '../conditions.ts';
 import type { Start } from '../dialect.ts';
+import type { StartedRow } from '../job-row.ts';
 import { standardKeyStatements } from '../limit-keys.ts';
 import { prepared, Raw, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -85,18 +86,18 @@ function lockKeys(t: Tables, keys: readonly ProposedKey[]): Statement[] {
 }
 
 /** @param freeCapacity a query for a further limit on the number of jobs */
-function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement): Statement {
+function claimJobs(t: Tables, claim: KeyClaim, freeCapacity?: Statement) {
   const isLocked = sql`(l.limit_key = '' or l.limit_key = any((select current_setting(${lockedKeys})::text[])::text[]))`;
   const due = sql`select row_id from due${freeCapacity ? sql` limit (${freeCapacity})` : sql``}`;
 
-  return prepared(sql`
+  return prepared(sql<StartedRow>`
     with ${jobsInTurns(t, keyFragments, claim, isLocked)},
     ${startedJobs(t, startDueJobs(t, claim, due, sql`, keep = ${keepOfStarted}`))}
   `);
 }
 
 /** Starts one job by key. The update itself checks state, due time, attempts, queue and limit key, so only one caller wins. */
-export function startJob(t: Tables, start: Start): Statement {
+export function startJob(t: Tables, start: Start) {
   const { scopeHash, id, executorId, token, now, lockedQueue } = start;
   const { mayStart, keep } = keyRuleOf(t, keyFragments, start);
 
@@ -111,5 +112,5 @@ export function startJob(t: Tables, start: Start): Statement {
       and ${mayStart} and ${executorMayStart(t, executorId)}
   `;
 
-  return sql`with ${startedJobs(t, update)}`;
+  return sql<StartedRow>`with ${startedJobs(t, update)}`;
 }

@@ -3,8 +3,11 @@ import {
   abandonedError,
   claimedColumns,
   outcomeAssignments,
+  type ClaimedMessageRow,
   type MessageClaim,
+  type MessageIdRow,
   type MessageOutcomeRow,
+  type NewestMessageRow,
 } from '../outbox.ts';
 import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -14,7 +17,7 @@ import type { Tables } from '../tables.ts';
  * collide nor wait. A message that is still `sending` was abandoned by its relay, which counts as a failure. The next
  * due time is jittered, so that a message that crashes its process is retried apart from the rest of its batch.
  */
-export function claimMessages(t: Tables, claim: MessageClaim): Statement {
+export function claimMessages(t: Tables, claim: MessageClaim): Statement<ClaimedMessageRow> {
   const { token, leaseUntil, spread } = claim;
 
   return prepared(sql`
@@ -53,8 +56,8 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
  * hint that prevents a full table scan. Token and state are join conditions: as filters, the planner would expect one
  * matching message, and compare every held message with every outcome.
  */
-export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
-  return prepared(sql`
+export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]) {
+  return prepared(sql<MessageIdRow>`
     update ${t.outbox} m
     set ${outcomeAssignments}
     from (
@@ -75,8 +78,8 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
  * regardless of backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
  * So for a key without messages, the row of a smaller key may be returned.
  */
-export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
-  return sql`
+export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
+  return sql<NewestMessageRow>`
     with keys(ordering_key) as (${values(keys.map(key => [key]))})
     select newest.ordering_key as "key", newest.created_at as "createdAt"
     from keys

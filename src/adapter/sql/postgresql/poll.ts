@@ -1,3 +1,4 @@
+import type { LaneKeyRow } from '../claims/conditions.ts';
 import type { LaneKey, QueuedRange } from '../dialect.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -6,8 +7,8 @@ import type { Tables } from '../tables.ts';
  * The lanes (distinct combinations of queue, name, version and priority) that follow `after` in the index
  * `durable_job_claim`. A skip scan: one or two index lookups per lane, regardless of the number of queued jobs.
  */
-export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
-  return sql`
+export function nextLanes(t: Tables, after: LaneKey, limit: number) {
+  return sql<LaneKeyRow>`
     with recursive lanes(queue, name, version, priority, ordinal) as (
       select ${after.queue}::varchar, ${after.name}::varchar, ${after.version}::varchar, ${after.priority}::integer, 0
       union all

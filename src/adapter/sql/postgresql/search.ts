@@ -1,7 +1,7 @@
 import { regExpSource } from '../../../core/input/search.ts';
 import { isBatch } from '../dependencies.ts';
 import { beforeAllLanes } from '../dialect.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { foundColumns, snapshotColumns, type FoundJobRow } from '../job-row.ts';
 import { isInBatchOf } from '../search/filters.ts';
 import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
 import {
@@ -12,6 +12,7 @@ import {
   type SearchStatements,
 } from '../search/search-statements.ts';
 import { Raw, sql, type Statement } from '../statement.ts';
+import { unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy, fromDependencies } from './dependencies.ts';
 import { nextLanes } from './poll.ts';
@@ -33,7 +34,7 @@ export const postgresqlSearch: SearchStatements = {
   containsText: (column, text) => sql`lower(${column} collate "C") ~ ${regExpSource(text)}`,
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastIdCharacter());
-    const last = row!.last_character as string | null;
+    const last = row!.last_character;
 
     return last === null ? null : sql`id between ${prefix} and ${prefix + last.repeat(maxIdLength)}`;
   },
@@ -51,7 +52,7 @@ export const postgresqlSearch: SearchStatements = {
 
   created: (t, { range, after, matching, limit }) => sql`
     select * from (
-      select scope_hash, ${snapshotColumns()}
+      select ${foundColumns}
       from (
         select * from ${t.job}
         where created_at <= ${range.last} and created_at >= ${range.first}
@@ -67,7 +68,7 @@ export const postgresqlSearch: SearchStatements = {
   ended: (t, states, { range, after, matching, limit }) => {
     const parts = states.map(state => {
       return sql`(
-        select scope_hash, ${snapshotColumns()}
+        select ${foundColumns}
         from (
           select * from ${t.job}
           where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at >= ${range.first}
@@ -78,8 +79,8 @@ export const postgresqlSearch: SearchStatements = {
       )`;
     });
 
-    return sql`
-      select * from (${parts.reduce((all, part) => sql`${all} union all ${part}`)}) as parts
+    return sql<FoundJobRow>`
+      select * from (${unionAll(parts)}) as parts
       order by ${orders.ended}
       limit ${limit}
     `;
@@ -87,7 +88,7 @@ export const postgresqlSearch: SearchStatements = {
 
   due: async (_, t, { lanes, after, to, matching, limit }) => sql`
     with ${waitingLanes(t)}
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from lane cross join lateral (
       select * from ${t.job}
       where queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued'
@@ -105,7 +106,7 @@ export const postgresqlSearch: SearchStatements = {
   dueTimes: (t, part) => dueTimes(t, waitingLanes(t), part, new Raw(`string_agg(times, ',')`)),
 
   readSmallSet: (t, set, order, { matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from (${jobsOfSet(t, set, '*', 2 * postgresqlSearch.maxSmallSetSize)}) as few_jobs
     where true ${matching}
     order by ${order}
@@ -145,7 +146,7 @@ function waitingLanes(t: Tables): Statement {
  *
  * @param waitingLanes the CTE `lane`: the lanes with queued jobs
  */
-function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, limit }: DuePage): Statement {
+function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, limit }: DuePage): Statement<FoundJobRow> {
   const cursor = sql`(${after?.at ?? 0}, ${after?.createdAt ?? 0})`;
   const laterTimes = sql`
     select next_run_at from ${t.job}
@@ -164,7 +165,7 @@ function nextDueJobs(t: Tables, waitingLanes: Statement, { lanes, after, limit }
       select next_run_at from first_lanes cross join lateral (${laterTimes} limit ${limit}) as times
       order by next_run_at limit 1 offset ${limit - 1}
     )
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from lane cross join lateral (
       select * from ${t.job}
       where ${inLane} and (next_run_at, created_at) >= ${cursor} ${afterCursor('due', after)}

@@ -8,6 +8,9 @@ import { prepared, preparedOnce, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
 import { inScope, keyLimit } from './locks.ts';
 
+/** Comma-separated lists. */
+type SettledRow = Record<'tokens' | 'parents' | 'dedupe_hashes', string | null>;
+
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with the retention option
  * `keep: 'nothing'`. The fencing token is checked. Jobs that have a cancel request, are locked, change meanwhile or are
@@ -15,7 +18,7 @@ import { inScope, keyLimit } from './locks.ts';
  *
  * Returns one row: the tokens of the settled attempts and of those whose jobs have children, and their `dedupe` keys.
  */
-export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
+export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement<SettledRow> {
   const { keep, results, json } = attempts;
   if (results !== null) {
     const locked = lockedByKey(t, results);
@@ -36,10 +39,10 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
 }
 
 /** @param also further assignments, each ending with a comma */
-function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, also: Statement): Statement {
+function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, also: Statement): Statement<SettledRow> {
   if (keep === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
-    return sql`
+    return sql<SettledRow>`
       with ended as (
         delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked))
         returning j.attempt_token as token, j.dedupe_hash
@@ -63,7 +66,7 @@ function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, als
               coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash
   `;
   if (keep === 'job') {
-    return sql`with ended as (${ended}) ${tokens}`;
+    return sql<SettledRow>`with ended as (${ended}) ${tokens}`;
   }
 
   const rows = sql`
@@ -72,7 +75,7 @@ function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, als
     from ended
   `;
 
-  return sql`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`;
+  return sql<SettledRow>`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`;
 }
 
 /** A lookup by token needs no join, which would change the plan. The subquery parses the parameter once. */

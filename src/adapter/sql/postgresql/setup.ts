@@ -1,11 +1,14 @@
-import { Raw, sql, values, type Row, type Statement } from '../statement.ts';
+import type { DescribedRow } from '../dialect.ts';
+import { Raw, sql, values } from '../statement.ts';
 import type { TableName, Tables } from '../tables.ts';
 
+type LocatedRow = Record<'table' | 'schema' | 'name', string>;
+
 /** Reads the schema of each table from the catalog, because only the server can resolve `search_path`. */
-export function locateTables({ syntax: _, ...tables }: Tables): Statement {
+export function locateTables({ syntax: _, ...tables }: Tables) {
   const sought = Object.entries<Raw>({ ...tables }).map(([table, { sql: name }]) => [table, name]);
 
-  return sql`
+  return sql<LocatedRow>`
     select sought."table", nspname as schema, relname as name
     from (${values(sought)}) as sought ("table", name)
     join pg_class on pg_class.oid = to_regclass(sought.name)
@@ -14,7 +17,7 @@ export function locateTables({ syntax: _, ...tables }: Tables): Statement {
 }
 
 /** Qualifies the table names with the schemas from `locateTables`. A missing table keeps its name. */
-export function located(tables: Tables, rows: readonly Row[]): Tables {
+export function located(tables: Tables, rows: readonly LocatedRow[]): Tables {
   const names = rows.map(row => [row.table, new Raw([row.schema, row.name].map(quoted).join('.'))]);
 
   return { ...tables, ...(Object.fromEntries(names) as Partial<Tables>) };
@@ -25,8 +28,8 @@ function quoted(name: unknown): string {
 }
 
 /** Reads only the catalog: locking all tables in one statement could deadlock with a running migration. */
-export function describeTables(tables: readonly TableName[]): Statement {
-  return sql`
+export function describeTables(tables: readonly TableName[]) {
+  return sql<DescribedRow>`
     select
       sought.name,
       (

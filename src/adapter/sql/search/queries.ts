@@ -1,21 +1,23 @@
 import { dateOf, type Micros } from '../../../core/basics/clock.ts';
 import type { JobFilter, JobOrder } from '../../../core/contracts/job-queries.ts';
+import type { FailureReason, JobState } from '../../../core/job/states.ts';
 import { storedFailureOf } from '../../../core/job/stored-fields.ts';
 import type { JobDetails } from '../../../core/job/snapshot.ts';
-import { scopeHash, type Keep } from '../../../core/job/option-checks.ts';
+import { scopeHash } from '../../../core/job/option-checks.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
 import type { LaneKey, SqlDialect } from '../dialect.ts';
-import { numberOrNull, snapshotColumns, toSnapshot, type RowKey } from '../job-row.ts';
-import { list, Raw, sql, type Row, type Statement } from '../statement.ts';
+import { numberOrNull, snapshotColumns, toSnapshot, type RowKey, type SnapshotRow } from '../job-row.ts';
+import { list, Raw, sql, type Selected, type Statement } from '../statement.ts';
 import { isStepOf } from '../steps.ts';
 import { unionAll } from '../syntax.ts';
+import { columnsOf, type CountRow, type Flag, type Numeric, type TableRow, type TableRows } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { matching, type BatchLookups } from './filters.ts';
 import { fromRange, jobsOfSet, orders, type IndexRange, type SmallSet } from './ranges.ts';
 import type { SearchStatements } from './search-statements.ts';
 
-export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
-  return sql`
+export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements) {
+  return sql<TableRow<'job', 'queue' | 'name' | 'version' | 'state'> & CountRow>`
     select queue, name, version, state, count(*) as count
     ${fromMatching(t, filter, search)}
     group by queue, name, version, state
@@ -23,8 +25,8 @@ export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements
   `;
 }
 
-export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
-  return sql`
+export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchStatements) {
+  return sql<{ failure_reason: FailureReason; count: Numeric }>`
     select failure_reason, count(*) as count
     ${fromMatching(t, filter, search)} and failure_reason is not null
     group by failure_reason
@@ -45,8 +47,8 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
 }
 
 /** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */
-export function dueByQueue(t: Tables, now: Micros): Statement {
-  return sql`
+export function dueByQueue(t: Tables, now: Micros) {
+  return sql<{ queue: string; due: Numeric; first_due_at: Numeric }>`
     select queue, count(*) as due, min(next_run_at) as first_due_at
     from ${t.job}
     where state = 'queued' and next_run_at <= ${now}
@@ -58,8 +60,8 @@ export function dueByQueue(t: Tables, now: Micros): Statement {
  * Lists executors with their numbers of running jobs. The jobs are counted in one pass: the index of running jobs
  * begins with the queue, so a count for each executor would scan all of it.
  */
-export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = false): Statement {
-  return sql`
+export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = false) {
+  return sql<TableRows['executor'] & { running: Numeric }>`
     with held as ${t.syntax.materialized} (
       select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
     )
@@ -75,12 +77,14 @@ export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = fa
  * The primary key, the sort columns, and the fields by which dead letters (failed jobs) are grouped. The error is
  * truncated to the 300 characters that the grouping compares, plus one for a line break.
  */
-const columns = new Raw(
-  'scope_hash, scope, id, name, version, state, failure_reason, substr(last_error, 1, 301) as last_error, metadata, created_at, next_run_at, finished_at',
-);
+const columns = columnsOf('job', ['scope_hash', 'scope', 'id', 'name', 'version', 'state', 'failure_reason'])
+  .and<TableRow<'job', 'last_error'>>('substr(last_error, 1, 301) as last_error')
+  .and(columnsOf('job', ['metadata', 'created_at', 'next_run_at', 'finished_at']));
+
+export type BriefRow = Selected<typeof columns>;
 
 /** Wraps the search queries to return only a few columns per job: an error alone may have thousands of characters. */
-export function briefSearch(search: SearchStatements): SearchStatements {
+export function briefSearch(search: SearchStatements): SearchStatements<BriefRow> {
   const briefly = (found: Statement, order: JobOrder) => {
     return sql`select ${columns} from (${found}) as found order by ${orders[order]}`;
   };
@@ -100,16 +104,22 @@ export interface RangeHead extends IndexRange {
   readonly limit: number;
 }
 
+type RangeCountRow = { readonly looked_at: Numeric; readonly matches: Numeric };
+
+export type GroupRow = RangeCountRow & { readonly state: JobState; readonly is_later: Flag; readonly has_failed: Flag };
+
 /**
  * One row per range, with its `position` in `ranges`. An exact range is counted in its index alone.
  *
  * @param matching conditions that begin with `and`
  */
-export function countEachRange(t: Tables, ranges: readonly RangeHead[], matching: Statement): Statement {
+export function countEachRange(t: Tables, ranges: readonly RangeHead[], matching: Statement) {
   return unionAll(
     ranges.map((range, index) => {
       const count = countInRange(t, range, range.isExact ? sql`` : matching, { offset: 0, limit: range.limit });
-      return sql`select ${new Raw(String(index))} as position, looked_at, matches from (${count}) as of_range`;
+      return sql<
+        RangeCountRow & { position: Numeric }
+      >`select ${new Raw(String(index))} as position, looked_at, matches from (${count}) as of_range`;
     }),
   );
 }
@@ -118,7 +128,7 @@ export function countEachRange(t: Tables, ranges: readonly RangeHead[], matching
  * Counts the jobs of the ranges (`looked_at`), and those that meet `matching` (`matches`), by state, by whether they
  * are due after `now`, and by whether they have failed. It reads their rows, because no index has `failure_count`.
  */
-export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: Statement, now: Micros): Statement {
+export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: Statement, now: Micros) {
   const parts = ranges.map(range => {
     return sql`select * from (
       select state, next_run_at > ${now} as is_later, failure_count > 0 as has_failed, (1 = 1 ${matching}) as is_match
@@ -127,7 +137,7 @@ export function countGroups(t: Tables, ranges: readonly RangeHead[], matching: S
     ) as part`;
   });
 
-  return sql`
+  return sql<GroupRow>`
     select state, is_later, has_failed, count(*) as looked_at, count(case when is_match then 1 end) as matches
     from (${unionAll(parts)}) as parts
     group by state, is_later, has_failed
@@ -157,8 +167,8 @@ export function countInRange(
   range: IndexRange,
   matching: Statement,
   { offset, limit }: { readonly offset: number; readonly limit: number },
-): Statement {
-  return sql`
+) {
+  return sql<RangeCountRow>`
     select count(*) as looked_at, count(case when is_match then 1 end) as matches
     from (
       select (1 = 1 ${matching}) as is_match
@@ -172,7 +182,7 @@ export function countInRange(
 interface MemberSet {
   readonly jobs: SmallSet;
   /** Selects their number as `total`, including those that were deleted. */
-  readonly size: Statement;
+  readonly size: Statement<{ total: Numeric }>;
 }
 
 /** The filter `batchOf` as an access path. Null without a scope, within which ids are indexed. */
@@ -189,44 +199,49 @@ export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }
 
   return {
     jobs: [{ index: 'primary', order: null, ...lookups.membersOf(t, batches) }],
-    size: sql`select coalesce(sum(total), 0) as total from (${batches}) batches`,
+    size: sql<{ total: Numeric }>`select coalesce(sum(total), 0) as total from (${batches}) batches`,
   };
 }
 
-export function readDetails(t: Tables, [scopeHash, id]: RowKey): Statement {
+const detailColumns = columnsOf('job', [
+  'payload', 'payload_override', 'result', 'trace_parent', 'trace_state', 'timeout_ms', 'retry_until', 'executor_id',
+  'keep', 'failure',
+]); // prettier-ignore
+
+export function readDetails(t: Tables, [scopeHash, id]: RowKey) {
   return sql`
-    select ${snapshotColumns()}, payload, payload_override, result, trace_parent, trace_state, timeout_ms, retry_until, executor_id, keep, failure
+    select ${snapshotColumns()}, ${detailColumns}
     from ${t.job}
     where scope_hash = ${scopeHash} and id = ${id}
   `;
 }
 
-export function toDetails(row: Row): JobDetails {
+export function toDetails(row: SnapshotRow & Selected<typeof detailColumns>): JobDetails {
   const retryUntil = numberOrNull(row.retry_until);
   const failure = storedFailureOf(row.failure);
 
   return Object.freeze({
     ...toSnapshot(row),
-    payload: row.payload as string,
-    repairedPayload: row.payload_override as string | null,
-    ...(row.result !== null && { result: row.result as string }),
+    payload: row.payload,
+    repairedPayload: row.payload_override,
+    ...(row.result !== null && { result: row.result }),
     trace: traceContextOf({ traceParent: row.trace_parent, traceState: row.trace_state }),
     timeoutMs: numberOrNull(row.timeout_ms),
     retryUntil: retryUntil === null ? null : dateOf(retryUntil),
     // With `keep: 'job'`, a succeeded job still has its `executor_id`.
-    executorId: row.state === 'running' ? (row.executor_id as string) : null,
-    ...(row.keep !== null && { keep: row.keep as Keep }),
+    executorId: row.state === 'running' ? row.executor_id : null,
+    ...(row.keep !== null && { keep: row.keep }),
     ...(failure !== null && { failure }),
   });
 }
 
 /** Reads the parent ids of the given jobs of a scope, by primary key. */
-export function dependenciesOf(t: Tables, scopeHash: string, ids: readonly string[]): Statement {
-  return sql`select job_id, parent_id from ${t.dependency} where scope_hash = ${scopeHash} and job_id in (${list(ids)})`;
+export function dependenciesOf(t: Tables, scopeHash: string, ids: readonly string[]) {
+  return sql`select ${columnsOf('dependency', ['job_id', 'parent_id'])} from ${t.dependency} where scope_hash = ${scopeHash} and job_id in (${list(ids)})`;
 }
 
 /** Reads the jobs with one of the ids in one of the scopes, by primary key. */
-export function jobsWithId(t: Tables, scopes: readonly string[], ids: readonly string[]): Statement {
+export function jobsWithId(t: Tables, scopes: readonly string[], ids: readonly string[]): Statement<SnapshotRow> {
   return sql`select ${snapshotColumns()} from ${t.job} where scope_hash in (${list(scopes)}) and id in (${list(ids)})`;
 }
 

@@ -5,6 +5,7 @@ import { finishedStates, isFinished, jobStates, type JobState } from '../../../c
 import { oneOf } from '../conditions.ts';
 import { list, Raw, sql, type Statement } from '../statement.ts';
 import { unionAll } from '../syntax.ts';
+import type { Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { hasOnly } from './filters.ts';
 
@@ -190,12 +191,12 @@ export function smallSetsFor(
 }
 
 /** Counts the jobs of each set up to `upTo`, as the columns `set_0`, `set_1`, … */
-export function countSets(t: Tables, sets: readonly SmallSet[], upTo: number): Statement {
+export function countSets(t: Tables, sets: readonly SmallSet[], upTo: number) {
   const counts = sets.map((set, index) => {
     return sql`(select count(*) from (${jobsOfSet(t, set, '1 as one', upTo)}) as few) as ${new Raw(`set_${index}`)}`;
   });
 
-  return sql`select ${counts.reduce((before, count) => sql`${before}, ${count}`)}`;
+  return sql<Record<`set_${number}`, Numeric>>`select ${counts.reduce((before, count) => sql`${before}, ${count}`)}`;
 }
 
 /** Selects `columns` of at most `limit` jobs from each range of the set. */

@@ -2,9 +2,10 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import type { SearchPosition } from '../../../core/contracts/job-queries.ts';
 import type { FinishedState } from '../../../core/job/states.ts';
 import { atOrAfter } from '../conditions.ts';
-import { snapshotColumns, type RowKey } from '../job-row.ts';
+import { foundColumns, type FoundJobRow, type RowKey, type SnapshotRow } from '../job-row.ts';
 import { Raw, sql, type Command, type Run, type Statement } from '../statement.ts';
 import { unionAll } from '../syntax.ts';
+import type { Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import type { BatchLookups, TextFunctions } from './filters.ts';
 import { afterCursor, orders, type SmallSet } from './ranges.ts';
@@ -13,7 +14,7 @@ import { afterCursor, orders, type SmallSet } from './ranges.ts';
  * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
  * because a wrong estimate of the number of matches makes the planner read all jobs.
  */
-export interface SearchStatements extends TextFunctions, BatchLookups {
+export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchLookups {
   /** The default of the list option `examine`: how many jobs one call tests against its filter before it returns. */
   readonly examined: number;
   /**
@@ -34,30 +35,36 @@ export interface SearchStatements extends TextFunctions, BatchLookups {
    *
    * @param after the last hash of the previous page; '' for the first page
    */
-  scopeHashes(t: Tables, after: string, limit: number): Command;
+  scopeHashes(t: Tables, after: string, limit: number): Command<{ readonly hash: string }>;
 
   /** Jobs by creation time, newest first. Uses the index `durable_job_listing`. */
-  created(t: Tables, part: BackwardPart): Statement;
+  created(t: Tables, part: BackwardPart): Statement<R>;
   /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
-  ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement;
+  ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement<R>;
   /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). A database that can't join the lanes with their ranges reads them first, with `run`. */
-  due(run: Run, t: Tables, part: DuePart): Promise<Statement>;
+  due(run: Run, t: Tables, part: DuePart): Promise<Statement<R>>;
   /**
    * Like `due`, for a filter on lane columns only, but it finds the end of the page itself, which saves a round trip.
    * Without it, `dueTimes` finds that end and `due` reads the page.
    */
-  duePage?(t: Tables, page: DuePage): Statement;
+  duePage?(t: Tables, page: DuePage): Statement<R>;
   /** For the `most` lanes that are due first: the due and creation times of the next jobs, as `<due> <created>,…`. */
-  dueTimes(t: Tables, part: DueTimesPart): Command;
+  dueTimes(t: Tables, part: DueTimesPart): Command<DueTimesRow>;
   /** Reads a small set through its indexes and sorts it. The set may have grown a little since it was counted. */
-  readSmallSet(t: Tables, set: SmallSet, order: Raw, part: Pick<Part, 'matching' | 'limit'>): Statement;
+  readSmallSet(t: Tables, set: SmallSet, order: Raw, part: Pick<Part, 'matching' | 'limit'>): Statement<R>;
 
   /**
    * The dependency graph around a job, nearest first; a deleted job is a row of nulls. Follows at most `limit` parents
    * and `limit` children of each job.
    */
-  dependencyGraph(t: Tables, key: RowKey, limit: number): Command;
+  dependencyGraph(t: Tables, key: RowKey, limit: number): Command<GraphRow>;
 }
+
+export type DueTimesRow = { readonly times: string | null; readonly share: Numeric };
+
+export type BoundRow = { readonly part_end: Numeric | null };
+
+export type GraphRow = SnapshotRow | { readonly id: null };
 
 interface Part {
   /** Conditions, each of which begins with `and`. */
@@ -101,7 +108,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
     idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
 
     created: (t, { range, after, matching, limit }) => sql`
-      select scope_hash, ${snapshotColumns()}
+      select ${foundColumns}
       from ${t.job} ${forceIndex('durable_job_listing')}
       where created_at <= ${range.last} and created_at ${atOrAfter(range.first)} ${afterCursor('created', after)} ${matching}
       order by ${orders.created}
@@ -111,7 +118,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
     ended: (t, states, { range, after, matching, limit }) => {
       const parts = states.map(state => {
         return sql`select * from (
-          select scope_hash, ${snapshotColumns()}
+          select ${foundColumns}
           from ${t.job} ${forceIndex('durable_job_finished')}
           where state = ${state} and finished_at is not null and finished_at <= ${range.last} and finished_at ${atOrAfter(range.first)}
             ${afterCursor('ended', after)} ${matching}
@@ -120,7 +127,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
         ) as part`;
       });
 
-      return sql`${unionAll(parts)} order by ${orders.ended} limit ${limit}`;
+      return sql<FoundJobRow>`${unionAll(parts)} order by ${orders.ended} limit ${limit}`;
     },
   };
 }
@@ -132,18 +139,13 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
  * @param waitingLanes the CTE `lane`: the lanes with queued jobs
  * @param joined the database's aggregate that joins `times` with commas
  */
-export function dueTimes(
-  t: Tables,
-  waitingLanes: Statement,
-  { lanes, after, share, most }: DueTimesPart,
-  joined: Raw,
-): Statement {
+export function dueTimes(t: Tables, waitingLanes: Statement, { lanes, after, share, most }: DueTimesPart, joined: Raw) {
   const follows = sql`
     queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued'
     and (next_run_at, created_at) >= (${after?.at ?? 0}, ${after?.createdAt ?? 0})
   `;
 
-  return sql`
+  return sql<DueTimesRow>`
     with ${waitingLanes},
     first_lanes as (
       select lane.*, (
@@ -172,8 +174,8 @@ export function dueTimes(
  * The creation time of the job that has `count` newer jobs in the range. It is the lower bound for a search statement
  * that may examine `count` jobs. An index-only scan.
  */
-export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number): Statement {
-  return sql`
+export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number) {
+  return sql<BoundRow>`
     select created_at as part_end
     from ${t.job} ${t.syntax.useIndex('durable_job_listing')}
     where created_at <= ${last} and created_at >= ${first}
@@ -191,7 +193,7 @@ export function finishedAtBound(
   states: readonly FinishedState[],
   { first, last }: InstantRange,
   count: number,
-): Statement {
+) {
   const ends = states.map(state => {
     return sql`select * from (
       select finished_at
@@ -202,7 +204,7 @@ export function finishedAtBound(
     ) as share`;
   });
 
-  return sql`select max(finished_at) as part_end from (${ends.reduce((all, end) => sql`${all} union all ${end}`)}) as shares`;
+  return sql<BoundRow>`select max(finished_at) as part_end from (${ends.reduce((all, end) => sql`${all} union all ${end}`)}) as shares`;
 }
 
 /** The characters allowed in ids: printable ASCII without the space. */
@@ -218,10 +220,10 @@ const lettersAndDigits = 'abcdefghijklmnopqrstuvwxyz0123456789';
  *
  * @param collation defaults to the database's collation, which the id column uses
  */
-export function lastIdCharacter(collation?: string): Statement {
+export function lastIdCharacter(collation?: string) {
   const collated = new Raw(collation === undefined ? '' : `collate "${collation}"`);
 
-  return sql`
+  return sql<{ last_character: string | null }>`
     with greatest_symbol as (select max(symbol ${collated}) as symbol from unnest(string_to_array(${idCharacters}, null)) as symbols(symbol)),
     common(symbol) as (select unnest(string_to_array(${lettersAndDigits}, null)))
     select case when exists (
@@ -233,8 +235,8 @@ export function lastIdCharacter(collation?: string): Statement {
 }
 
 /** `SearchStatements.scopeHashes` as a skip scan. */
-export function scopeHashes(t: Tables, after: string, limit: number): Statement {
-  return sql`
+export function scopeHashes(t: Tables, after: string, limit: number) {
+  return sql<{ hash: string }>`
     with recursive scope(hash) as (
       select min(scope_hash) from ${t.job} where scope_hash > ${after}
       union all

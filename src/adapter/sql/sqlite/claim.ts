@@ -1,14 +1,22 @@
 import { recordStarts } from '../attempts.ts';
-import { andSuspicionAtMost, andUnkeyed, executorMayStart, isStartable, queueMayStart } from '../claims/conditions.ts';
+import {
+  andSuspicionAtMost,
+  andUnkeyed,
+  executorMayStart,
+  isStartable,
+  queueMayStart,
+  type LaneKeyRow,
+} from '../claims/conditions.ts';
 import type { KeyFragments, KeyStatements } from '../claims/key-statements.ts';
 import { jobsInTurns, keepOfStarted, keyRuleOf } from '../claims/keyed.ts';
 import { hasState } from '../conditions.ts';
 import type { Claim, Lane, LaneKey, QueuedRange, Start } from '../dialect.ts';
-import { attemptColumns } from '../job-row.ts';
+import { attemptColumns, type StartedRow } from '../job-row.ts';
 import { standardKeyStatements } from '../limit-keys.ts';
 import type { Session } from '../session.ts';
-import { prepared, Raw, sql, values, type Row, type Statement } from '../statement.ts';
+import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
 import { opaqueLimit } from '../syntax.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
 /** A random UUIDv4, evaluated per row. */
@@ -22,12 +30,14 @@ const newToken = new Raw(
   ].join(', ')})`,
 );
 
+const startedColumns = attemptColumns.and(columnsOf('job', ['limit_key'])).and<{ row_id: number }>('rowid as row_id');
+
 /**
  * Starts due jobs of the given lanes (a lane is one queue, name, version and priority). The statement takes the write
  * lock before it reads, so no other process can interleave. Each lane is read separately, in index order and up to the
  * limit: sorting all due jobs would make draining a backlog quadratic.
  */
-export function claimJobs(t: Tables, claim: Claim): Statement {
+export function claimJobs(t: Tables, claim: Claim): Statement<StartedRow> {
   const { lanes } = claim;
   const limit = opaqueLimit(claim.limit);
   const due = lanes.length === 1 ? sql`${dueInLane(t, lanes[0]!, claim)} limit ${limit}` : dueInLanes(t, claim);
@@ -46,7 +56,7 @@ function startDueJobs(
   { executorId, now }: Pick<Claim, 'executorId' | 'now'>,
   due: Statement,
   also = sql``,
-): Statement {
+): Statement<StartedRow> {
   return sql`
     update ${t.job}
     set state = 'running', attempt_token = ${newToken}, executor_id = ${executorId}, attempt_count = attempt_count + 1,
@@ -54,7 +64,7 @@ function startDueJobs(
     where rowid in (${due})
       and ${isStartable()}
       and ${executorMayStart(t, executorId)}
-    returning ${attemptColumns}, limit_key, rowid as row_id
+    returning ${startedColumns}
   `;
 }
 
@@ -113,9 +123,12 @@ function dueInLane(
  *
  * @param starts updates that return each job's rowid as `row_id`
  */
-export function startWithAttempts({ atomically, tables }: Session, ...starts: Statement[]): Promise<Row[]> {
+export function startWithAttempts(
+  { atomically, tables }: Session,
+  ...starts: Array<Statement<StartedRow>>
+): Promise<StartedRow[]> {
   return atomically(async run => {
-    let started: Row[] = [];
+    let started: StartedRow[] = [];
     for (const start of starts) {
       started = started.concat(await run(start));
     }
@@ -130,7 +143,7 @@ export function startWithAttempts({ atomically, tables }: Session, ...starts: St
 }
 
 /** Starts one job by key. The update itself checks state, due time, attempts, queue and limit key, so only one caller wins. */
-export function startJob(t: Tables, start: Start): Statement {
+export function startJob(t: Tables, start: Start): Statement<StartedRow> {
   const { scopeHash, id, executorId, token, now, lockedQueue } = start;
   const { mayStart, keep } = keyRuleOf(t, keyFragments, start);
 
@@ -143,20 +156,22 @@ export function startJob(t: Tables, start: Start): Statement {
       and next_run_at <= ${now} and ${isStartable()}
       and ${queueMayStart(t, new Raw('queue'), sql`q.name = ${lockedQueue ?? ''}`)}
       and ${mayStart} and ${executorMayStart(t, executorId)}
-    returning ${attemptColumns}, limit_key, rowid as row_id
+    returning ${startedColumns}
   `;
 }
+
+const queueColumns = columnsOf('queue', ['name', 'paused', 'max_running']);
 
 /**
  * Takes the database's write lock with a no-op update, so that no other executor starts jobs between this transaction's
  * count of the queues' running jobs and its claim.
  */
-export function lockQueues(t: Tables, names: readonly string[]): Statement {
+export function lockQueues(t: Tables, names: readonly string[]) {
   return sql`
     with limited(name) as (${values(names.map(name => [name]))})
     update ${t.queue} set updated_at = updated_at
     where name in (select name from limited)
-    returning name, paused, max_running
+    returning ${queueColumns}
   `;
 }
 
@@ -198,7 +213,7 @@ export const sqliteKeys: KeyStatements = {
 
     return startWithAttempts(
       session,
-      prepared(sql`with ${jobsInTurns(tables, keyFragments, claim, sql`true`)} ${update}`),
+      prepared(sql<StartedRow>`with ${jobsInTurns(tables, keyFragments, claim, sql`true`)} ${update}`),
     );
   },
 };
@@ -209,7 +224,7 @@ export const sqliteKeys: KeyStatements = {
  * encoded as a JSON array, because a scalar subquery has one column. The row comparison `(queue, name, version) > …` is
  * avoided because SQLite would step through all jobs of the previous lane.
  */
-export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
+export function nextLanes(t: Tables, after: LaneKey, limit: number) {
   const { queue, name, version, priority } = after;
   const firstLane = (where: Statement) => sql`(
     select json_array(j.queue, j.name, j.version, j.priority)
@@ -219,7 +234,7 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number): Statement {
     limit 1
   )`;
 
-  return sql`
+  return sql<LaneKeyRow>`
     with recursive lanes(lane, ordinal) as (
       select json_array(${queue}, ${name}, ${version}, ${priority}), 0
       union all

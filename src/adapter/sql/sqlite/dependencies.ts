@@ -1,10 +1,15 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
-import type { DependenciesBy } from '../dialect.ts';
+import type { DependenciesBy, ResolvedRow } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { Raw, sql, values, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Selected, type Statement } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
+
+const resolvedColumns = columnsOf('job', [
+  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key',
+]); // prettier-ignore
 
 /**
  * Queues awaiting jobs whose parents have all succeeded. Cancels those with a failed, cancelled or deleted parent,
@@ -16,8 +21,8 @@ import type { Tables } from '../tables.ts';
  * `cross join`, the state subquery and the unary `+` force lookups by key. Otherwise SQLite scans all awaiting jobs for
  * each child (measured: 8 s instead of 0.2 s to cancel a parent of 4,000).
  */
-export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Statement {
-  return sql`
+export function resolveJobs(t: Tables, candidates: Candidates, now: Micros) {
+  return sql<Selected<typeof resolvedColumns> & Pick<ResolvedRow, 'state'>>`
     with recursive
     candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (
@@ -48,7 +53,7 @@ export function resolveJobs(t: Tables, candidates: Candidates, now: Micros): Sta
         revision = revision + 1
     from decided
     where scope_hash = +decided.new_scope_hash and id = +decided.new_id
-    returning scope_hash, id, state, scope, name, version, queue, dedupe_hash, limit_key
+    returning ${resolvedColumns}
   `;
 }
 

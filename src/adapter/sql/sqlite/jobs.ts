@@ -1,18 +1,19 @@
 import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
-import { isParent } from '../dependencies.ts';
+import { asIsParent, isParent } from '../dependencies.ts';
 import type { JobsRead, JobStateRow, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
-import { deleteAttempts, upsertAttempts, type PatchBatch } from '../job-patch.ts';
-import { insertedColumns, insertedNames, type NewJobRow } from '../job-row.ts';
-import { lastFired, recurringColumns } from '../recurring.ts';
+import { deleteAttempts, upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
+import { insertedColumns, insertedNames, jobKeyColumns, type JobKeyRow, type NewJobRow } from '../job-row.ts';
+import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
-import { prepared, Raw, sql, type Row, type Run, type Statement } from '../statement.ts';
+import { prepared, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy } from './dependencies.ts';
 import { jsonRows } from './json-rows.ts';
 
 /** Inserts a batch, skipping jobs whose primary key or unique key is taken. */
-export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
+export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement<JobKeyRow> {
   return prepared(sql`
     insert into ${t.job} (${insertedColumns})
     select ${insertedColumns}
@@ -20,7 +21,7 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
     where not exists (select 1 from ${t.job} j where j.scope_hash = x.scope_hash and j.id = x.id)
       and not exists (select 1 from ${t.job} j where j.unique_hash = x.unique_hash)
     on conflict do nothing
-    returning scope_hash, id
+    returning ${jobKeyColumns}
   `);
 }
 
@@ -28,17 +29,19 @@ export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement {
  * Takes the write lock first, with an update that matches no row: a transaction that reads first fails at its first
  * write if another process has written since. `cross join` fixes the join order.
  */
-export async function readJobs(run: Run, t: Tables, { keys, columns, isFrequent }: JobsRead): Promise<Row[]> {
+export async function readJobs(run: Run, t: Tables, { keys, columns, isFrequent }: JobsRead): Promise<RecordRow[]> {
   await run(prepared(sql`update ${t.job} set revision = revision where rowid = 0`));
 
   const wanted = keys.map(([hash, id]) => ({ k_hash: hash, k_id: id }));
-  const read = sql`
+  const read = sql<RecordRow>`
     select ${columns}
     from ${jsonRows(wanted, ['k_hash', 'k_id'])} as k cross join ${t.job} j
     where j.scope_hash = k.k_hash and j.id = k.k_id
   `;
   return run(isFrequent ? prepared(read) : read);
 }
+
+const writtenColumns = columnsOf('job', ['scope_hash', 'id', 'dedupe_hash', 'limit_key']);
 
 /** Runs in the transaction of `readJobs`, whose write lock keeps the jobs unchanged. */
 export async function writeJobs(run: Run, t: Tables, batch: PatchBatch, isFrequent: boolean): Promise<WrittenRow[]> {
@@ -52,13 +55,13 @@ export async function writeJobs(run: Run, t: Tables, batch: PatchBatch, isFreque
   }
 
   const key = { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') };
-  return (await send(sql`
+  return await send(sql`
     update ${t.job}
     set ${batch.assignments}
     from ${jsonRows(batch.rows, Object.keys(batch.jobTypes))} as o
     where scope_hash = o.o_hash and id = o.o_id
-    returning scope_hash, id, dedupe_hash, limit_key, ${isParent(t, key)} as is_parent
-  `)) as WrittenRow[];
+    returning ${writtenColumns}, ${isParent(t, key)} ${asIsParent}
+  `);
 }
 
 /** Qualifies a column for `returning`, where SQLite accepts the table name only without its schema. */
@@ -82,12 +85,12 @@ export const sqliteMerge: MergeStatements = {
       where j.scope_hash = seen.scope_hash and j.id = seen.id and j.revision = seen.revision
     )
     delete from ${t.job} where rowid in (select row_id from unchanged)
-    returning scope_hash, id, ${isParent(t, { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') })} as is_parent
+    returning ${jobKeyColumns}, ${isParent(t, { scopeHash: columnOf(t.job, 'scope_hash'), id: columnOf(t.job, 'id') })} ${asIsParent}
   `,
 };
 
 /** Advances recurring jobs by compare-and-set, so only one concurrent caller fires each occurrence. */
-export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[]): Statement {
+export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[]): Statement<RecurringRow> {
   return sql`
     update ${t.recurring}
     set next_fire_at = advanced.new_next, last_fire_at = ${lastFired}
@@ -104,15 +107,16 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
  * Step 1 of deleting finished jobs: deletes the job rows. It takes the write lock, so none of them can be retried in
  * the meantime. Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.
  */
-export function deleteFinishedJobs(t: Tables, prunable: Prunable): Statement {
+export function deleteFinishedJobs(t: Tables, prunable: Prunable) {
   const [scopeHash, id] = [new Raw(columnOf(t.job, 'scope_hash')), new Raw(columnOf(t.job, 'id'))];
+  const columns = columnsOf('job', ['scope_hash', 'id', 'state', 'limit_key', 'finished_at']);
   const hasSteps = sql`exists (select 1 from ${t.step} s where s.scope_hash = ${scopeHash} and s.job_id = ${id})`;
 
-  return sql`
+  return sql<Selected<typeof columns> & ({ has_steps?: 0 } | { has_steps: 1; created_at: number })>`
     with prunable as (${prunableJobs(t, prunable, dependenciesBy)})
     delete from ${t.job}
     where (scope_hash, id) in (select scope_hash, id from prunable)
-    returning scope_hash, id, state, limit_key, finished_at ${prunable.ignoresSteps ? sql`` : sql`, created_at, ${hasSteps} as has_steps`}
+    returning ${columns} ${prunable.ignoresSteps ? sql`` : sql`, created_at, ${hasSteps} as has_steps`}
   `;
 }
 

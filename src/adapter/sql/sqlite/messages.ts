@@ -4,8 +4,11 @@ import {
   claimedColumns,
   outcomeAssignments,
   outcomeColumns,
+  type ClaimedMessageRow,
   type MessageClaim,
+  type MessageIdRow,
   type MessageOutcomeRow,
+  type NewestMessageRow,
 } from '../outbox.ts';
 import { prepared, sql, values, type Statement } from '../statement.ts';
 import { opaqueLimit } from '../syntax.ts';
@@ -17,7 +20,7 @@ import { jsonRows } from './json-rows.ts';
  * abandoned by its relay, which counts as a failure. The next due time is jittered, so that a message that crashes its
  * process is retried apart from the rest of its batch.
  */
-export function claimMessages(t: Tables, claim: MessageClaim): Statement {
+export function claimMessages(t: Tables, claim: MessageClaim): Statement<ClaimedMessageRow> {
   const { token, leaseUntil, spread } = claim;
 
   return prepared(sql`
@@ -50,8 +53,8 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
 }
 
 /** Records the outcomes of sending the messages that an outbox relay (`jobs.relay()`) has claimed. */
-export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]): Statement {
-  return prepared(sql`
+export function settleMessages(t: Tables, token: string, rows: readonly MessageOutcomeRow[]) {
+  return prepared(sql<MessageIdRow>`
     update ${t.outbox}
     set ${outcomeAssignments}
     from (
@@ -68,8 +71,8 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
  * The creation time of the newest unfinished message of each ordering key. It is a no-op update in order to take the
  * write lock: a transaction that reads first can't write once another process has written.
  */
-export function newestOfKeys({ outbox }: Tables, keys: readonly string[]): Statement {
-  return sql`
+export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
+  return sql<NewestMessageRow>`
     with keys(ordering_key) as (${values(keys.map(key => [key]))})
     update ${outbox} set created_at = created_at
     where id in (

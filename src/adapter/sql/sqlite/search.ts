@@ -1,7 +1,7 @@
 import { caseVariants } from '../../../core/input/search.ts';
 import { isBatch } from '../dependencies.ts';
 import { beforeAllLanes } from '../dialect.ts';
-import { snapshotColumns } from '../job-row.ts';
+import { foundColumns, snapshotColumns } from '../job-row.ts';
 import { isInBatchOf } from '../search/filters.ts';
 import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
 import { dueTimes, rangeScans, scopeHashes, type SearchStatements } from '../search/search-statements.ts';
@@ -38,7 +38,7 @@ export const sqliteSearch: SearchStatements = {
 
   due: async (_, t, { lanes, after, to, matching, limit }) => sql`
     with ${waitingLanes(t)}
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from lane cross join ${t.job} indexed by durable_job_claim
     where queue = lane_queue and name = lane_name and version = lane_version and priority = lane_priority and state = 'queued' ${lanes}
       and next_run_at >= ${after?.at ?? 0} and next_run_at <= ${to.at} and (next_run_at, created_at) <= (${to.at}, ${to.createdAt})
@@ -51,7 +51,7 @@ export const sqliteSearch: SearchStatements = {
 
   // `is true` hides the conditions from the planner, which would otherwise read the whole scope through its index.
   readSmallSet: (t, set, order, { matching, limit }) => sql`
-    select scope_hash, ${snapshotColumns()}
+    select ${foundColumns}
     from ${t.job}
     where rowid in (${jobsOfSet(t, set, 'rowid as row_id', 2 * sqliteSearch.maxSmallSetSize)})
       and (1 = 1 ${matching}) is true

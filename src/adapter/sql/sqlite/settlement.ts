@@ -1,9 +1,10 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { hasState } from '../conditions.ts';
-import { isParent } from '../dependencies.ts';
+import { asIsParent, isParent } from '../dependencies.ts';
 import type { Successes } from '../dialect.ts';
-import { prepared, Raw, sql, type Statement } from '../statement.ts';
+import { Columns, prepared, Raw, sql, type Selected, type Statement } from '../statement.ts';
+import { columnsOf, type Flag } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { jsonRows } from './json-rows.ts';
 import { columnOf } from './jobs.ts';
@@ -26,18 +27,24 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
   return prepared(recordAttempts(t, rows));
 }
 
+const settledColumns = new Columns<{ row_id: number }>('rowid as row_id').and(columnsOf('job', ['dedupe_hash']));
+
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
  * It finds the jobs by the rowid that was returned when they started, which avoids a lookup by the long primary key.
  * Returns the rowids of the settled jobs; the rest are left to the general path (`readJobs`, then `writeJobs`).
  */
-export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement {
+export function settleSuccesses(
+  t: Tables,
+  attempts: Successes,
+  now: Micros,
+): Statement<Selected<typeof settledColumns> & { is_parent?: Flag }> {
   const owned = () => sql`select j.rowid ${ownedJobs(t, attempts, rowIdByToken(attempts))}`;
   if (attempts.keep === 'nothing') {
     // MikroORM 6 returns no rows for a statement that starts with `delete`.
     return prepared(sql`
       with owned(row_id) as (${owned()})
-      delete from ${t.job} where rowid in (select row_id from owned) returning rowid as row_id, dedupe_hash
+      delete from ${t.job} where rowid in (select row_id from owned) returning ${settledColumns}
     `);
   }
 
@@ -57,7 +64,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     set state = 'succeeded', attempt_token = null, ${attempts.keep === 'job' ? sql`` : sql`executor_id = null,`} failure_reason = null,
         finished_at = ${now}, unique_hash = null, revision = revision + 1
     ${target}
-    returning rowid as row_id, dedupe_hash, ${isParent(t, key)} as is_parent
+    returning ${settledColumns}, ${isParent(t, key)} ${asIsParent}
   `);
 }
 

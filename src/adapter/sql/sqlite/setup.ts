@@ -1,10 +1,10 @@
-import type { DatabaseSetup } from '../dialect.ts';
-import { prepared, Raw, sql, values, type Run, type Statement } from '../statement.ts';
+import type { DatabaseSetup, DescribedRow } from '../dialect.ts';
+import { prepared, Raw, sql, values, type Run } from '../statement.ts';
 import type { TableName } from '../tables.ts';
 
 /** SQLite has no privileges, so none is denied. */
-export function describeTables(tables: readonly TableName[]): Statement {
-  return sql`
+export function describeTables(tables: readonly TableName[]) {
+  return sql<DescribedRow>`
     with sought(name) as (${values(tables.map(({ name }) => [name]))})
     select sought.name, (select group_concat(c.name) from pragma_table_info(sought.name) c) as columns, null as denied
     from sought

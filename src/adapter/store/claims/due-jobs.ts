@@ -1,5 +1,4 @@
 import { soonest, type Micros } from '../../../core/basics/clock.ts';
-import type { JobKey } from '../../../core/basics/job-key.ts';
 import type { NotifiedLane, StoreHint } from '../../../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type {
@@ -11,7 +10,6 @@ import type {
 import { nextTurn } from '../../../core/loops/waiting.ts';
 import { setAside } from '../../../core/transitions/executor-transitions.ts';
 import { unstartableJobs } from '../../sql/claims/poll.ts';
-import type { JobKeyRow } from '../../sql/dialect.ts';
 import { prepared } from '../../sql/statement.ts';
 import type { Continuations } from '../continuations.ts';
 import {
@@ -295,7 +293,7 @@ async function unblockLanes(
   let isChanged = false;
 
   for (const lane of lanes) {
-    const found = (await session.read(unstartableJobs(session.tables, lane, now))) as Array<JobKeyRow & JobKey>;
+    const found = await session.read(unstartableJobs(session.tables, lane, now));
     const { decisions } = await applyTransitions(deps, found, {
       decide: job => setAside(job, now),
       // In a row that was inserted by SQL, the stored hash may not be that of the scope.

@@ -1,10 +1,11 @@
 import { soonest, type Micros } from '../../../core/basics/clock.ts';
 import { byArrival } from '../../../core/stores/limit-keys.ts';
-import type { KeyedLane, KeyScan, ProposedKey } from '../../sql/claims/key-statements.ts';
+import type { KeyedLane, KeyScan, ProposedKey, ScannedRow, SweptRow } from '../../sql/claims/key-statements.ts';
 import { maxEndJobs, maxSweptJobs } from '../../sql/claims/keyed.ts';
 import type { LanePosition } from '../../sql/dialect.ts';
 import { numberOrNull } from '../../sql/job-row.ts';
-import { prepared, type Row } from '../../sql/statement.ts';
+import { prepared } from '../../sql/statement.ts';
+import type { Numeric } from '../../sql/table-rows.ts';
 import type { StoreDeps } from '../store-deps.ts';
 import { cacheExpiry, isFresh, maxLanes, positionOf } from './lanes.ts';
 
@@ -226,8 +227,8 @@ function idOf({ queue, name, version, priority }: KeyedLane): string {
   return `${priority}\0${queue}\0${name}\0${version}`;
 }
 
-function byLane(lanes: readonly LaneKeys[], rows: readonly Row[]): Row[][] {
-  const grouped = lanes.map((): Row[] => []);
+function byLane<R extends { readonly lane: Numeric }>(lanes: readonly LaneKeys[], rows: readonly R[]): R[][] {
+  const grouped = lanes.map((): R[] => []);
   rows.forEach(row => grouped[Number(row.lane)]!.push(row));
 
   return grouped;
@@ -388,8 +389,8 @@ export class LaneKeys {
   }
 
   /** @param rows this lane's rows of `scanKeys` */
-  scanned(after: string | null, rows: readonly Row[], now: Micros): void {
-    const ofKind = (kind: string) => rows.filter(row => row.kind === kind);
+  scanned(after: string | null, rows: readonly ScannedRow[], now: Micros): void {
+    const ofKind = (kind: ScannedRow['kind']) => rows.filter(row => row.kind === kind);
     const keys = ofKind('key').filter(row => row.due_at !== null);
     const steps = keys.filter(row => row.n !== null).sort((a, b) => Number(a.n) - Number(b.n));
     const isUnfinished = ofKind('unfinished').length > 0;
@@ -398,7 +399,7 @@ export class LaneKeys {
       .filter(row => Number(row.due_at) <= now)
       .map(row => toDueKey(row, this.lane, now))
       .sort(byArrival);
-    this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key as string)] : [];
+    this.#steps = isUnfinished ? [after, ...steps.map(row => row.limit_key!)] : [];
     this.proposed = this.#due.filter(key => mayStart(key, now));
     this.#hasMissed = false;
     this.#started = [];
@@ -438,24 +439,24 @@ export class LaneKeys {
   }
 
   /** @param rows this lane's rows of `sweepLanes`, which read at most `jobs` jobs */
-  swept(rows: readonly Row[], jobs: number, now: Micros): void {
+  swept(rows: readonly SweptRow[], jobs: number, now: Micros): void {
     const last = rows.find(row => row.next_run_at !== null);
     this.#sweep = { since: this.#sweep!.since, from: last === undefined ? this.#sweep!.from : positionOf(last) };
     this.isSwept = rows.reduce((sum, row) => sum + Number(row.n), 0) < jobs;
     this.unkeyed = both(this.unkeyed, unkeyedOf(rows.filter(row => row.limit_key === null)));
 
     const keys = this.needsKeys(now) ? rows.filter(row => row.limit_key !== null) : [];
-    this.#unread = keys.sort(byDueAt).map(row => row.limit_key as string);
+    this.#unread = keys.sort(byDueAt).map(row => row.limit_key!);
   }
 }
 
-function toDueKey(row: Row, lane: KeyedLane, now: Micros): DueKey {
+function toDueKey(row: ScannedRow, lane: KeyedLane, now: Micros): DueKey {
   const readyAt = numberOrNull(row.ready_at);
   const isPaused = row.is_full === null;
   const waitsForJob = Boolean(row.is_full) || readyAt === null;
 
   return {
-    key: row.limit_key as string,
+    key: row.limit_key!,
     lane,
     room: Number(row.room),
     hasRow: Boolean(row.has_row),
@@ -471,7 +472,7 @@ function mayStart({ room, startsAt }: DueKey, now: Micros): boolean {
   return room > 0 && startsAt !== null && startsAt <= now;
 }
 
-function unkeyedOf(rows: Row[]): UnkeyedJobs | null {
+function unkeyedOf(rows: Array<ScannedRow | SweptRow>): UnkeyedJobs | null {
   const [first] = rows.sort(byDueAt);
   return first === undefined ? null : { since: Number(first.due_at), count: Number(first.n) };
 }
@@ -481,6 +482,6 @@ function both(a: UnkeyedJobs | null, b: UnkeyedJobs | null): UnkeyedJobs | null 
   return a && b ? { since: Math.min(a.since, b.since), count: a.count + b.count } : (a ?? b);
 }
 
-function byDueAt(a: Row, b: Row): number {
+function byDueAt(a: ScannedRow | SweptRow, b: ScannedRow | SweptRow): number {
   return Number(a.due_at) - Number(b.due_at);
 }

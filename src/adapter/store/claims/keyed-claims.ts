@@ -7,9 +7,8 @@ import type { PollAnswer, QueueClaimRequest } from '../../../core/contracts/stor
 import { byArrival, Turns } from '../../../core/stores/limit-keys.ts';
 import type { KeyClaim, KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
 import { isLockTimeout } from '../../sql/database-errors.ts';
-import { byClaimOrder } from '../../sql/job-row.ts';
+import { byClaimOrder, type StartedRow } from '../../sql/job-row.ts';
 import { sessionWithin } from '../../sql/session.ts';
-import type { Row } from '../../sql/statement.ts';
 import { earliest, maxLanes, type DefinedLimits, type PolledLane } from './lanes.ts';
 import { KeyFinder, sweepInterval, type LaneKeys } from './key-finder.ts';
 import { withIdleTimeout, type StoreDeps } from '../store-deps.ts';
@@ -387,7 +386,7 @@ async function claimKeys(deps: StoreDeps, claim: UndatedClaim): Promise<KeyedAtt
     (await inBatch(deps, claim, limitedQueue, dated)) ?? (await inTransaction(deps, claim, limitedQueue, dated));
 
   return inTurns(rows, claim).map(row => ({
-    key: row.limit_key as string,
+    key: row.limit_key!,
     attempt: deps.held.start(row, { executorId: claim.executorId, now }, hasConcurrencyLimit),
   }));
 }
@@ -402,7 +401,7 @@ async function inBatch(
   { keys }: UndatedClaim,
   limitedQueue: string | null,
   dated: () => KeyClaim,
-): Promise<Row[] | null> {
+): Promise<StartedRow[] | null> {
   const { claimInBatch } = dialect.keys;
   const runBatch = claimInBatch && (await session.batchRunner?.());
   const mayWaitWhenDated = limitedQueue !== null || !runBatch?.buildsOnConnection;
@@ -426,7 +425,7 @@ function inTransaction(
   { keys, limit }: UndatedClaim,
   limitedQueue: string | null,
   dated: () => KeyClaim,
-): Promise<Row[]> {
+): Promise<StartedRow[]> {
   return withIdleTimeout(session, dialect, async run => {
     const within = sessionWithin(session, run);
     const capacities = limitedQueue === null ? [] : (await freeCapacities(within, dialect, [limitedQueue])).values();
@@ -441,7 +440,7 @@ function inTransaction(
 }
 
 /** Sorts started jobs: the first of each key, then the second of each. */
-function inTurns(rows: Row[], { keys }: UndatedClaim): Row[] {
+function inTurns(rows: StartedRow[], { keys }: UndatedClaim): StartedRow[] {
   const next = new Map<unknown, number>(keys.map(({ key }, turn) => [key, turn]));
 
   return rows

@@ -6,11 +6,11 @@ import { isRealKey } from '../../../core/job/limit.ts';
 import { limitLookup } from '../../../core/stores/executor-metadata.ts';
 import { limitsOfJob, lockKey } from '../../sql/claims/keyed.ts';
 import { isLockTimeout } from '../../sql/database-errors.ts';
-import type { Claim, Lane, SqlDialect, Start } from '../../sql/dialect.ts';
-import { byClaimOrder } from '../../sql/job-row.ts';
+import type { Claim, Lane, LockedQueueRow, SqlDialect, Start } from '../../sql/dialect.ts';
+import { byClaimOrder, type StartedRow } from '../../sql/job-row.ts';
 import { countRunning, readQueues } from '../../sql/queues.ts';
 import { sessionWithin, type Session } from '../../sql/session.ts';
-import type { Row } from '../../sql/statement.ts';
+import type { TableRow } from '../../sql/table-rows.ts';
 import { withIdleTimeout, type StoreDeps } from '../store-deps.ts';
 import {
   byFirstJob,
@@ -89,17 +89,17 @@ export class LaneClaims {
     const { executorId, maxSuspicion } = request;
     const claims = shares.map(({ lanes, limit }) => ({ lanes, executorId, limit, maxSuspicion, now }));
     const rows = await this.#deps.dialect.claimFromQueues(this.#deps.session, claims);
-    const byQueue = new Map(shares.map(({ queue }) => [queue, [] as Row[]]));
-    rows.sort(byClaimOrder).forEach(row => byQueue.get(row.queue as string)!.push(row));
+    const byQueue = new Map(shares.map(({ queue }) => [queue, [] as StartedRow[]]));
+    rows.sort(byClaimOrder).forEach(row => byQueue.get(row.queue)!.push(row));
 
     return Array.from(byQueue.values(), (inQueue, index) => this.#started(inQueue, claims[index]!));
   }
 
-  #started(rows: readonly Row[], claim: Claim, capped?: ReadonlySet<string>): Claimed {
+  #started(rows: readonly StartedRow[], claim: Claim, capped?: ReadonlySet<string>): Claimed {
     const last = rows.at(-1);
 
     return {
-      attempts: rows.map(row => this.#deps.held.start(row, claim, capped?.has(row.queue as string) ?? false)),
+      attempts: rows.map(row => this.#deps.held.start(row, claim, capped?.has(row.queue) ?? false)),
       last: last === undefined ? null : { priority: Number(last.priority), first: positionOf(last) },
       laneCount: claim.lanes.length,
     };
@@ -130,7 +130,7 @@ function later(a: FirstJob | null, b: FirstJob | null): FirstJob | null {
  * Several queues share one transaction. Otherwise the jobs of the first would be `running` during the wait for the next
  * lock, and a shutdown or crash would leave them `interrupted` although they never began.
  */
-async function claimWithinLimits(session: Session, dialect: SqlDialect, claim: Claim): Promise<Row[]> {
+async function claimWithinLimits(session: Session, dialect: SqlDialect, claim: Claim): Promise<StartedRow[]> {
   const { claimWithinLimit } = dialect;
   const groups = groupsOf(claim.lanes);
   const runBatch = claimWithinLimit && groups.length === 1 && (await session.batchRunner?.());
@@ -165,13 +165,13 @@ function claimInTransaction(
   dialect: SqlDialect,
   claim: Claim,
   groups: readonly LaneGroup[],
-): Promise<Row[]> {
+): Promise<StartedRow[]> {
   const limited = [...new Set(groups.flatMap(({ queue }) => queue ?? []))].sort();
 
   return withIdleTimeout(session, dialect, async run => {
     const within = sessionWithin(session, run);
     const roomOf: Map<string | null, number> = await freeCapacities(within, dialect, limited);
-    const claimed: Row[] = [];
+    const claimed: StartedRow[] = [];
 
     for (const { queue, lanes } of groups) {
       const room = roomOf.get(queue) ?? Infinity;
@@ -237,7 +237,7 @@ export class LimitedQueues {
 
     const invalidations = this.#invalidations;
     const rows = await this.#session.read(readQueues(this.#session.tables));
-    this.#names = new Set(rows.filter(row => row.max_running !== null).map(row => row.name as string));
+    this.#names = new Set(rows.filter(row => row.max_running !== null).map(row => row.name));
     this.#readAt = invalidations === this.#invalidations ? now : null;
   }
 
@@ -258,12 +258,12 @@ export async function freeCapacities(
 ): Promise<Map<string, number>> {
   const settings = await dialect.lockQueues(write, tables, queues);
   const counts = await write(countRunning(tables, queues));
-  const running = new Map(counts.map(row => [row.name as string, Number(row.running)]));
+  const running = new Map(counts.map(row => [row.name, Number(row.running)]));
 
-  return new Map(settings.map(row => [row.name as string, freeCapacityOf(row, running.get(row.name as string) ?? 0)]));
+  return new Map(settings.map(row => [row.name, freeCapacityOf(row, running.get(row.name) ?? 0)]));
 }
 
-function freeCapacityOf(settings: Row, running: number): number {
+function freeCapacityOf(settings: LockedQueueRow, running: number): number {
   if (settings.paused) {
     return 0;
   }
@@ -285,7 +285,7 @@ export async function startJob(deps: StoreDeps, job: Omit<Start, 'lockedQueue'>)
     return null;
   }
 
-  const lockedQueue = limits.max_running === null ? null : (limits.queue as string);
+  const lockedQueue = limits.max_running === null ? null : limits.queue;
   const lockedKey = await lockedKeyOf(
     deps,
     limits,
@@ -310,14 +310,14 @@ export async function startJob(deps: StoreDeps, job: Omit<Start, 'lockedQueue'>)
 
 async function lockedKeyOf(
   { session, dialect }: StoreDeps,
-  { limit_key: key, name, version }: Row,
+  { limit_key: key, name, version }: TableRow<'job', 'limit_key' | 'name' | 'version'>,
   executors: readonly unknown[],
 ): Promise<Start['lockedKey']> {
   if (!isRealKey(key)) {
     return undefined;
   }
 
-  const limit = limitLookup(executors)({ name: name as string, version: version as string });
+  const limit = limitLookup(executors)({ name, version });
   const readsSteps = limit?.ordered && (await dialect.hasTable(session.read, session.tables.step, 'select'));
 
   return { key, limit: limit && readsSteps ? { ...limit, readsSteps } : limit };

@@ -2,8 +2,8 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { LimitedDefinition } from '../../../core/contracts/limits.ts';
 import type { Limit } from '../../../core/job/limit.ts';
-import type { Lane, LanePosition } from '../../sql/dialect.ts';
-import type { Row } from '../../sql/statement.ts';
+import type { Lane, LanePosition, PolledRow } from '../../sql/dialect.ts';
+import type { Nullable, TableRow } from '../../sql/table-rows.ts';
 
 /**
  * A row of the query with which executors poll for jobs: a lane (queue + name + version + priority) with queued jobs,
@@ -22,11 +22,11 @@ export interface PolledLane extends Lane {
   readonly running: number;
 }
 
-export function toLane(row: Row): PolledLane {
+export function toLane(row: PolledRow): PolledLane {
   return {
-    queue: row.queue as string,
-    name: row.name as string,
-    version: row.version as string,
+    queue: row.queue,
+    name: row.name,
+    version: row.version,
     priority: Number(row.priority),
     first: positionOf(row),
     isBlocked: Boolean(row.is_blocked),
@@ -38,7 +38,7 @@ export function toLane(row: Row): PolledLane {
   };
 }
 
-export function positionOf(row: Row): LanePosition {
+export function positionOf(row: Nullable<TableRow<'job', 'next_run_at' | 'created_at'>>): LanePosition {
   return { nextRunAt: Number(row.next_run_at), createdAt: Number(row.created_at) };
 }
 
