@@ -28,7 +28,7 @@ export interface ExecutorHost<Em> {
   readonly telemetry?: JobsTelemetry | undefined;
 }
 
-/** `ExecutorHost` as an executor uses it internally, with `events` always set. */
+/** `ExecutorHost` with what only `Jobs` and `MemoryJobs` provide. */
 export type RunningHost<Em> = ExecutorHost<Em> &
   Required<Pick<ExecutorHost<Em>, 'events'>> & {
     /** Stages the members of batches. Without it, handlers with steps are refused. */

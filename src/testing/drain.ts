@@ -14,6 +14,7 @@ import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { HandlerList } from '../executor/attempts/handler-list.ts';
+import { completeRecurring, completeStore } from '../executor/complete-host.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
 import { Scheduler } from '../executor/maintenance/scheduler.ts';
 import { resolveAwaiting, sweepMerges } from '../executor/maintenance/sweeps.ts';
@@ -100,9 +101,10 @@ export class Drain<Em> {
   }
 
   /** Does an executor's maintenance: writes declared schedules, fires recurring jobs and resolves job dependencies. */
-  async #maintain({ recurring }: TestStores, store: JobStore): Promise<void> {
+  async #maintain(stores: TestStores, store: JobStore): Promise<void> {
     const { clock, logger } = this.#bench;
     const events = new EventStream(logger);
+    const recurring = completeRecurring(stores.recurring);
     const declared = new DeclaredSchedules(this.#handlers.schedules, { recurring, clock, logger });
     const errors = await new Scheduler({ store: recurring, declared, clock, events, intervalMs: 0 }).fireOnce();
     if (errors.length > 0) {
@@ -116,7 +118,7 @@ export class Drain<Em> {
   async #runDue(stores: TestStores): Promise<Micros | null> {
     for (;;) {
       // Jobs that were staged in a test's open transaction have had no commit, and so no merge.
-      await sweepMerges(stores.store());
+      await sweepMerges(completeStore(stores.store()));
       const { attempts, nextDueAt } = await this.#claim(stores.store());
       const [attempt] = attempts;
       if (attempt === undefined) {

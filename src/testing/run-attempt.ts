@@ -7,6 +7,7 @@ import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';
 import type { HandlerList } from '../executor/attempts/handler-list.ts';
 import { RunningAttempts } from '../executor/attempts/running-attempt.ts';
+import { completeEnvironment, completeStore } from '../executor/complete-host.ts';
 import type { DrainError, Ending } from './drain-result.ts';
 import type { Replay } from './replay.ts';
 
@@ -28,11 +29,11 @@ export async function runAttempt(
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
   const running = new RunningAttempts(() => {});
   const runner = new AttemptRunner({
-    store: stores.store(),
+    store: completeStore(stores.store()),
     handlers,
     middleware: [],
     events: new EventStream(logger),
-    environment: stores.environment,
+    environment: completeEnvironment(stores.environment),
     idempotency: stores.idempotency,
     stage: bench.stage,
     running,

@@ -4,6 +4,7 @@ import { dateOf } from '../../src/core/basics/clock.ts';
 import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { finishedStates, type JobState } from '../../src/core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
+import { completeRecurring } from '../../src/executor/complete-host.ts';
 import { fireDue } from '../../src/executor/maintenance/scheduler.ts';
 import type { flow } from '../steps/flow.ts';
 import type { Em, StepWorld } from '../steps/support.ts';
@@ -241,7 +242,11 @@ export class Sequence {
     const { recurring } = await this.#world.jobs[testBench].place(undefined);
     // Without `fireAll`, schedules fire in the order of their due times.
     const store = { dueRecurring: recurring.dueRecurring.bind(recurring), fire: recurring.fire.bind(recurring) };
-    const { errors } = await fireDue({ store, clock: this.#world.clock, events: { emit: () => {} } });
+    const { errors } = await fireDue({
+      store: completeRecurring(store as never),
+      clock: this.#world.clock,
+      events: { emit: () => {} },
+    });
 
     expect(errors).toEqual([]);
   }

@@ -7,6 +7,7 @@ import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurri
 import { defineJob, Executor } from '../../src/index.ts';
 import { memoryStores, type MemoryStores } from '../../src/memory/index.ts';
 import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
+import { until } from '../support/until.ts';
 import { Log } from './support/log.ts';
 import { tapped } from './support/tap.ts';
 
@@ -75,11 +76,13 @@ describe.each([...customStores, ...builtInStores])('an executor on a store with 
     for (const id of ['a', 'b']) {
       await stores.recurring.upsertRecurring({ ...aRecurringJob(clock.now(), { id }), template: work.create(null) });
     }
+    const fireAll = jest.spyOn(stores.recurring, 'fireAll');
     const handler = registerHandler(work, job => job.transactional(async () => {}));
 
     await executorOn(wrap, handler, { lease: '1h' }).runUntilIdle();
 
     expect(await stores.jobs.counts({})).toMatchObject([{ state: 'succeeded', count: 3 }]);
+    expect(fireAll).toHaveBeenCalledTimes(wrap(stores.recurring).fireAll === undefined ? 0 : 1);
     expect(log.troubles).toEqual([]);
   });
 
@@ -124,6 +127,19 @@ test.each(builtInStores)('an executor on a store with %s accepts the features of
   }).runUntilIdle();
 
   expect(log.troubles).toEqual([]);
+});
+
+test("an executor without a lease stays registered on a store that can't list executors", async () => {
+  // Claims that keep missing a due job make the executor check its registration.
+  const claim = jest.spyOn(stores.jobs, 'claim').mockResolvedValue({ attempts: [], nextDueAt: clock.now() });
+  const register = jest.spyOn(stores.jobs, 'register');
+  const executor = executorOn(only(required), idle);
+
+  await executor.start();
+  await until(() => claim.mock.calls.length > 4);
+  await executor.stop();
+
+  expect(register).toHaveBeenCalledTimes(1);
 });
 
 test('an executor calls methods that were replaced or added after its start', async () => {

@@ -9,9 +9,9 @@ import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
 import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import { createDashboard } from '../../src/dashboard/index.ts';
+import { completeStore } from '../../src/executor/complete-host.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../adapter/store/given.ts';
-import type { MergingStore } from '../../src/core/contracts/store.ts';
 import { sweepMerges } from '../../src/executor/maintenance/sweeps.ts';
 import { commitUnmerged } from '../dedupe/unmerged.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -126,7 +126,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await store.settle(attempts.map(attempt => succeeded(attempt)));
     await commitUnmerged(orm, systemClock, keys.map(change));
     await store.recoverLapsed(10);
-    await sweepMerges(store as Partial<MergingStore>);
+    await sweepMerges(completeStore(store));
   },
 
   async 'a concurrency per queue'({ jobs }) {

@@ -3,6 +3,7 @@ import { EventStream } from '../../src/core/events/event-stream.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Firing, RecurringStore } from '../../src/core/contracts/recurring-store.ts';
 import { dateOf } from '../../src/core/basics/clock.ts';
+import { completeRecurring } from '../../src/executor/complete-host.ts';
 import { fireDue, FiringPass } from '../../src/executor/maintenance/scheduler.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useSeveral, type Host } from './support/several.ts';
@@ -89,7 +90,7 @@ forEachDriver(driver => {
       await first().jobs.recurring.upsert('r', { ...daily, timeZone: 'Europe/Kyiv' });
       const { nextFireAt } = (await first().jobs.recurring.get('r'))!;
       clock.set(nextFireAt!.getTime() * 1000);
-      const older = { store: first().recurring, clock, events: new EventStream(first().log) };
+      const older = { store: completeRecurring(first().recurring), clock, events: new EventStream(first().log) };
       const pass = new FiringPass();
 
       unknownHere('Europe/Kyiv');
@@ -115,7 +116,11 @@ forEachDriver(driver => {
     const errors: unknown[] = [];
     let nextFireAt;
     do {
-      const fired = await fireDue({ store, clock, events: new EventStream(host!.log) }, undefined, pass);
+      const fired = await fireDue(
+        { store: completeRecurring(store as RecurringStore), clock, events: new EventStream(host!.log) },
+        undefined,
+        pass,
+      );
       errors.push(...fired.errors);
       ({ nextFireAt } = fired);
     } while (nextFireAt !== null && nextFireAt <= clock.now());

@@ -7,6 +7,7 @@ import { recurringControlOf } from '../../src/control/recurring.ts';
 import type { RecurringStore, Resumption } from '../../src/core/contracts/recurring-store.ts';
 import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf } from '../../src/core/basics/clock.ts';
+import { completeRecurring } from '../../src/executor/complete-host.ts';
 import { fireDue, Scheduler } from '../../src/executor/maintenance/scheduler.ts';
 import { spawnNode } from '../support/child.ts';
 import { dbNameOf, forEachDriver, isMysql } from '../support/orm.ts';
@@ -143,7 +144,11 @@ forEachDriver(driver => {
       const allow = await refuseInserts(first(), 'broken');
       clock.advance(2 * minuteMs);
 
-      const fired = await fireDue({ store: first().recurring, clock, events: new EventStream(first().log) });
+      const fired = await fireDue({
+        store: completeRecurring(first().recurring),
+        clock,
+        events: new EventStream(first().log),
+      });
 
       expect(fired).toEqual({ nextFireAt: minute(4), errors: [expect.any(Error)] });
       expect((await made('sound')).map(occurrence)).toEqual(minutes(2));
@@ -475,7 +480,12 @@ forEachDriver(driver => {
 
   function startScheduler(host: Host, intervalMs = 20): void {
     const stopping = new AbortController();
-    const scheduler = new Scheduler({ store: host.recurring, intervalMs, clock, events: new EventStream(host.log) });
+    const scheduler = new Scheduler({
+      store: completeRecurring(host.recurring),
+      intervalMs,
+      clock,
+      events: new EventStream(host.log),
+    });
     const ended = scheduler.run(stopping.signal);
     running.push(() => (stopping.abort(), ended));
   }

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { EventStream } from '../../src/core/events/event-stream.ts';
+import { completeRecurring } from '../../src/executor/complete-host.ts';
 import { Scheduler } from '../../src/executor/maintenance/scheduler.ts';
 import { defineJob } from '../../src/index.ts';
 import { useSeveral } from '../processes/support/several.ts';
@@ -118,7 +119,12 @@ forEachDriver(driver => {
 
   if (driver !== 'sqlite') {
     const scheduler = () => {
-      return new Scheduler({ store: host().recurring, clock, events: new EventStream(host().log), intervalMs: dayMs });
+      return new Scheduler({
+        store: completeRecurring(host().recurring),
+        clock,
+        events: new EventStream(host().log),
+        intervalMs: dayMs,
+      });
     };
 
     test.each([1, 105])('%i schedules locked by an open transaction delay no other', async count => {

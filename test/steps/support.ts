@@ -1,8 +1,9 @@
 import { afterAll, afterEach, beforeAll, beforeEach } from '@jest/globals';
 import type { EntitySchema } from '@mikro-orm/core';
 import type { RegisteredHandler } from '../../src/core/attempts/handler.ts';
-import { storesSteps, type StepStore } from '../../src/core/contracts/step-store.ts';
+import type { StepStore } from '../../src/core/contracts/step-store.ts';
 import type { EventName } from '../../src/core/events/events.ts';
+import { completeStore } from '../../src/executor/complete-host.ts';
 import {
   jobEntities,
   Jobs,
@@ -39,10 +40,7 @@ export class StepWorld {
   }
 
   get steps(): StepStore {
-    const { store } = this.jobs;
-    if (!storesSteps(store)) throw new Error('The store has no steps.');
-
-    return store.steps;
+    return completeStore(this.jobs.store).steps;
   }
 
   open(): void {

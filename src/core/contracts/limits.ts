@@ -19,11 +19,6 @@ export interface TurnsRequest {
 
 export type TurnOrders = Map<string, { readonly waiting: readonly string[]; readonly served: readonly string[] }>;
 
-/** Marks a store whose `claim` and `tryStart` obey limits per key. */
-export interface EnforcesLimits {
-  readonly enforcesLimits: true;
-}
-
 /** A limit key with its settings and its load. */
 export interface LimitKeyStatus {
   readonly key: string;

@@ -109,7 +109,3 @@ export type Transact<Em> = <T>(
 
 /** `jobs.stage()` for an array. */
 export type Stage = (em: unknown, submissions: readonly Submission[]) => Promise<StageResult[]>;
-
-export function runsSteps(environment: object): environment is StepEnvironment<unknown> {
-  return 'stepMode' in environment;
-}

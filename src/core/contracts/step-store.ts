@@ -2,7 +2,6 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StepState, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
-import type { JobQueries } from './job-queries.ts';
 
 /** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */
 export interface StepStore {
@@ -101,11 +100,6 @@ export interface PrunesOrphanedSteps {
 
 export interface StoresSteps {
   readonly steps: StepStore;
-}
-
-/** Only the built-in stores do, and they answer the operators' queries too. */
-export function storesSteps(store: object): store is StoresSteps & JobQueries {
-  return typeof (store as Partial<StoresSteps>).steps?.checkpoint === 'function';
 }
 
 /** The snooze of a job that waits for a signal or a batch. It keeps the due time that is stored (see `StepStore.arm`). */

@@ -40,11 +40,6 @@ export interface ListRequest {
   readonly hasTimeout?: boolean;
 }
 
-/** Marks the built-in stores, which insert the failure jobs (`onFailure`) that an executor's metadata declares. */
-export interface InsertsFailureJobs {
-  readonly insertsFailureJobs: true;
-}
-
 /** What the built-in stores accept in a claim, for executors with a concurrency per queue. */
 export interface QueueClaimRequest extends ClaimRequest {
   /**
@@ -58,11 +53,6 @@ export interface QueueClaimRequest extends ClaimRequest {
 export interface ExhaustiveRequest {
   /** Before it returns no job, the claim reads all limit keys, instead of leaving some to the following polls. */
   readonly isExhaustive?: boolean;
-}
-
-/** Marks a store whose `claim` obeys `QueueClaimRequest`. */
-export interface ClaimsByQueue {
-  readonly claimsByQueue: true;
 }
 
 /** What the built-in stores add to the result of a poll that found no job to start. */
@@ -124,10 +114,6 @@ export interface CrashAnswer extends RecoverLapsedAnswer {
 export interface ResultStore {
   /** Returns those of the jobs that exist, in no particular order. */
   results(scope: string, ids: readonly string[]): Promise<StoredResult[]>;
-}
-
-export function storesResults(store: object): store is ResultStore {
-  return typeof (store as Partial<ResultStore>).results === 'function';
 }
 
 /** What the environment of the SQL store adds to `ExecutorEnvironment`. */

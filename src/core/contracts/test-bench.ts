@@ -7,7 +7,6 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobStore } from './job-store.ts';
 import type { JobQueries } from './job-queries.ts';
 import type { LimitKeyStore } from './limits.ts';
-import type { MergingStore } from './store.ts';
 import type { Stage } from './step-environment.ts';
 import type { StoreHint } from './claims.ts';
 
@@ -42,7 +41,7 @@ export interface TestStores {
    * Creates a new store each time: a store briefly caches where its last claim found due jobs, and under a frozen clock
    * that cache would never expire.
    */
-  store(): JobStore & Pick<JobQueries, 'list'> & Partial<MergingStore>;
+  store(): JobStore & Pick<JobQueries, 'list'>;
   readonly limits: LimitKeyStore;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;

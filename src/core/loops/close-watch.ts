@@ -2,7 +2,7 @@ import type { Logger } from '../basics/logger.ts';
 
 export interface CloseWatchParts {
   /** Registers a listener that the ORM awaits before it closes. Returns a function that removes the listener. */
-  readonly beforeClose: ((listener: () => Promise<void>) => () => void) | undefined;
+  readonly beforeClose: (listener: () => Promise<void>) => () => void;
   readonly logger: Logger;
   readonly what: 'an executor' | 'a relay';
   readonly isStarted: () => boolean;
@@ -19,7 +19,7 @@ export class CloseWatch {
   }
 
   begin(): void {
-    this.#unwatch ??= this.#parts.beforeClose?.(() => this.#stopFirst());
+    this.#unwatch ??= this.#parts.beforeClose(() => this.#stopFirst());
   }
 
   /** Removes the listener after a stop, unless the executor or relay has been restarted since. */

@@ -1,4 +1,5 @@
-import type { ExecutorSnapshot, JobQueries, Lane } from '../contracts/job-queries.ts';
+import type { ExecutorStore } from '../contracts/executor-contract.ts';
+import type { ExecutorSnapshot, Lane } from '../contracts/job-queries.ts';
 
 /** Queued jobs that no active executor handles, because of their definition or queue. */
 export interface UnknownJobs {
@@ -11,7 +12,7 @@ export interface UnknownJobs {
   readonly isMore?: boolean;
 }
 
-type Store = Pick<JobQueries, 'counts' | 'executors' | 'lanes'>;
+type Store = Pick<ExecutorStore, 'counts' | 'executors' | 'lanes'>;
 
 export async function unservedJobs(store: Store): Promise<UnknownJobs[]> {
   const executors = await store.executors({ onlyActive: true });
@@ -38,8 +39,8 @@ async function queuedJobs(
   store: Store,
   isAsked: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
 ): Promise<UnknownJobs[]> {
-  const list = await store.lanes?.(isAsked);
-  if (list === undefined || list.isMore) {
+  const list = await store.lanes(isAsked);
+  if (list.isMore) {
     const counts = await store.counts({ states: ['queued'] });
     return counts.map(({ queue, name, version, count }) => ({ queue, name, version, queued: count }));
   }

@@ -1,11 +1,10 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { EnforcesLimits, LimitedDefinition } from '../../core/contracts/limits.ts';
+import type { LimitedDefinition } from '../../core/contracts/limits.ts';
 import { limitOf } from '../../core/job/limit.ts';
 import { hasSteps } from '../../core/job/steps.ts';
-import type { InsertsFailureJobs } from '../../core/contracts/store.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
 interface Definition {
@@ -47,17 +46,17 @@ export class HandlerList<Em> {
   }
 
   /** @throws InvalidOptionError if a definition has `onFailure` and the store would ignore it */
-  checkFailureJobs(store: JobStore & Partial<InsertsFailureJobs>): void {
+  checkFailureJobs(store: ExecutorStore): void {
     const [failureJob] = this.metadata.failureJobs ?? [];
-    if (failureJob !== undefined && !store.insertsFailureJobs) {
+    if (failureJob !== undefined && !store.supports('insertsFailureJobs')) {
       throw new InvalidOptionError('onFailure', 'be omitted with a custom store', failureJob.name);
     }
   }
 
   /** @throws InvalidOptionError if a definition has `limit` and the store would ignore it */
-  checkLimits(store: JobStore & Partial<EnforcesLimits>): void {
+  checkLimits(store: ExecutorStore): void {
     const limited = this.definitions.find(({ limit }) => limit !== undefined);
-    if (limited !== undefined && !store.enforcesLimits) {
+    if (limited !== undefined && !store.supports('enforcesLimits')) {
       throw new InvalidOptionError('limit', 'be omitted with a custom store', limited.name);
     }
   }

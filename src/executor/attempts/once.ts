@@ -1,7 +1,7 @@
 import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import { KeyInProgressError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
@@ -13,13 +13,14 @@ import {
   waitForKeyMs,
   type OnceOptions,
 } from '../../core/attempts/once-options.ts';
+import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 export interface OnceParts<Em> {
   readonly idempotency: IdempotencyStore;
-  readonly environment: ExecutorEnvironment<Em>;
+  readonly environment: CompleteEnvironment<Em>;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
   readonly logger: Logger;

@@ -7,9 +7,9 @@ import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
-import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { CompleteEnvironment, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import { storesResults, type ResultEnvironment, type ResultStore } from '../../core/contracts/store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { checkedResultDefinition, hasResult, type AnyDefinition } from '../../core/job/definition.ts';
@@ -152,7 +152,7 @@ type BeforeSettle = (store: object) => Promise<void>;
  */
 export class Completion<Em> {
   readonly #run: RunningAttempt;
-  readonly #environment: ExecutorEnvironment<Em>;
+  readonly #environment: CompleteEnvironment<Em>;
   readonly #decide: (outcome: Outcome) => Settlement;
   readonly #events: EventStream;
   readonly #clock: Clock;
@@ -164,7 +164,7 @@ export class Completion<Em> {
 
   constructor(
     run: RunningAttempt,
-    environment: ExecutorEnvironment<Em>,
+    environment: CompleteEnvironment<Em>,
     decide: (outcome: Outcome) => Settlement,
     { events, clock }: { readonly events: EventStream; readonly clock: Clock },
   ) {
@@ -303,9 +303,9 @@ export class Completion<Em> {
 }
 
 export interface ResultParts<Em> {
-  readonly store: JobStore;
+  readonly store: ExecutorStore;
   readonly handlers: HandlerList<Em>;
-  readonly environment: ExecutorEnvironment<Em> & Partial<ResultEnvironment<Em>>;
+  readonly environment: CompleteEnvironment<Em>;
   readonly logger: Logger;
 }
 
@@ -313,7 +313,7 @@ export interface ResultParts<Em> {
 export function checkResultsAreStored<Em>({ store, handlers }: ResultParts<Em>): void {
   const withResult = handlers.definitions.find(definition => hasResult(handlers.of(definition).definition));
   if (withResult !== undefined) {
-    resultStoreOf(store, withResult.name);
+    checkStoresResults(store, withResult.name);
   }
 }
 
@@ -327,10 +327,10 @@ export function resultReader<Em>(
     const definition = checkedResultDefinition(given);
     const isList = Array.isArray(idOrIds);
     const ids = Array.from(isList ? idOrIds : [idOrIds], id => asOption('id', id as string, checkedId));
-    const outside = resultStoreOf(store, definition.name);
+    checkStoresResults(store, definition.name);
 
     // An open transaction may hold the only connection.
-    const jobs = await ((await environment.resultStoreIn?.(lazy.em)) ?? outside).results(scope, ids);
+    const jobs = await ((await environment.resultStoreIn(lazy.em)) ?? store).results(scope, ids);
     const byId = new Map(jobs.map(job => [job.id, job]));
     const results = ids.map(id => parsedResult(definition, { scope, id }, byId.get(id)));
 
@@ -369,12 +369,10 @@ export function warnOfDropped<Em>({ handlers, logger }: ResultParts<Em>, attempt
   }
 }
 
-function resultStoreOf(store: JobStore, name: string): ResultStore {
-  if (!storesResults(store)) {
+function checkStoresResults(store: ExecutorStore, name: string): void {
+  if (!store.supports('results')) {
     throw new InvalidOptionError('result', 'be omitted with a custom store', name, {
       message: `The definition "${name}" has \`result\`, which a custom store doesn't support. Return a string instead.`,
     });
   }
-
-  return store;
 }

@@ -1,9 +1,10 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, msBetween, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { countDuration, noCounts } from '../../core/monitoring/attempt-counts.ts';
 import type { SettleAnswer } from '../../core/contracts/job-store.ts';
-import type { DefinitionCounts, StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
+import type { DefinitionCounts } from '../../core/contracts/statistics-queries.ts';
 import type { JobState } from '../../core/job/states.ts';
 
 const periodMs = 300_000;
@@ -28,7 +29,7 @@ interface Ended {
 }
 
 interface AttemptStatisticsParts {
-  readonly store: StatisticsQueries;
+  readonly store: Pick<ExecutorStore, 'writeStatistics'>;
   /** The ID under which the counters are stored. */
   readonly executorId: () => string;
   /** With `statistics: false`, nothing is counted. */
@@ -97,7 +98,7 @@ export class AttemptStatistics {
       period.isWritten = true;
       const { since, definitions } = period;
       try {
-        await store.writeStatistics?.({ since, executorId: this.#executorId, definitions: [...definitions.values()] });
+        await store.writeStatistics({ since, executorId: this.#executorId, definitions: [...definitions.values()] });
       } catch (error) {
         period.isWritten = false;
         throw error;

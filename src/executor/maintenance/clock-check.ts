@@ -1,11 +1,12 @@
 import { microsOf, microsOfMs, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { ClockJumpGuard } from '../../core/loops/clock-jump-guard.ts';
 
 interface ClockCheckParts {
-  readonly store: Partial<Pick<JobQueries, 'executors'>>;
+  readonly store: Pick<ExecutorStore, 'executors'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
@@ -90,7 +91,7 @@ export class ClockCheck {
       return;
     }
 
-    const executors = (await this.#parts.store.executors?.({ onlyActive: false, skipsMetadata: true })) ?? [];
+    const executors = await this.#parts.store.executors({ onlyActive: false, skipsMetadata: true });
     if (this.#waiting !== null) {
       const { known, since } = this.#waiting;
       const behind = executors.filter(({ id, startedAt }) => !known.has(id) && microsOf(startedAt) < since.now - lease);

@@ -1,9 +1,9 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { ExecutorSnapshot, JobQueries } from '../../core/contracts/job-queries.ts';
+import type { ExecutorRecurringStore, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
-import type { RecurringBatchReads } from '../../core/contracts/store.ts';
 import { storedOptionsOf } from '../../core/job/stored-options.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
@@ -14,9 +14,9 @@ import type { ClockCheck } from './clock-check.ts';
 const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
 
 interface DeclaredSchedulesParts {
-  readonly recurring: Pick<RecurringStore, 'getRecurring' | 'upsertRecurring'> & Partial<RecurringBatchReads>;
+  readonly recurring: ExecutorRecurringStore;
   /** Lists the other executors. Without it, this one always writes. */
-  readonly store?: Partial<Pick<JobQueries, 'executors'>>;
+  readonly store?: Pick<ExecutorStore, 'executors'>;
   readonly lease?: { readonly executorId: string };
   readonly clock: Clock;
   readonly logger: Logger;
@@ -61,7 +61,7 @@ export class DeclaredSchedules {
       return [];
     }
 
-    const executors = [...((await store?.executors?.({ onlyActive: true })) ?? [])].sort(newestFirst);
+    const executors = [...((await store?.executors({ onlyActive: true })) ?? [])].sort(newestFirst);
     return this.#schedules.filter(({ id }) => {
       const newest = executors.find(({ schedules }) => schedules?.includes(id));
       return newest === undefined || newest.id === lease?.executorId;
@@ -69,13 +69,8 @@ export class DeclaredSchedules {
   }
 
   async #read(schedules: readonly DeclaredSchedule[]): Promise<RecurringJob[]> {
-    const { recurring } = this.#parts;
     const ids = schedules.map(({ id }) => id);
-    if (ids.length > 0 && recurring.recurringWithIds !== undefined) {
-      return recurring.recurringWithIds('', ids);
-    }
-
-    return (await Promise.all(schedules.map(schedule => recurring.getRecurring(schedule)))).filter(job => job !== null);
+    return ids.length === 0 ? [] : this.#parts.recurring.recurringWithIds('', ids);
   }
 
   async #writeIfChanged(schedule: DeclaredSchedule, stored: RecurringJob | null): Promise<void> {
@@ -148,7 +143,7 @@ function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSched
 }
 
 interface ScheduleRepairParts {
-  readonly recurring: Pick<RecurringStore, 'farthest' | 'putBack'>;
+  readonly recurring: Pick<ExecutorRecurringStore, 'farthest' | 'putBack'>;
   /** How far other executors' clocks may be ahead of this one. */
   readonly clockSkewMs: number;
   readonly clock: Clock;
@@ -182,7 +177,7 @@ export class ScheduleRepair {
   /** Call in every maintenance turn. */
   async run(): Promise<void> {
     const { recurring } = this.#parts;
-    if (this.#turnsLeft === 0 || recurring.farthest === undefined) {
+    if (this.#turnsLeft === 0) {
       return;
     }
 
@@ -204,7 +199,7 @@ export class ScheduleRepair {
       return;
     }
 
-    const jobs = (await recurring.putBack?.({ cron, timeZone, after, next })) ?? 0;
+    const jobs = await recurring.putBack({ cron, timeZone, after, next });
     if (jobs > 0) {
       logger.warn(
         { event: 'recurring_put_back', cron, timeZone, jobs },

@@ -4,15 +4,15 @@ import type { ResolvedExecutorOptions } from '../../core/attempts/executor-optio
 import { microsOfMs, msBetween, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { longestTimerMs } from '../../core/basics/duration.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
-import type { JobStore, RenewAnswer } from '../../core/contracts/job-store.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { RenewAnswer } from '../../core/contracts/job-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/problems.ts';
 import { Backoff, sleep, WakeUp } from '../../core/loops/waiting.ts';
 import { liveExecutors } from './recovery.ts';
 
 interface LeaseKeeperParts {
-  readonly store: Pick<JobStore, 'register' | 'renew' | 'retire'> & Partial<Pick<JobQueries, 'executors'>>;
+  readonly store: Pick<ExecutorStore, 'register' | 'renew' | 'retire' | 'executors' | 'supports'>;
   readonly options: ResolvedExecutorOptions;
   /** The executor's job definitions, queues and concurrency. Stored in its row, so that the admin API can show them. */
   readonly metadata: Readonly<Record<string, unknown>>;
@@ -196,8 +196,13 @@ export class LeaseKeeper {
 
   /** Without a lease there is nothing to renew, so this only checks that the executor's row still exists. */
   async #checkRegistration(): Promise<void> {
-    const active = await this.#parts.store.executors?.({ onlyActive: true });
-    if (active !== undefined && !active.some(({ id }) => id === this.#executorId) && !this.#isAbandoned) {
+    const { store } = this.#parts;
+    if (!store.supports('executors')) {
+      return;
+    }
+
+    const active = await store.executors({ onlyActive: true });
+    if (!active.some(({ id }) => id === this.#executorId) && !this.#isAbandoned) {
       this.#lose();
       await this.#registerAnew();
     }

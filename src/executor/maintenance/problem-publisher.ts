@@ -1,10 +1,10 @@
-import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth, Problems, type MessagingProblems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
 interface ProblemPublisherParts {
-  readonly store: Pick<JobStore, 'updateExecutor'>;
+  readonly store: Pick<ExecutorStore, 'updateExecutor'>;
   readonly executorId: () => string;
   /** The metadata that the executor registered with. */
   readonly metadata: Readonly<Record<string, unknown>>;
@@ -67,7 +67,7 @@ export class ProblemPublisher {
     this.#hasPublished = true;
 
     try {
-      await store.updateExecutor?.(executorId(), { ...metadata, problems });
+      await store.updateExecutor(executorId(), { ...metadata, problems });
       this.#health.worked();
     } catch (error) {
       this.#health.failed(error);

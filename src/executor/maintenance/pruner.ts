@@ -1,12 +1,9 @@
 import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { AuditQueries } from '../../core/contracts/audit-queries.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { PrunesLimitKeys } from '../../core/contracts/limits.ts';
-import type { StatisticsQueries } from '../../core/contracts/statistics-queries.ts';
-import type { PrunesOrphanedSteps } from '../../core/contracts/step-store.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
@@ -102,8 +99,7 @@ function instantsBefore(retention: ResolvedRetention, now: Micros): Record<Finis
 const statisticsKeptMs = 7 * 86_400_000;
 
 export interface AuxiliaryPrunerParts {
-  readonly store: Pick<AuditQueries & StatisticsQueries, 'pruneAudit' | 'pruneStatistics'> &
-    Partial<PrunesLimitKeys & PrunesOrphanedSteps>;
+  readonly store: ExecutorStore;
   readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'>; readonly hasSteps: boolean };
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
@@ -145,10 +141,10 @@ export class AuxiliaryPruner {
     const { audit } = retention;
 
     const ofStatistics = await this.#prune(this.#statistics, mayContinue, async ({ at }, limit) => {
-      return (await store.pruneStatistics?.(at - microsOfMs(statisticsKeptMs), limit)) || 0;
+      return (await store.pruneStatistics(at - microsOfMs(statisticsKeptMs), limit)) || 0;
     });
     const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
-      return audit === null ? 0 : ((await store.pruneAudit?.(at - microsOfMs(audit), limit)) ?? 0);
+      return audit === null ? 0 : store.pruneAudit(at - microsOfMs(audit), limit);
     });
     const ofSteps = await this.#pruneOrphanedSteps(mayContinue);
 
@@ -163,7 +159,7 @@ export class AuxiliaryPruner {
     }
 
     return this.#prune(this.#steps, mayContinue, async (_, limit) => {
-      this.#lastStep = (await store.pruneOrphanedSteps?.(this.#lastStep, limit)) ?? '';
+      this.#lastStep = (await store.pruneOrphanedSteps(this.#lastStep, limit)) ?? '';
       return 0;
     });
   }
@@ -176,7 +172,7 @@ export class AuxiliaryPruner {
     }
 
     return this.#prune(this.#limitKeys, mayContinue, async (_, limit) => {
-      this.#lastLimitKey = (await store.pruneLimitKeys?.(this.#lastLimitKey, limit)) ?? '';
+      this.#lastLimitKey = (await store.pruneLimitKeys(this.#lastLimitKey, limit)) ?? '';
       return this.#lastLimitKey === '' ? 0 : limit;
     });
   }

@@ -1,13 +1,12 @@
 import { dateOf, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/problems.ts';
 import { describeConflict, retentionConflicts } from '../../core/monitoring/retention-conflicts.ts';
 
 interface Parts {
-  readonly store: JobStore & Partial<JobQueries>;
+  readonly store: Pick<ExecutorStore, 'executors'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: EventStream;
@@ -19,7 +18,7 @@ interface Parts {
  */
 export async function warnIfRetentionsDiffer({ store, clock, logger, events }: Parts): Promise<void> {
   try {
-    const conflicts = retentionConflicts((await store.executors?.({ onlyActive: true })) ?? [], dateOf(clock.now()));
+    const conflicts = retentionConflicts(await store.executors({ onlyActive: true }), dateOf(clock.now()));
     if (conflicts.length > 0) {
       logger.warn(
         { event: 'retention_differs', conflicts },

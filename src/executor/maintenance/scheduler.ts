@@ -1,5 +1,6 @@
 import { soonest, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { keyText } from '../../core/basics/job-key.ts';
+import type { ExecutorRecurringStore } from '../../core/contracts/executor-contract.ts';
 import type { FireAnswer, Firing, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth, type Problems } from '../../core/events/problems.ts';
@@ -148,7 +149,7 @@ const jobsPerTransaction = 250;
 const plansPerTurn = 10;
 
 interface FiringParts {
-  readonly store: Pick<RecurringStore, 'dueRecurring' | 'fire' | 'fireAll'>;
+  readonly store: ExecutorRecurringStore;
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
 }
@@ -204,7 +205,7 @@ async function fireGroups(
 ): Promise<Firing[]> {
   const fired: Firing[] = [];
 
-  for (const group of groupsOf(due, parts.store.fireAll === undefined)) {
+  for (const group of groupsOf(due, !parts.store.supports('fireAll'))) {
     if (stopping?.aborted) {
       break;
     }
@@ -280,7 +281,7 @@ async function answersTo(
   firings: readonly Firing[],
 ): Promise<Array<FireAnswer | { readonly error: unknown }>> {
   try {
-    return firings.length === 1 ? [await store.fire(firings[0]!)] : await store.fireAll!(firings);
+    return firings.length === 1 ? [await store.fire(firings[0]!)] : await store.fireAll(firings);
   } catch (error) {
     if (firings.length === 1) {
       return [{ error }];

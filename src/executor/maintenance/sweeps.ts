@@ -25,12 +25,12 @@ export async function resolveAwaiting(store: Pick<JobStore, 'resolve'>): Promise
  * the last one stopped, so that keys that are locked or keep failing hold up no others.
  */
 export class MergeSweep {
-  readonly #store: Partial<MergingStore>;
+  readonly #store: MergingStore;
   /** The position of the current pass; null if there is none. */
   #after: string | null = null;
   #errors: readonly unknown[] = [];
 
-  constructor(store: Partial<MergingStore>) {
+  constructor(store: MergingStore) {
     this.#store = store;
   }
 
@@ -41,7 +41,7 @@ export class MergeSweep {
 
   /** @throws at the end of a pass, the first error of a key */
   async run(mayContinue: () => boolean): Promise<TaskProgress> {
-    while (this.#after !== null && this.#store.mergePage !== undefined) {
+    while (this.#after !== null) {
       if (!mayContinue()) {
         return 'backlog';
       }
@@ -62,7 +62,7 @@ export class MergeSweep {
 }
 
 /** Runs a whole pass. @throws the first error of a key */
-export async function sweepMerges(store: Partial<MergingStore>): Promise<void> {
+export async function sweepMerges(store: MergingStore): Promise<void> {
   const sweep = new MergeSweep(store);
   sweep.request();
   await sweep.run(() => true);

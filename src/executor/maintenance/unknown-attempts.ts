@@ -1,8 +1,7 @@
 import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { isRecovered } from '../../core/stores/attempt-status.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
@@ -13,7 +12,7 @@ import { recover, release } from './recovery.ts';
 const maxRemembered = 10_000;
 
 interface UnknownAttemptsParts {
-  readonly store: Pick<JobStore, 'running' | 'release' | 'recover'> & Partial<Pick<JobQueries, 'attempts'>>;
+  readonly store: Pick<ExecutorStore, 'running' | 'release' | 'recover' | 'attempts'>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isLost'>;
   /** Whether the attempt's handler is running, or its outcome is still to be written. */
   readonly knows: (token: string) => boolean;
@@ -128,7 +127,7 @@ export class UnknownAttempts {
       return startedAt;
     }
 
-    const stored = (await this.#parts.store.attempts?.({ scope, id }))?.find(each => each.attempt === attempt);
+    const stored = (await this.#parts.store.attempts({ scope, id })).find(each => each.attempt === attempt);
     return stored && microsOfMs(stored.startedAt.getTime());
   }
 

@@ -1,12 +1,12 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
+import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { escapeInvisible } from '../../core/input/invisible-characters.ts';
 import { unservedJobs, type UnknownJobs } from '../../core/monitoring/unserved-jobs.ts';
 
 interface Parts {
   /** The check is skipped for a store that doesn't implement the admin queries. */
-  readonly store: Partial<JobQueries>;
+  readonly store: ExecutorStore;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The delay before a check, in which an executor that handles the jobs may start, as during a deployment. */
@@ -49,13 +49,14 @@ export class UnservedWarning {
   async run(): Promise<void> {
     const { store, clock } = this.#parts;
     const now = clock.now();
-    if (now < this.#nextCheckAt || !hasQueries(store)) {
+    if (now < this.#nextCheckAt || !store.supports('counts') || !store.supports('executors')) {
       return;
     }
 
     this.#nextCheckAt = now + microsOfMs(checkEveryMs);
     // Nothing is queued: an idle executor sends only this query.
-    if ((await store.lanes?.())?.lanes.length === 0) {
+    const { lanes, isMore } = await store.lanes();
+    if (lanes.length === 0 && !isMore) {
       return;
     }
 
@@ -81,10 +82,6 @@ export class UnservedWarning {
   #soon(): Micros {
     return this.#parts.clock.now() + microsOfMs(this.#parts.graceMs);
   }
-}
-
-function hasQueries(store: Partial<JobQueries>): store is JobQueries {
-  return store.counts !== undefined && store.executors !== undefined;
 }
 
 /** JSON keeps the boundary between name and version unambiguous. */

@@ -52,7 +52,7 @@ export class Checkpoints implements CheckpointWriter {
       await this.persistently(steps => this.#renew(steps));
       this.progressed(step);
     }
-    await this.#parts.environment.keepWrites?.();
+    await this.#parts.environment.keepWrites();
     return true;
   }
 

@@ -2,20 +2,17 @@ import type { AbortWhy } from '../../core/attempts/handler.ts';
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, AttemptRef, Progress } from '../../core/contracts/attempt.ts';
-import type { ExecutorEnvironment } from '../../core/contracts/executor-environment.ts';
-import type { JobQueries } from '../../core/contracts/job-queries.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
-import type { Stage, StepEnvironment } from '../../core/contracts/step-environment.ts';
+import type { CompleteEnvironment, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Stage } from '../../core/contracts/step-environment.ts';
 import type { StepReplay } from '../../core/contracts/step-replay.ts';
-import type { StoresSteps } from '../../core/contracts/step-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobsTelemetry } from '../../core/telemetry/telemetry.ts';
 import type { UnknownWorkflows } from './unknown-workflows.ts';
 
 /** What the steps of all attempts of an executor share. */
 export interface StepParts {
-  readonly store: Pick<JobStore, 'status'> & Pick<JobQueries, 'attempts'> & StoresSteps;
-  readonly environment: ExecutorEnvironment<unknown> & StepEnvironment<unknown>;
+  readonly store: ExecutorStore;
+  readonly environment: CompleteEnvironment<unknown>;
   readonly stage: Stage;
   readonly clock: Clock;
   readonly random: () => number;

@@ -149,7 +149,7 @@ export class WorkSteps {
   /** Its writes would be rolled back although the step is stored, and on SQLite the checkpoint would wait forever. */
   #refuseOpenTransaction(name: string): void {
     const { environment, lazy } = this.#parts;
-    if (environment.hasOpenTransaction?.(lazy.em)) {
+    if (environment.hasOpenTransaction(lazy.em)) {
       throw new StepError(
         name,
         `The step "${listedName(name)}" ended while \`job.em\` had an open transaction. Commit it in the step, or use ` +

@@ -1,0 +1,48 @@
+// What an executor calls. These types have no optional members: `executor/complete-host.ts` supplies those that a
+// store or an environment lacks.
+import type { ExecutorEnvironment } from './executor-environment.ts';
+import type { PrunesLimitKeys } from './limits.ts';
+import type { RecurringStore } from './recurring-store.ts';
+import type { StepEnvironment } from './step-environment.ts';
+import type { PrunesOrphanedSteps } from './step-store.ts';
+import type { MergingStore, RecurringBatchReads, ResultEnvironment, Store } from './store.ts';
+
+export interface ExecutorStore extends Pick<Store, StoreMember>, MergingStore, PrunesLimitKeys, PrunesOrphanedSteps {
+  supports(feature: StoreFeature): boolean;
+}
+
+// prettier-ignore
+type StoreMember =
+  | 'register' | 'updateExecutor' | 'renew' | 'retire' | 'retireUnleased' | 'subscribe'
+  | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'results' | 'steps'
+  | 'running' | 'recover' | 'recoverLapsed' | 'resolve'
+  | 'attempts' | 'counts' | 'executors' | 'lanes' | 'writeStatistics'
+  | 'prune' | 'pruneAudit' | 'pruneStatistics';
+
+/** What no default can replace. The executor refuses an option, or skips a check, that needs a missing feature. */
+export type StoreFeature = keyof StoreFlags | 'results' | 'steps' | 'counts' | 'executors';
+
+/** The properties with which the built-in stores declare the features that have no method of their own. */
+export interface StoreFlags {
+  /** The store inserts the failure jobs (`onFailure`) that an executor's metadata declares. */
+  readonly insertsFailureJobs: boolean;
+  /** `claim` and `tryStart` obey limits per key. */
+  readonly enforcesLimits: boolean;
+  /** `claim` obeys `QueueClaimRequest`. */
+  readonly claimsByQueue: boolean;
+}
+
+export interface ExecutorRecurringStore extends Required<Pick<RecurringStore, RecurringMember>>, RecurringBatchReads {
+  /** `fireAll` is atomic, so several calls of `fire` can't replace it. */
+  supports(feature: 'fireAll'): boolean;
+}
+
+// prettier-ignore
+type RecurringMember =
+  | 'getRecurring' | 'upsertRecurring' | 'removeRecurring' | 'dueRecurring' | 'fire' | 'fireAll' | 'farthest' | 'putBack';
+
+export interface CompleteEnvironment<Em>
+  extends Required<Omit<ExecutorEnvironment<Em>, 'run'> & StepEnvironment<Em>>, ResultEnvironment<Em> {
+  /** Whether `stepMode` and `resolvesTo` may be called. */
+  readonly runsSteps: boolean;
+}
