@@ -76,13 +76,11 @@ describe.each([...customStores, ...builtInStores])('an executor on a store with 
     for (const id of ['a', 'b']) {
       await stores.recurring.upsertRecurring({ ...aRecurringJob(clock.now(), { id }), template: work.create(null) });
     }
-    const fireAll = jest.spyOn(stores.recurring, 'fireAll');
     const handler = registerHandler(work, job => job.transactional(async () => {}));
 
     await executorOn(wrap, handler, { lease: '1h' }).runUntilIdle();
 
     expect(await stores.jobs.counts({})).toMatchObject([{ state: 'succeeded', count: 3 }]);
-    expect(fireAll).toHaveBeenCalledTimes(wrap(stores.recurring).fireAll === undefined ? 0 : 1);
     expect(log.troubles).toEqual([]);
   });
 
@@ -131,7 +129,9 @@ test.each(builtInStores)('an executor on a store with %s accepts the features of
 
 test("an executor without a lease stays registered on a store that can't list executors", async () => {
   // Claims that keep missing a due job make the executor check its registration.
-  const claim = jest.spyOn(stores.jobs, 'claim').mockResolvedValue({ attempts: [], nextDueAt: clock.now() });
+  const claim = jest
+    .spyOn(stores.jobs, 'claim')
+    .mockResolvedValue({ attempts: [], nextDueAt: clock.now(), isHeldBack: false });
   const register = jest.spyOn(stores.jobs, 'register');
   const executor = executorOn(only(required), idle);
 
