@@ -8,7 +8,7 @@ import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { logSideFailuresTo } from '../patches/side-logins.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
-import { runnerOf, sql, type Command, type Row, type Run } from '../sql/statement.ts';
+import { runnerOf, sql, type Command, type Run } from '../sql/statement.ts';
 import type { Tables } from '../sql/tables.ts';
 import { OpenCalls } from './open-calls.ts';
 import { PostgresqlPreparedStatements } from './postgresql-prepared-statements.ts';
@@ -81,7 +81,7 @@ export class OwnConnections {
   }
 
   /** @param onAcquired called once a connection is acquired */
-  run(statement: Command, onAcquired?: () => void): Promise<Row[]> {
+  run<R>(statement: Command<R>, onAcquired?: () => void): Promise<R[]> {
     const run = onAcquired === undefined ? this.#run : runWithAcquireHook(this.em, onAcquired, this.prepared);
     return hiding(run, isHiddenCall(this.em, onAcquired))(statement);
   }
