@@ -58,7 +58,11 @@ export async function followCommit(
 }
 
 /** Like `followCommit`, for an insert that commits by itself. */
-export async function followInsert(em: EntityManager, insert: Statement, followUpOf: FollowUpOf): Promise<Statement> {
+export async function followInsert<R>(
+  em: EntityManager,
+  insert: Statement<R>,
+  followUpOf: FollowUpOf,
+): Promise<Statement<R>> {
   const pool = await driverPoolOf(em);
 
   return { ...insert, aroundAutocommit: send => sendFollowed(pool, insertText, followUpOf, send) };
