@@ -1,8 +1,8 @@
 import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
 import { addedDuringFlush, changedIn, isRemoved } from '../handlers/pending-changes.ts';
-import { watchSavepoint } from '../patches/savepoints.ts';
+import { watchSavepoint } from '../patches/transaction-commands.ts';
 import { deletedBy, isNew } from '../transactions/entity-graph.ts';
-import { isRolledBack, rootOf, type DriverTransaction } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 
 /** The warnings about changes that MikroORM itself drops, in steps of either mode. */
 export const droppedChangeWarnings = {
@@ -53,7 +53,7 @@ export class HookEntities {
 
   rolledBack(root: object): void {
     for (const [entity, { transaction }] of this.#leftOver) {
-      if (transaction !== undefined && rootOf(transaction) === root) this.#leftOver.delete(entity);
+      if (transaction !== undefined && recordOf(transaction).root.transaction === root) this.#leftOver.delete(entity);
     }
   }
 
@@ -65,7 +65,9 @@ export class HookEntities {
   takeDropped(flushedLater?: EntityManager): object | undefined {
     const unwritten = [...this.#leftOver].filter(
       ([entity, { transaction, collection }]) =>
-        isNew(entity) && !(transaction && isRolledBack(transaction)) && (collection?.contains(entity, false) ?? true),
+        isNew(entity) &&
+        !(transaction && recordOf(transaction).isRolledBack) &&
+        (collection?.contains(entity, false) ?? true),
     );
     this.#leftOver.clear();
     const pending = new Set(unwritten.length > 0 && flushedLater ? changedIn(flushedLater) : []);
