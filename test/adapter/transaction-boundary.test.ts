@@ -5,7 +5,7 @@ import { testJobs } from '../../src/testing/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { fail, ignore } from '../steps/flow.ts';
 import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
-import { mikroOrmMajor, type Driver } from '../support/orm.ts';
+import { isMysql, mikroOrmMajor, type Driver } from '../support/orm.ts';
 import { aMessage, gate } from '../unit-of-work/world.ts';
 
 /** `kit` is a job or step in the transaction of a test. */
@@ -62,8 +62,8 @@ const callers: Array<[string, Kind, Caller]> = [
 
 const boom = { error: { message: 'boom' } };
 const refused = {
-  // MikroORM 6 emits no events for a savepoint.
-  appliesTo: (kind: Kind) => kind !== 'kit' || mikroOrmMajor === 7,
+  // MikroORM 6 emits no events for a savepoint, and the MySQL driver of 7 none for its release.
+  appliesTo: (kind: Kind, driver: Driver) => kind !== 'kit' || (mikroOrmMajor === 7 && !isMysql(driver)),
   expected: { error: { code: 'TRANSACTION_CONTROL' } },
   inUnit: { error: { code: 'UNIT_ROLLED_BACK', cause: { code: 'UNIT_CONTROL' } } },
 };
