@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionTimeoutError, SchemaMissingError } from '../../core/basics/errors.ts';
-import type { Kysely } from '../patches/native-client.ts';
+import type { Kysely } from '../drivers/kysely.ts';
+import { knexClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
 import type { DatabaseSetup } from '../sql/dialect.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
@@ -47,7 +48,7 @@ function sendWhenAcquired(em: EntityManager, onAcquired: () => void, statement: 
     return runSql(em, connection, statement);
   };
 
-  return 'getClient' in em.getConnection('write') ? withConnection(em, send) : send(undefined);
+  return ormConnectionOf(em).getClient !== undefined ? withConnection(em, send) : send(undefined);
 }
 
 /**
@@ -148,22 +149,9 @@ function withNumbers(rows: Row[]): Row[] {
   return rows;
 }
 
-interface Connections {
-  ensureConnection(): Promise<void>;
-  /** MikroORM 7 */
-  getClient?(): { connection(): { execute<T>(work: (connection: unknown) => Promise<T>): Promise<T> } };
-  /** MikroORM 6 */
-  getKnex(): { readonly client: KnexClient };
-}
-
-interface KnexClient {
-  acquireConnection(): Promise<object>;
-  releaseConnection(connection: object): Promise<void>;
-}
-
 /** Checks out one connection, without a transaction. MikroORM's driver takes it in the place of a transaction. */
 async function withConnection<T>(em: EntityManager, work: (connection: unknown) => Promise<T>): Promise<T> {
-  const connections = em.getConnection('write') as unknown as Connections;
+  const connections = ormConnectionOf(em);
   await connections.ensureConnection();
   if (connections.getClient !== undefined) {
     return connections.getClient().connection().execute(work);
@@ -244,14 +232,6 @@ function setNodeTimer(ms: number, onTimeout: () => void): () => void {
   return () => clearTimeout(timeout);
 }
 
-interface Connection {
-  readonly connected?: boolean;
-  /** Emptied by `orm.close()`. Tells a closed ORM from one that hasn't connected yet: `connected` is false in both. */
-  readonly options: object;
-  /** MikroORM 6 */
-  getKnex?(): { readonly client: { readonly pool?: { readonly destroyed: boolean } } };
-}
-
 /**
  * Throws if the ORM is closed. MikroORM 7 would reconnect for any statement, and the new connections would keep the
  * process alive.
@@ -265,7 +245,7 @@ export function assertOrmOpen(em: EntityManager): void {
 }
 
 export function isClosed(em: EntityManager): boolean {
-  const { connected, options } = em.getConnection('write') as unknown as Connection;
+  const { connected, options } = ormConnectionOf(em);
   return isKnexPoolClosed(em) || (connected === false && !('dbName' in options));
 }
 
@@ -276,7 +256,7 @@ export function hasOneConnection(em: EntityManager): boolean {
 
 /** Whether the ORM is open. A statement after `close()` would make MikroORM 7 reconnect. */
 export function isConnected(em: EntityManager): boolean {
-  const connection = em.getConnection('write') as unknown as Connection;
+  const connection = ormConnectionOf(em);
   return connection.connected !== false && !isKnexPoolClosed(em);
 }
 
@@ -285,8 +265,6 @@ export function isConnected(em: EntityManager): boolean {
  * moment never settles, and a call made while the pool is draining waits for a minute.
  */
 function isKnexPoolClosed(em: EntityManager): boolean {
-  const connection = em.getConnection('write') as unknown as Connection;
-  const knex = connection.getKnex?.();
-
-  return knex !== undefined && (knex.client.pool?.destroyed ?? true);
+  const knex = knexClientOf(em);
+  return knex !== undefined && (knex.pool?.destroyed ?? true);
 }

@@ -162,5 +162,3 @@ function recordingDialect(calls: string[]): object {
 export function hasMethods(target: unknown, names: readonly string[]): boolean {
   return names.every(name => typeof (target as Record<string, unknown> | undefined)?.[name] === 'function');
 }
-
-export type { Kysely };

@@ -14,6 +14,7 @@ import {
   OutboxMessage,
   RecurringJob,
 } from '../../entities/index.ts';
+import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { metadataOf } from './registered.ts';
 import { Raw } from './statement.ts';
 import { syntaxOf } from './syntax-of.ts';
@@ -127,14 +128,9 @@ function tableName(em: EntityManager, entity: abstract new () => object, schema:
     : platform.quoteIdentifier(meta.tableName);
 }
 
-interface Connection {
-  readonly connected?: boolean;
-  readonly options: { readonly clientUrl?: string; readonly schema?: string };
-}
-
 /** The schema that an EntityManager without one of its own writes to. */
 function configuredSchema(em: EntityManager): string | undefined {
-  const { connected, options } = em.getConnection('write') as unknown as Connection;
+  const { connected, options } = ormConnectionOf(em);
   // MikroORM 7 connects lazily, and only then reads the schema from the connection string.
   const unread = connected === false && options.schema === undefined && options.clientUrl;
 

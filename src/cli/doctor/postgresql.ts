@@ -1,5 +1,6 @@
+import type { PgClient } from '../../adapter/drivers/pg.ts';
 import type { Invocation } from '../commands/command.ts';
-import { withClient, type Client } from '../orm/database.ts';
+import { withClient } from '../orm/database.ts';
 import { formatDuration } from '../output/format.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 import { isLibraryTable } from './tables.ts';
@@ -142,7 +143,7 @@ export const pooler: Check = {
   },
 };
 
-async function receivesNotification(client: Client, { terminal }: Invocation): Promise<boolean> {
+async function receivesNotification(client: PgClient, { terminal }: Invocation): Promise<boolean> {
   const received = new AbortController();
   client.on('notification', () => received.abort());
   await client.query(`listen ${channel}`);

@@ -1,5 +1,7 @@
 import path from 'node:path';
 import type { MikroORM } from '@mikro-orm/core';
+import { knexClientOf, ormConnectionOf } from '../../adapter/drivers/mikro-orm.ts';
+import type { PgClient, PgPool } from '../../adapter/drivers/pg.ts';
 import { sqliteLocationOf } from './open-orm.ts';
 
 /** The database that a command works on. It never contains a user name, a password or a token. */
@@ -75,38 +77,19 @@ function isThisMachine(host: string, ownHost: string): boolean {
   );
 }
 
-/** The parts of a `pg` client that the CLI uses. */
-export interface Client {
-  readonly host: string;
-  readonly database: string;
-  readonly processID?: number | null;
-  query(sql: string): Promise<{ readonly rows: ReadonlyArray<Readonly<Record<string, unknown>>> }>;
-  on(event: 'notification', listener: () => void): void;
-}
-
-interface Pool7 {
-  connect?(): Promise<Client & { release(): void }>;
-}
-
-interface Connection6 {
-  getKnex?(): {
-    readonly client: { acquireConnection(): Promise<Client>; releaseConnection(client: Client): Promise<void> };
-  };
-}
-
 /**
  * Borrows a `pg` client from the pool. Returns null if the driver exposes none: MikroORM 7.0 and 7.1, or a custom
  * dialect.
  */
-export async function withClient<T>(orm: MikroORM, work: (client: Client) => Promise<T>): Promise<T | null> {
-  const connection = orm.em.getConnection() as unknown as Connection6 & { getNativeClient?(): Promise<Pool7> };
-  if (connection.getKnex !== undefined) {
-    const { client: knex } = connection.getKnex();
+export async function withClient<T>(orm: MikroORM, work: (client: PgClient) => Promise<T>): Promise<T | null> {
+  const knex = knexClientOf<PgClient>(orm.em);
+  if (knex !== undefined) {
     const client = await knex.acquireConnection();
     return work(client).finally(() => knex.releaseConnection(client));
   }
 
-  const pool = await connection.getNativeClient?.().catch(() => undefined);
+  const connection = ormConnectionOf(orm.em);
+  const pool: Partial<PgPool> | undefined = await connection.getNativeClient?.().catch(() => undefined);
   const client = await pool?.connect?.();
-  return client === undefined ? null : work(client).finally(() => client.release());
+  return client === undefined ? null : work(client).finally(() => client.release!());
 }

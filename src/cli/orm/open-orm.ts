@@ -1,5 +1,9 @@
 import fs from 'node:fs';
 import { MikroORM, type Configuration, type Options } from '@mikro-orm/core';
+import type { RawConnection } from '../../adapter/drivers/kysely.ts';
+import { knexClientOf } from '../../adapter/drivers/mikro-orm.ts';
+import type { ThreadClient } from '../../adapter/drivers/mysql2.ts';
+import type { PgClient } from '../../adapter/drivers/pg.ts';
 import { CliError, exitCodes } from '../cli-error.ts';
 import { databaseErrorMessage } from './database-error-message.ts';
 
@@ -102,11 +106,6 @@ function isPlain(value: unknown): value is object {
 
 type Done = (error?: unknown) => void;
 
-/** A connection of `mysql2` or `mariadb`, as knex passes it to the pool's `afterCreate`. */
-interface Client {
-  query(sql: string, done: Done): void;
-}
-
 const pool = { min: 0, max: 2 };
 /** Each server skips the comment that is meant for the other. */
 const readOnlyStatements = [
@@ -124,7 +123,7 @@ export function openMysql(configuration: Configuration, options: Options, isRead
 /** Options that run the statements on each new connection, after the application's own set-up. */
 function withKysely(configuration: Configuration, statements: readonly string[]): object {
   const own = configuration.get('onCreateConnection' as never) as ((connection: unknown) => Promise<void>) | undefined;
-  const onCreateConnection = async (connection: Reserved) => {
+  const onCreateConnection = async (connection: RawConnection) => {
     await own?.(connection);
     for (const sql of statements) {
       await connection.executeQuery({ sql, parameters: [] });
@@ -137,14 +136,14 @@ function withKysely(configuration: Configuration, statements: readonly string[])
 /** The MikroORM 6 equivalent of `withKysely()`. */
 function withKnex(configuration: Configuration, statements: readonly string[]): object {
   const { afterCreate: own = (_, done) => done() } = configuration.get('pool') as {
-    readonly afterCreate?: (client: Client, done: Done) => void;
+    readonly afterCreate?: (client: ThreadClient, done: Done) => void;
   };
-  const runAll = (client: Client, [sql, ...later]: readonly string[], done: Done): Done => {
+  const runAll = (client: ThreadClient, [sql, ...later]: readonly string[], done: Done): Done => {
     return error => (error || sql === undefined ? done(error) : client.query(sql, runAll(client, later, done)));
   };
 
   return {
-    pool: { ...pool, afterCreate: (client: Client, done: Done) => own(client, runAll(client, statements, done)) },
+    pool: { ...pool, afterCreate: (client: ThreadClient, done: Done) => own(client, runAll(client, statements, done)) },
   };
 }
 
@@ -194,16 +193,6 @@ export function sqliteLocationOf(configuration: Configuration): SqliteLocation {
   return { location, server: isRemote ? new URL(address) : null };
 }
 
-/** The part of a Kysely connection that is used here. */
-interface Reserved {
-  executeQuery(query: { readonly sql: string; readonly parameters: readonly unknown[] }): Promise<unknown>;
-}
-
-/** The part of knex that is used here. */
-interface Knex {
-  readonly client: { acquireConnection: () => Promise<{ query(sql: string): Promise<unknown> }> };
-}
-
 /**
  * Rolls back the transaction that the connection's previous use left open, and begins a read-only one. No setting
  * outlives the transaction, so a pooler can't leak it to other clients.
@@ -218,7 +207,7 @@ function readOnlyOptions(configuration: { get(option: never): unknown }): Partia
   const host = configuration.get('onReserveConnection' as never) as
     | ((connection: unknown) => Promise<void>)
     | undefined;
-  const onReserveConnection = async (connection: Reserved) => {
+  const onReserveConnection = async (connection: RawConnection) => {
     await host?.(connection);
     await connection.executeQuery({ sql: begin, parameters: [] });
   };
@@ -229,12 +218,11 @@ function readOnlyOptions(configuration: { get(option: never): unknown }): Partia
 
 /** The MikroORM 6 equivalent of `readOnlyOptions()`. Call it after connecting. */
 function beginReadOnlyWithKnex(orm: MikroORM): void {
-  const connection = orm.em.getConnection() as unknown as { getKnex?(): Knex };
-  if (connection.getKnex === undefined) {
+  const client = knexClientOf<PgClient>(orm.em);
+  if (client === undefined) {
     return;
   }
 
-  const { client } = connection.getKnex();
   const acquire = client.acquireConnection.bind(client);
   client.acquireConnection = async () => {
     const acquired = await acquire();
