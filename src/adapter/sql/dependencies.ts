@@ -2,14 +2,16 @@ import type { JobState } from '../../core/job/states.ts';
 import { isMergeableRow } from './dedupe.ts';
 import type { JobKeyRow, RowKey } from './job-row.ts';
 import { Columns, Raw, sql, values, type Statement } from './statement.ts';
-import type { CountRow, Flag, TableRows } from './table-rows.ts';
+import { columnsOf, type CountRow, type Flag, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 type Dependency = readonly [scopeHash: string, jobId: string, parentId: string];
 
+const dependencyColumns = columnsOf('dependency', ['scope_hash', 'job_id', 'parent_id']);
+
 /** Inserts the dependencies of jobs that this transaction has just inserted. */
 export function insertDependencies(t: Tables, dependencies: readonly Dependency[]): Statement {
-  return sql`insert into ${t.dependency} (scope_hash, job_id, parent_id) ${values(dependencies)}`;
+  return sql`insert into ${t.dependency} (${dependencyColumns}) ${values(dependencies)}`;
 }
 
 /**

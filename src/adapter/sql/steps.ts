@@ -86,6 +86,12 @@ export interface CheckpointWrite {
   readonly now: Micros;
 }
 
+export const checkpointNames = [
+  ...stepKeyColumns, 'kind', 'state', 'value', 'deadline', 'total', 'batch_id', 'created_at', 'updated_at',
+] as const; // prettier-ignore
+
+const checkpointColumns = columnsOf('step', checkpointNames);
+
 /**
  * See `StepStatements.writeCheckpoint`.
  *
@@ -102,7 +108,7 @@ function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw) {
 
   return prepared(sql<TableRow<'job', 'cancel_requested_at'>>`
     insert into ${t.step} as s (
-      scope_hash, job_id, job_created_at, name, kind, state, value, deadline, total, batch_id, created_at, updated_at
+      ${checkpointColumns}
     )
     select j.scope_hash, j.id, j.created_at, ${step.name}, ${storedKindOf(step)}, ${step.state}, ${step.value},
            cast(${step.deadline} as bigint), cast(${step.total} as integer), ${step.batchId},

@@ -127,13 +127,16 @@ export const sqlNull = sql`null`;
 
 export function setList(set: object): Statement {
   const params: Value[] = [];
-  const texts = Object.entries(set).map(([column, value]: [string, Value | Statement]) => {
-    const part = typeof value === 'object' && value !== null ? value : { sql: '?', params: [value] };
-    params.push(...part.params);
-    return `${column} = ${part.sql}`;
-  });
+  let text = '';
 
-  return { sql: texts.join(', '), params };
+  for (const column of Object.keys(set)) {
+    const value = (set as Record<string, Value | Statement>)[column]!;
+    const part = typeof value === 'object' && value !== null ? value : { sql: '?', params: [value] };
+    part.params.forEach(each => params.push(each));
+    text += `${text && ', '}${column} = ${part.sql}`;
+  }
+
+  return { sql: text, params };
 }
 
 /** The `set` list of an upsert. `merge` comes first, so that it reads the stored values on every database. */

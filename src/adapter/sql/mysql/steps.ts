@@ -2,6 +2,7 @@ import { isOpenBatch, pendingMember, type OpenBatch } from '../batches.ts';
 import { hashedKey } from '../job-row.ts';
 import { sql, type Run } from '../statement.ts';
 import {
+  checkpointNames,
   hasStepKey,
   locksJob,
   stepKeyColumns,
@@ -60,7 +61,7 @@ async function writeCheckpoint(
   const jobCreatedAt = Number(job.created_at);
   const insert = t.syntax.insertNew({
     table: t.step,
-    columns: [...stepKeyColumns, 'kind', 'state', 'value', 'deadline', 'total', 'batch_id', 'created_at', 'updated_at'],
+    columns: checkpointNames,
     rows: [[scopeHash, jobId, jobCreatedAt, name, kind, state, value, deadline, total, batchId, startedAt, now]],
     returning: ['name'],
   });
