@@ -11,7 +11,7 @@ import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import { isRejectedByDatabase, isUniqueViolation } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { newJobRow, rowKey, snapshotOfNew, type JobKeyRow, type NewJobRow } from '../sql/job-row.ts';
+import { newJobRow, rowKey, snapshotOfNew, type NewJobRow } from '../sql/job-row.ts';
 import { insertNewJobs } from '../sql/jobs.ts';
 import type { Session } from '../sql/session.ts';
 import type { Command, Run } from '../sql/statement.ts';
@@ -89,7 +89,10 @@ interface SubmitBatcherDeps {
   readonly creationClock: CreationClock;
   readonly hints: Pick<Hints, 'send'>;
   /** Lets the notification of these lanes share the insert's round trip, if it can. */
-  readonly withNotification: (insert: Command, lanes: readonly NotifiedLane[]) => Command | Promise<Command>;
+  readonly withNotification: <R>(
+    insert: Command<R>,
+    lanes: readonly NotifiedLane[],
+  ) => Command<R> | Promise<Command<R>>;
   readonly emitStaged: (jobs: readonly JobSnapshot[]) => void;
   /** Submits one job without batching. */
   readonly alone: (submission: Submission) => Promise<StageResult>;
@@ -172,7 +175,7 @@ class SubmitBatcher {
     const lanes = dueLanesOf([...jobs.values()]);
     const { tables, write } = this.#deps.session();
     const insert = await this.#deps.withNotification(insertNewJobs(tables, [...rows.values()]), lanes);
-    const keys = (await write(insert)) as JobKeyRow[];
+    const keys = await write(insert);
     const inserted = new Map(keys.map(key => rows.get(rowKey(key))!).map(row => [row, jobs.get(row)!]));
 
     return { inserted, lanes: inserted.size === jobs.size ? lanes : dueLanesOf([...inserted.values()]) };
