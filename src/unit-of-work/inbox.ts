@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Session } from '../adapter/sql/session.ts';
-import type { Command, Row } from '../adapter/sql/statement.ts';
+import type { Command } from '../adapter/sql/statement.ts';
+import type { Numeric } from '../adapter/sql/table-rows.ts';
 import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import {
   inboxDifferences,
@@ -8,7 +9,6 @@ import {
   MessageRefusedError,
   type Delivery,
 } from '../core/messages/message.ts';
-import type { InboxState } from '../entities/index.ts';
 import {
   completeReceipt,
   deadLetterSuspect,
@@ -24,14 +24,8 @@ import {
   takeOverReceipt,
   type Acquired,
   type Receipt,
+  type ReceiptRow,
 } from '../adapter/sql/inbox.ts';
-
-interface StoredReceipt extends Pick<Delivery, 'name' | 'version' | 'contentHash'> {
-  readonly state: InboxState;
-  readonly lastError: string | null;
-  /** The PostgreSQL driver returns a bigint as a string. */
-  readonly busyUntil: number | string | null;
-}
 
 /**
  * The message is due, but an earlier lease on it expired, so it may have crashed a process. Acquire it with
@@ -76,7 +70,7 @@ export class Inbox {
 
       const [stored] = await read(readReceipt(tables, delivery));
       if (stored !== undefined) {
-        return answerFor(stored as unknown as StoredReceipt, delivery, this.#clock.now());
+        return answerFor(stored, delivery, this.#clock.now());
       }
     }
 
@@ -157,12 +151,16 @@ export class Inbox {
   }
 }
 
-function receiptOf({ messageId, consumer }: Delivery, lease: Lease, row: Row): Receipt {
-  const lastError = (row.last_error ?? null) as string | null;
+function receiptOf(
+  { messageId, consumer }: Delivery,
+  lease: Lease,
+  row: { readonly failure_count: Numeric; readonly last_error?: string | null },
+): Receipt {
+  const lastError = row.last_error ?? null;
   return { messageId, consumer, ...lease, failureCount: Number(row.failure_count), lastError };
 }
 
-function answerFor(stored: StoredReceipt, delivery: Delivery, now: Micros): Acquired | Suspect {
+function answerFor(stored: ReceiptRow, delivery: Delivery, now: Micros): Acquired | Suspect {
   const differences = inboxDifferences(stored, delivery);
   if (differences.length > 0) {
     throw new MessageContractError(delivery.messageId, 'inbox', differences);
