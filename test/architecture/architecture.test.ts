@@ -259,6 +259,13 @@ test('only the files that select a dialect ask which database is used', () => {
   ]);
 });
 
+test.each([
+  ['keeps state per transaction', /Weak(Map|Set)<\w*Transaction(Record)?\b/, 'transactions/transaction-record.ts'],
+  ['replaces commit() or rollback()', /\.(commit|rollback) = /, 'patches/transaction-commands.ts'],
+])('only one file %s', (_, pattern, expected) => {
+  expect([...tree].filter(([, text]) => pattern.test(text)).map(([file]) => file)).toEqual([`src/adapter/${expected}`]);
+});
+
 test('every rule has a test case', () => {
   const known: unknown[] = cases.map(({ rule }) => rule);
 

@@ -1,7 +1,7 @@
 import { derivingMethods, type KyselyExecutor } from '../drivers/kysely.ts';
 import { isSqlite3 } from '../drivers/sqlite.ts';
 import { startingWith } from '../sql/statement-patterns.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
 import { kyselyStatusOf } from './native-client.ts';
 import { assertNotCommitted, assertNotRolledBack, interceptCommands, rolledBackError } from './transaction-commands.ts';
 
@@ -61,10 +61,6 @@ function checkStatements(record: TransactionRecord, executor: KyselyExecutor): v
     // Entities that were loaded in a savepoint load their relations through it, also after its rollback.
     return select.test(query.sql) ? unchecked(query, ...rest) : Promise.reject(rolledBackError());
   };
-}
-
-export function markJoined(transaction: DriverTransaction): void {
-  recordOf(transaction).shared.isJoined = true;
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { NotifiedLane } from '../../core/contracts/claims.ts';
 import { mergedLanes } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import type { OwnSession } from '../connection/sessions.ts';
@@ -9,7 +10,6 @@ import { Continuations } from '../store/continuations.ts';
 import type { PostCommitWork, StoreDeps } from '../store/store-deps.ts';
 import { recordOf, type ChangedJobs, type DriverTransaction } from '../transactions/transaction-record.ts';
 import { subscribe } from './transaction-lifecycle.ts';
-import type { NotifiedLane } from '../../core/contracts/claims.ts';
 
 interface CommitDeps {
   /** The ORM's global EntityManager. */
@@ -26,10 +26,6 @@ export class CommitWatch {
 
   constructor(deps: CommitDeps) {
     this.#deps = deps;
-  }
-
-  watch(em: EntityManager): void {
-    subscribe(em);
   }
 
   /** @param tables those that the transaction wrote to, because a forked EntityManager may use a different schema */

@@ -8,6 +8,7 @@ import { callersEntityManager, stagingTransaction } from '../transactions/open-t
 import { trackRejection } from '../transactions/pending-calls.ts';
 import { seriesFor, type FlushSeries } from './flush-series.ts';
 import { callInTransaction, watchedTransaction, type CallerDeps } from './stage.ts';
+import { subscribe } from './transaction-lifecycle.ts';
 
 export type StageIn<T> = (transaction: EntityManager) => Promise<T>;
 
@@ -29,7 +30,7 @@ export function stageAndFlush<T>(callers: CallerDeps, given: EntityManager, prep
     // The flush may run in another caller's async context, whose trace the jobs must not get.
     const stageIn = boundToCaller(prepare());
     assertFlushIsAtomic(em);
-    callers.commits.watch(em);
+    subscribe(em);
 
     return join(callers, em, seriesFor(em), stageIn);
   } catch (error) {

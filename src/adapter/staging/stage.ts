@@ -11,22 +11,20 @@ import { freezeMessage, type Message, type OutboxOptions } from '../../core/mess
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { guardCall } from '../patches/guard-transactions.ts';
-import { watchSavepoint } from '../patches/savepoints.ts';
+import { watchSavepoint } from '../patches/transaction-commands.ts';
 import type { Tables } from '../sql/tables.ts';
 import { insertOrGet } from '../store/inserts.ts';
 import { MikroOrmJobStore } from '../store/job-store.ts';
 import { MikroOrmRecurringStore } from '../store/recurring-store.ts';
 import { postCommitWorkOf, type StoreDeps } from '../store/store-deps.ts';
 import { assertStorable, writeMessages } from '../store/write-messages.ts';
-import {
-  enclosingTransaction,
-  rootOf,
-  stagingTransaction,
-  type DriverTransaction,
-} from '../transactions/open-transaction.ts';
-import { recordCall, serialize, trackCall, type Effect, type EffectsOf } from '../transactions/pending-calls.ts';
+import { enclosingTransaction, stagingTransaction } from '../transactions/open-transaction.ts';
+import { recordCall, serialize, trackCall } from '../transactions/pending-calls.ts';
+import type { Effect, EffectsOf } from '../transactions/savepoint-log.ts';
+import type { DriverTransaction } from '../transactions/transaction-record.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
+import { subscribe } from './transaction-lifecycle.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
@@ -41,8 +39,9 @@ export async function stage(
   const { dialect, creationClock, session } = parts;
   const em = stagingTransaction(given, own);
   const { tables, write } = session.inTransaction(em);
-  const root = rootOf(em.getTransactionContext<DriverTransaction>()!);
-  const inTurn = <T>(hashes: readonly string[], send: () => Promise<T>) => insertInTurn(tables, root, hashes, send);
+  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  const inTurn = <T>(hashes: readonly string[], send: () => Promise<T>) =>
+    insertInTurn(tables, transaction, hashes, send);
   // A dialect has `readStored` if its inserts lock duplicates and index gaps, as InnoDB's do.
   const target = { dialect, tables, run: write, ...(dialect.readStored !== undefined && { inTurn }) };
   const insert = async () => {
@@ -177,18 +176,15 @@ export function callInTransaction<T>(callers: CallerDeps, given: EntityManager, 
 }
 
 /** Returns the transaction that encloses a call, if any, and makes sure that the library sees its end. */
-export function watchedTransaction(
-  { em: own, commits }: CallerDeps,
-  given: EntityManager,
-): DriverTransaction | undefined {
+export function watchedTransaction({ em: own }: CallerDeps, given: EntityManager): DriverTransaction | undefined {
   const em = enclosingTransaction(given, own);
   if (em === undefined) {
     return undefined;
   }
 
-  commits.watch(em);
+  subscribe(em);
   const transaction = em.getTransactionContext<DriverTransaction>()!;
-  if (transaction.parentTransaction !== undefined) watchSavepoint(transaction);
+  watchSavepoint(transaction);
 
   return transaction;
 }

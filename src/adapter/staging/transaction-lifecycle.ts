@@ -9,7 +9,8 @@
 //     ├ the driver sends COMMIT         `patches/transaction-commands.ts`, only if a step below has asked for it
 //     └ event afterTransactionCommit    `afterCommit`
 //
-// A transaction that the library opens for a job, step or unit of work goes through all of this too.
+// A transaction that the library opens for a job, step or unit of work goes through all of this too, and
+// `handlers/transaction-boundary.ts` adds its outcome.
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';

@@ -11,32 +11,6 @@ import type { SqliteState } from '../drivers/sqlite.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { recordOf, type DriverTransaction } from './transaction-record.ts';
 
-export type { DriverTransaction };
-
-export function markEnded(transaction: DriverTransaction): void {
-  recordOf(transaction).isClosed = true;
-}
-
-export function markOpen(transaction: DriverTransaction): void {
-  recordOf(transaction).isClosed = false;
-}
-
-export function isRolledBack(transaction: DriverTransaction): boolean {
-  return recordOf(transaction).isRolledBack;
-}
-
-export function rootOf(transaction: DriverTransaction): DriverTransaction {
-  return recordOf(transaction).root.transaction;
-}
-
-export function parentOf(transaction: DriverTransaction): DriverTransaction | undefined {
-  return recordOf(transaction).parent?.transaction;
-}
-
-export function isOpen(transaction: DriverTransaction): boolean {
-  return recordOf(transaction).isOpen;
-}
-
 /**
  * Whether this EntityManager has an open transaction. `isInTransaction()` is unreliable: the EntityManager created by
  * `transactional()` keeps its transaction context after the end, as does async code that outlives the callback. Kysely

@@ -1,8 +1,6 @@
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { SavepointLog, type Effect, type EffectsOf } from './savepoint-log.ts';
+import { SavepointLog, type EffectsOf } from './savepoint-log.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './transaction-record.ts';
-
-export type { Effect, EffectsOf };
 
 /**
  * Runs the library's calls on one transaction one at a time, in call order. A `jobs.stage()` call may take several

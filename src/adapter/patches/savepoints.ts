@@ -1,1 +1,0 @@
-export { watchSavepoint } from './transaction-commands.ts';
