@@ -8,7 +8,6 @@ import type {
   KeyStateRow,
   NewestJobRow,
   NthStartRow,
-  SuspendedRow,
 } from './claims/key-statements.ts';
 import { scanKeys, sweepLanes } from './claims/keyed.ts';
 import type { LaneKey } from './dialect.ts';
@@ -16,7 +15,7 @@ import { hasState } from './conditions.ts';
 import { list, Raw, sql, values, type Statement } from './statement.ts';
 import { newestStart, ofSuspendedHolder } from './steps.ts';
 import { joined, unionAll } from './syntax.ts';
-import { columnsOf, type CountRow, type Numeric } from './table-rows.ts';
+import { columnsOf, type CountRow, type Numeric, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The statements that PostgreSQL and SQLite share. They need partial indexes, and correlated subqueries that seek. */
@@ -321,13 +320,14 @@ function newestOfLimitKeys(t: Tables, keys: readonly string[]) {
 
 /** The suspended workflows that hold these keys if they are ordered. */
 export function suspendedHolders(t: Tables, keys: readonly string[], startedAt = newestStart(t, sql`k.limit_key`)) {
+  const columns = ['scope', 'id', 'queue', 'name', 'version', 'state', 'next_run_at'] as const;
   const ofHolder = (column: string) =>
     sql`${ofSuspendedHolder(t, sql`asked.limit_key`, sql`j.${new Raw(column)}`, sql`asked.started_at`)} as ${new Raw(column)}`;
 
-  return sql<SuspendedRow>`
+  return sql<TableRow<'job', (typeof columns)[number]> & { limit_key: string }>`
     with k(limit_key) as (${t.syntax.rows(keys.map(key => [key]))}),
     asked as (select distinct k.limit_key, ${startedAt} as started_at from k)
-    select asked.limit_key, ${joined(['scope', 'id', 'queue', 'name', 'version', 'state', 'next_run_at'].map(ofHolder), ', ')}
+    select asked.limit_key, ${joined(columns.map(ofHolder), ', ')}
     from asked where ${ofSuspendedHolder(t, sql`asked.limit_key`, sql`1`, sql`asked.started_at`)} = 1
   `;
 }

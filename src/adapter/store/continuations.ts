@@ -14,7 +14,7 @@ import { dueHint, type Hints } from '../../core/stores/notification-channel.ts';
 import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Candidates } from '../sql/dependencies.ts';
-import type { DeletedRow, JobStateRow, SqlDialect } from '../sql/dialect.ts';
+import type { DeletedRow, JobStateRow, ResolvedRow, SqlDialect } from '../sql/dialect.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import { Merges } from './dedupe.ts';
 import { postCommitWorkOf, type PostCommitWork, type TransitionDeps } from './store-deps.ts';
@@ -217,7 +217,7 @@ export class Continuations {
     const cancelled = moved.filter(({ state }) => state === 'cancelled');
     const queued = moved.length - cancelled.length;
 
-    this.#emitResolved?.(moved);
+    this.#emitResolved?.(moved as Array<ResolvedRow & { state: 'queued' | 'cancelled' }>);
     this.#wake(lanesToPollFor(moved.filter(isQueued)));
     this.#notifyOfRoom(cancelled);
     await this.afterRelease(releasedBy(cancelled));

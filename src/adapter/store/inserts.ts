@@ -475,7 +475,7 @@ export async function newestOfKeys(
   const newest = new Map<string, Micros>();
   for (const slice of slicesOf(keys, keysPerStatement)) {
     for (const { limit_key: key, created_at: createdAt } of await run(dialect.keys.newestOfLimitKeys(tables, slice))) {
-      if (createdAt !== null) newest.set(key, Math.max(Number(createdAt), newest.get(key) ?? 0));
+      if (createdAt !== null) newest.set(key!, Math.max(Number(createdAt), newest.get(key!) ?? 0));
     }
   }
   return newest;

@@ -1,7 +1,7 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import type { Suspicion } from '../../../core/contracts/claims.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
-import type { TableRow } from '../table-rows.ts';
+import { Raw, sql, type Selected, type Statement } from '../statement.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
 /** A lane: the jobs with the same queue, name, version and priority. Within a lane, jobs are ordered by due time. */
@@ -12,7 +12,16 @@ export interface LaneKey {
   readonly priority: number;
 }
 
-export type LaneKeyRow = TableRow<'job', keyof LaneKey>;
+export const laneKeyColumns = columnsOf('job', ['queue', 'name', 'version', 'priority']);
+
+export type LaneKeyRow = Selected<typeof laneKeyColumns>;
+
+/** The first job of each lane that a poll has found. */
+export const polledColumns = columnsOf(
+  'job',
+  ['queue', 'name', 'version', 'priority', 'next_run_at', 'created_at'],
+  'lanes',
+);
 
 export const beforeAllLanes: LaneKey = Object.freeze({ queue: '', name: '', version: '', priority: 0 });
 

@@ -63,14 +63,14 @@ export type ScannedRow = Partial<Record<'n' | 'due_at' | 'room' | 'ready_at' | '
 export type SweptRow = Record<'lane' | 'n' | 'due_at', Numeric> &
   Nullable<TableRow<'job', 'limit_key' | 'next_run_at' | 'created_at'>>;
 
-export type NewestJobRow = { readonly limit_key: string; readonly created_at: Numeric | null };
+export type NewestJobRow = TableRow<'job', 'limit_key'> & { readonly created_at: Numeric | null };
 
 export type KeyStateRow = Record<'settings' | 'first_job' | 'last_attempt', string | unknown[] | null> & {
   readonly limit_key: string;
   readonly running: Numeric;
 };
 
-export type SuspendedRow = TableRow<'job', 'scope' | 'id' | 'queue' | 'name' | 'version' | 'state' | 'next_run_at'> & {
+type SuspendedRow = TableRow<'job', 'scope' | 'id' | 'queue' | 'name' | 'version' | 'state' | 'next_run_at'> & {
   readonly limit_key: string;
 };
 

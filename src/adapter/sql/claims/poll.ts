@@ -3,7 +3,7 @@ import type { LaneKey, Poll, PolledRow, QueuedRange } from '../dialect.ts';
 import { Raw, sql, values, type Statement } from '../statement.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { isStartable } from './conditions.ts';
+import { isStartable, polledColumns } from './conditions.ts';
 
 /**
  * Always true, but PostgreSQL estimates a range as selective. Without it, it expects a hundred lanes per queue and may
@@ -42,7 +42,7 @@ export function pollLanes(t: Tables, joinFirstQueued: JoinFirstQueued, poll: Pol
       from lanes ${joinFirstQueued(t, rangesAfterLane(poll))}
       where ${isAnyLane}
     )
-    select lanes.queue, lanes.name, lanes.version, lanes.priority, lanes.next_run_at, lanes.created_at,
+    select ${polledColumns},
       lanes.next_run_at <= ${now} and not lanes.is_startable as is_blocked, lanes.depth >= ${depth} as is_cutoff,
       settings.paused, settings.max_running, (
         select count(*) from ${t.job} j where settings.max_running is not null and j.queue = lanes.queue and j.state = 'running'

@@ -5,14 +5,15 @@ import {
   andUnkeyed,
   executorMayStart,
   isStartable,
+  laneKeyColumns,
+  polledColumns,
   queueMayStart,
   type Lane,
   type LaneKey,
-  type LaneKeyRow,
   type LanePosition,
 } from '../claims/conditions.ts';
 import type { Claim, Poll, PolledRow, Start } from '../dialect.ts';
-import { attemptColumns, rowKey, type JobKeyRow, type RowKey } from '../job-row.ts';
+import { attemptColumns, rowKey, type RowKey } from '../job-row.ts';
 import { list, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import { columnsOf } from '../table-rows.ts';
@@ -54,10 +55,12 @@ async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<LockedRow
   for (let depth = 2 * limit; ; depth *= 4) {
     const heads = lanes.map(lane => {
       const due = dueInLane(t, lane, lane.first, claim, isActive);
-      return sql`(select j.scope_hash, j.id, j.priority, j.next_run_at, j.created_at ${due} limit ${depth})`;
+      return sql`(select ${headColumns} ${due} limit ${depth})`;
     });
     const found = await run(
-      sql<JobKeyRow>`${joined(heads, ' union all ')} order by priority desc, next_run_at, created_at limit ${depth}`,
+      sql<
+        Selected<typeof headColumns>
+      >`${joined(heads, ' union all ')} order by priority desc, next_run_at, created_at limit ${depth}`,
     );
     const candidates = found.filter(job => tried.size < tried.add(rowKey(job)).size);
 
@@ -77,6 +80,8 @@ async function lockInLanes(run: Run, t: Tables, claim: Claim): Promise<LockedRow
     }
   }
 }
+
+const headColumns = columnsOf('job', ['scope_hash', 'id', 'priority', 'next_run_at', 'created_at'], 'j');
 
 /** The rest of a query for a lane's due jobs, in index order. */
 function dueInLane(t: Tables, lane: Lane, from: LanePosition | undefined, claim: Claim, also: Statement): Statement {
@@ -177,7 +182,7 @@ export async function startJob(run: Run, t: Tables, start: Start): Promise<Locke
 }
 
 export function nextLanes(t: Tables, after: LaneKey, limit: number) {
-  return sql<LaneKeyRow>`with recursive ${queuedLanes(t, after, limit)} select queue, name, version, priority from lanes order by ordinal`;
+  return sql`with recursive ${queuedLanes(t, after, limit)} select ${laneKeyColumns} from lanes order by ordinal`;
 }
 
 /** The recursive CTE `lanes`, with the row id of each lane's first job. */
@@ -232,7 +237,7 @@ export function pollLanes(t: Tables, poll: Poll) {
         ${depth}, ${next}
       from lanes straight_join ${t.job} c ${byPrimaryKey} on ${hasRowId('c', 'lanes.next_id')}
     )
-    select lanes.queue, lanes.name, lanes.version, lanes.priority, lanes.next_run_at, lanes.created_at,
+    select ${polledColumns},
       lanes.next_run_at <= ${now} and not lanes.is_startable as is_blocked, lanes.depth >= ${poll.depth} as is_cutoff,
       settings.paused, settings.max_running,
       case when settings.max_running is null then 0 else (

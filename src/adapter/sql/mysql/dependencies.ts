@@ -4,8 +4,8 @@ import type { ParentsState } from '../../../core/transitions/transition.ts';
 import { isLockTimeout } from '../database-errors.ts';
 import { parentsState, resolveCandidates, type Candidates, type DependenciesBy } from '../dependencies.ts';
 import type { ResolvedRow, WritingSession } from '../dialect.ts';
-import { jobKeyColumns, type JobKeyRow, type RowKey } from '../job-row.ts';
-import { Columns, Raw, sql, type Run, type Statement } from '../statement.ts';
+import { jobKeyColumns, type RowKey } from '../job-row.ts';
+import { Columns, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf, lockWithin } from './fragments.ts';
@@ -53,9 +53,11 @@ export function resolveJobs(session: WritingSession, candidates: Candidates, now
 
 /** The candidates that need not wait any longer. A job without dependencies waits for its `dedupe` key instead. */
 function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefined) {
-  return sql<JobKeyRow & { parents: ParentsState }>`
+  const key = columnsOf('job', ['scope_hash', 'id'], 'j');
+
+  return sql<Selected<typeof key> & { parents: ParentsState }>`
     with candidates(scope_hash, id) as (${resolveCandidates(t, candidates, childrenOf)})
-    select j.scope_hash, j.id, ${parentsState(t, dependenciesBy, currentRead)} as parents
+    select ${key}, ${parentsState(t, dependenciesBy, currentRead)} as parents
     from candidates c straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = c.scope_hash and j.id = c.id
     where j.state = 'awaiting'
       and (select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })} limit 1) = 1

@@ -1,24 +1,18 @@
 import { isRealKey } from '../../../core/job/limit.ts';
 import { holdingStates } from '../../../core/job/states.ts';
 import { andSuspicionAtMost, isStartable, queueMayStart, type LaneKey } from '../claims/conditions.ts';
-import type {
-  KeyClaim,
-  KeyScan,
-  KeyStatements,
-  NewestJobRow,
-  ProposedKey,
-  ScannedRow,
-} from '../claims/key-statements.ts';
+import type { KeyClaim, KeyScan, KeyStatements, ProposedKey, ScannedRow } from '../claims/key-statements.ts';
 import { sweptKeys, unlimitedRoom } from '../claims/keyed.ts';
 import { byClaimOrder, numberOrNull, type StartedRow } from '../job-row.ts';
 import { suspendedHolders, isConfigured } from '../limit-keys.ts';
-import { Columns, list, Raw, sql, type Run } from '../statement.ts';
+import { Columns, list, Raw, sql, type Run, type Selected } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import { columnsOf, type CountRow, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf, readLatest } from './fragments.ts';
 import { keyOfRowId, mayStart, startedColumns, startJobs } from './claim.ts';
 import {
+  dueJobColumns,
   dueJobs,
   firstJobOf,
   isQueuedIn,
@@ -51,8 +45,8 @@ export const mysqlKeys: KeyStatements = {
   newestOfLimitKeys: (t, keys) =>
     readLatest(lock => {
       const newest = (key: string) => (state: string) =>
-        sql<NewestJobRow>`
-        select limit_key, created_at from ${t.job} force index (durable_job_key_order)
+        sql`
+        select ${columnsOf('job', ['limit_key', 'created_at'])} from ${t.job} force index (durable_job_key_order)
         where state = ${state} and limit_key = ${key} and created_at >= 0 order by created_at desc limit 1 ${lock}
       `;
       return unionOfRanges(keys.flatMap(key => holdingStates.map(newest(key))));
@@ -67,8 +61,9 @@ export const mysqlKeys: KeyStatements = {
         true,
       ),
     );
-    const attempts = await run(sql<{ limit_key: string; name: string; version: string; at: Numeric }>`
-      select a.limit_key, j.name, j.version, coalesce(a.ended_at, a.started_at) as at
+    const definition = columnsOf('job', ['name', 'version'], 'j');
+    const attempts = await run(sql<Selected<typeof definition> & { limit_key: string; at: Numeric }>`
+      select a.limit_key, ${definition}, coalesce(a.ended_at, a.started_at) as at
       from (${nthNewestStarts(t, [{ keys, n: 1, after: -1, until }])}) as a
       straight_join ${t.job} j ${byPrimaryKey} on j.scope_hash = a.scope_hash and j.id = a.job_id
     `);
@@ -197,7 +192,7 @@ async function readEnds(run: Run, t: Tables, { lanes, endJobs, now }: KeyScan) {
     sql<LaneJobRow>`${dueJobs(t, 3 * index, lane, now, lane.first)} order by j.next_run_at, j.created_at limit ${endJobs}`,
     sql<LaneJobRow>`${dueJobs(t, 3 * index + 1, lane, now, lane.first)} order by j.next_run_at desc, j.created_at desc limit ${endJobs}`,
     sql<LaneJobRow>`
-      select ${3 * index + 2}, j.limit_key, j.next_run_at, j.created_at ${queuedIn(t, lane, 'claim')} and j.next_run_at > ${now}
+      select ${3 * index + 2}, ${dueJobColumns} ${queuedIn(t, lane, 'claim')} and j.next_run_at > ${now}
       order by j.next_run_at, j.created_at limit 1
     `,
   ]);

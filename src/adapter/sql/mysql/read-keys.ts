@@ -6,10 +6,10 @@ import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '.
 import type { LaneKey, LaneKeyRow, LanePosition } from '../claims/conditions.ts';
 import type { NthStartRow } from '../claims/key-statements.ts';
 import { numberOrNull, type NewJobRow } from '../job-row.ts';
-import { list, Raw, sql, type Run, type Statement } from '../statement.ts';
+import { list, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { ofSuspendedHolder } from '../steps.ts';
 import { joined } from '../syntax.ts';
-import type { Flag, Nullable, Numeric, TableRow, TableRows } from '../table-rows.ts';
+import { columnsOf, type Flag, type Nullable, type Numeric, type TableRows } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, inIndexOrder, jsonTable } from './fragments.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
@@ -24,7 +24,11 @@ export type KeyRow = Nullable<Omit<TableRows['limitKey'], 'limit_key'>> &
     readonly due_at: Numeric | null;
   };
 
-export type LaneJobRow = TableRow<'job', 'limit_key' | 'next_run_at'> & { readonly lane: Numeric };
+const laneJobColumns = columnsOf('job', ['limit_key', 'next_run_at'], 'j');
+
+export const dueJobColumns = laneJobColumns.and(columnsOf('job', ['created_at'], 'j'));
+
+export type LaneJobRow = Selected<typeof laneJobColumns> & { readonly lane: Numeric };
 
 interface AskedKey {
   readonly key: string;
@@ -216,7 +220,7 @@ export function dueJobs(t: Tables, index: number, lane: LaneKey, now: Micros, fr
   const { nextRunAt, createdAt } = from ?? { nextRunAt: 0, createdAt: 0 };
 
   return sql`
-    select ${index} as lane, j.limit_key, j.next_run_at, j.created_at ${queuedIn(t, lane, 'claim')} and j.next_run_at <= ${now}
+    select ${index} as lane, ${dueJobColumns} ${queuedIn(t, lane, 'claim')} and j.next_run_at <= ${now}
       and ${t.syntax.compare(['j.next_run_at', 'j.created_at'], '>=', [nextRunAt, createdAt])}
   `;
 }
@@ -254,7 +258,7 @@ export function nextKeys(t: Tables, ranges: readonly KeyRange[], steps: number) 
       union all
       select lane, ${next}, step + 1 from turns where job is not null and step < ${steps}
     )
-    select lane, j.limit_key, j.next_run_at from turns straight_join ${t.job} j ${byPrimaryKey} on ${hasRowId('j', 'turns.job')}
+    select lane, ${laneJobColumns} from turns straight_join ${t.job} j ${byPrimaryKey} on ${hasRowId('j', 'turns.job')}
     order by step
   `);
 }

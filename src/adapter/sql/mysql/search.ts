@@ -15,9 +15,9 @@ import {
   type SearchStatements,
   type SearchTimes,
 } from '../search/search-statements.ts';
-import { Raw, sql, type Run, type Script, type Statement } from '../statement.ts';
+import { Raw, sql, type Run, type Script, type Selected, type Statement } from '../statement.ts';
 import { unionAll, type Comparison } from '../syntax.ts';
-import type { Numeric } from '../table-rows.ts';
+import { columnsOf, type Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { byPrimaryKey, hasKey, hasKeyPrefix } from './fragments.ts';
 import { firstQueued, queuedLanes } from './claim.ts';
@@ -121,7 +121,7 @@ const beginning: SearchTimes = { at: 0, createdAt: 0 };
 async function due(run: Run, t: Tables, part: DuePart): Promise<Statement<FoundJobRow>> {
   const { after, to, matching, limit } = part;
   const lanes = (await lanesAfter(run, t, part)).filter(lane => Number(lane.first_due_at) <= to.at);
-  const parts = (lanes.length === 0 ? [[]] : slicesOf(lanes, lanesPerQuery)).map(some => {
+  const parts = (lanes.length === 0 ? [[]] : slicesOf(lanes, lanesPerQuery)).map((some): Statement<FoundJobRow> => {
     return sql`(
       select ${foundColumns} ${jobsAfter(t, some, after)} and ${isDue(t, '<=', to)}
         ${afterCursor('due', after)} ${matching}
@@ -139,17 +139,18 @@ function dueTimes(t: Tables, part: DueTimesPart): Script<DueTimesRow> {
     const lanes = all.sort((a, b) => Number(a.first_due_at) - Number(b.first_due_at)).slice(0, part.most);
     const share = Math.floor(Number(lanes[0]?.share));
     const times = lanes.map((): string[] => []);
+    const columns = columnsOf('job', ['next_run_at', 'created_at']);
 
     for (const some of slicesOf([...lanes.entries()], lanesPerQuery)) {
       const heads = some.map(([index, lane]) => {
         return sql`(
-          select ${index} as lane, next_run_at, created_at ${jobsAfter(t, [lane], part.after)}
+          select ${index} as lane, ${columns} ${jobsAfter(t, [lane], part.after)}
           order by next_run_at, created_at limit ${share}
         )`;
       });
       const jobs = await run(
         sql<
-          Record<'lane' | 'next_run_at' | 'created_at', Numeric>
+          Selected<typeof columns> & { lane: Numeric }
         >`select * from (${unionAll(heads)}) as heads order by next_run_at, created_at`,
       );
       jobs.forEach(job => times[Number(job.lane)]!.push(`${Number(job.next_run_at)} ${Number(job.created_at)}`));

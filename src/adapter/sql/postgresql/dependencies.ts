@@ -1,9 +1,8 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { resolveCandidates, stateOfParent, type Candidates, type DependenciesBy } from '../dependencies.ts';
-import type { ResolvedRow } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { Raw, sql, values, type Selected, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { hasKey, type LockWaitPolicy } from './locks.ts';
@@ -61,7 +60,7 @@ const resolvedColumns = columnsOf('job', [
  * few awaiting jobs or an empty table.
  */
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros, lockWaitPolicy: LockWaitPolicy) {
-  return sql<Selected<typeof resolvedColumns> & Pick<ResolvedRow, 'state'>>`
+  return sql`
     with recursive
     candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (

@@ -1,4 +1,4 @@
-import type { LaneKeyRow } from '../claims/conditions.ts';
+import { laneKeyColumns } from '../claims/conditions.ts';
 import type { LaneKey, QueuedRange } from '../dialect.ts';
 import { sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
@@ -8,7 +8,7 @@ import type { Tables } from '../tables.ts';
  * `durable_job_claim`. A skip scan: one or two index lookups per lane, regardless of the number of queued jobs.
  */
 export function nextLanes(t: Tables, after: LaneKey, limit: number) {
-  return sql<LaneKeyRow>`
+  return sql`
     with recursive lanes(queue, name, version, priority, ordinal) as (
       select ${after.queue}::varchar, ${after.name}::varchar, ${after.version}::varchar, ${after.priority}::integer, 0
       union all
@@ -32,7 +32,7 @@ export function nextLanes(t: Tables, after: LaneKey, limit: number) {
       ) next
       where lanes.ordinal < ${limit}
     )
-    select queue, name, version, priority from lanes where ordinal > 0
+    select ${laneKeyColumns} from lanes where ordinal > 0
   `;
 }
 

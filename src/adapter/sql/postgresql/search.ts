@@ -66,7 +66,7 @@ export const postgresqlSearch: SearchStatements = {
   `,
 
   ended: (t, states, { range, after, matching, limit }) => {
-    const parts = states.map(state => {
+    const parts = states.map((state): Statement<FoundJobRow> => {
       return sql`(
         select ${foundColumns}
         from (

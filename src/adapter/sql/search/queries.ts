@@ -17,17 +17,19 @@ import { fromRange, jobsOfSet, orders, type IndexRange, type SmallSet } from './
 import type { SearchStatements } from './search-statements.ts';
 
 export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements) {
-  return sql<TableRow<'job', 'queue' | 'name' | 'version' | 'state'> & CountRow>`
-    select queue, name, version, state, count(*) as count
+  const group = columnsOf('job', ['queue', 'name', 'version', 'state']);
+
+  return sql<Selected<typeof group> & CountRow>`
+    select ${group}, count(*) as count
     ${fromMatching(t, filter, search)}
-    group by queue, name, version, state
-    order by queue, name, version, state
+    group by ${group}
+    order by ${group}
   `;
 }
 
 export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchStatements) {
   return sql<{ failure_reason: FailureReason; count: Numeric }>`
-    select failure_reason, count(*) as count
+    select ${columnsOf('job', ['failure_reason'])}, count(*) as count
     ${fromMatching(t, filter, search)} and failure_reason is not null
     group by failure_reason
     order by failure_reason
@@ -48,11 +50,13 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
 
 /** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */
 export function dueByQueue(t: Tables, now: Micros) {
-  return sql<{ queue: string; due: Numeric; first_due_at: Numeric }>`
-    select queue, count(*) as due, min(next_run_at) as first_due_at
+  const group = columnsOf('job', ['queue']);
+
+  return sql<Selected<typeof group> & { due: Numeric; first_due_at: Numeric }>`
+    select ${group}, count(*) as due, min(next_run_at) as first_due_at
     from ${t.job}
     where state = 'queued' and next_run_at <= ${now}
-    group by queue
+    group by ${group}
   `;
 }
 

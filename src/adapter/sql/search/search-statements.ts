@@ -116,7 +116,7 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
     `,
 
     ended: (t, states, { range, after, matching, limit }) => {
-      const parts = states.map(state => {
+      const parts = states.map((state): Statement<FoundJobRow> => {
         return sql`select * from (
           select ${foundColumns}
           from ${t.job} ${forceIndex('durable_job_finished')}

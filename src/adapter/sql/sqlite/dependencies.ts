@@ -1,9 +1,9 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
 import { isParent, resolveCandidates, type Candidates } from '../dependencies.ts';
-import type { DependenciesBy, ResolvedRow } from '../dialect.ts';
+import type { DependenciesBy } from '../dialect.ts';
 import type { RowKey } from '../job-row.ts';
-import { Raw, sql, values, type Selected, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
@@ -22,7 +22,7 @@ const resolvedColumns = columnsOf('job', [
  * each child (measured: 8 s instead of 0.2 s to cancel a parent of 4,000).
  */
 export function resolveJobs(t: Tables, candidates: Candidates, now: Micros) {
-  return sql<Selected<typeof resolvedColumns> & Pick<ResolvedRow, 'state'>>`
+  return sql`
     with recursive
     candidates(scope_hash, id) as materialized (${resolveCandidates(t, candidates, childrenOf)}),
     verdicts as materialized (

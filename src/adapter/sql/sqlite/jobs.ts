@@ -116,7 +116,7 @@ export function deleteFinishedJobs(t: Tables, prunable: Prunable) {
     with prunable as (${prunableJobs(t, prunable, dependenciesBy)})
     delete from ${t.job}
     where (scope_hash, id) in (select scope_hash, id from prunable)
-    returning ${columns} ${prunable.ignoresSteps ? sql`` : sql`, created_at, ${hasSteps} as has_steps`}
+    returning ${columns} ${prunable.ignoresSteps ? sql`` : sql`, ${columnsOf('job', ['created_at'])}, ${hasSteps} as has_steps`}
   `;
 }
 
