@@ -145,8 +145,14 @@ const protections: Record<string, Protection> = {
   },
 };
 
-/** Runs once, before the library's own subscriber. */
+/** These run once, before the library's own subscriber. */
 let beforeCommit: (() => Promise<void>) | undefined;
+const afterEnd: Array<() => void> = [];
+const subscriber: EventSubscriber = {
+  beforeTransactionCommit: () => beforeCommit?.().finally(() => (beforeCommit = undefined)),
+  afterTransactionCommit: () => afterEnd.pop()?.(),
+  afterTransactionRollback: () => afterEnd.pop()?.(),
+};
 
 forEachDatabase(
   world => {
@@ -177,10 +183,25 @@ forEachDatabase(
 
           expect(world.log.troubles).toContain('connection_blocked');
         });
+
+        // The transaction of a test keeps the connection.
+        if (kind === 'kit') return;
+
+        test.each(['commit', 'rollback'])('a slow hook after the %s is not logged', async end => {
+          const slow = jest.fn(() => jest.advanceTimersByTime(5000));
+          jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance'] });
+          await call(world, async () => {
+            afterEnd.push(slow);
+            if (end === 'rollback') fail();
+          }).finally(() => jest.useRealTimers());
+
+          expect(slow).toHaveBeenCalled();
+          expect(world.log.troubles).not.toContain('connection_blocked');
+        });
       }
     });
   },
-  { subscribers: [{ beforeTransactionCommit: () => beforeCommit?.().finally(() => (beforeCommit = undefined)) }] },
+  { subscribers: [subscriber] },
 );
 
 function inJob(given: { readonly name: string }, method: keyof typeof methods): typeof callers {

@@ -62,9 +62,11 @@ export function guardedTransaction<Em extends EntityManager, T>(
     try {
       await given.begin(em, guard);
       warnOfNewContext(em, logger);
-      // The hooks of the final flush can block too, so the warning covers the whole transaction.
+      // Hooks can block too, but those after the commit or rollback no longer hold the connection.
       if (blocksOtherQueries(em)) {
-        void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () => ended.catch(() => {}));
+        void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () =>
+          Promise.race([guard.ending(), ended.catch(() => {})]),
+        );
       }
 
       const result = await given.work();
@@ -93,6 +95,7 @@ class TransactionGuard implements Guard, EventSubscriber {
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
   #failure: { readonly cause: unknown } | null = null;
   #write: (() => Promise<void>) | undefined;
+  #onEnding: (() => void) | undefined;
 
   constructor(em: EntityManager, kind: TransactionKind) {
     if (!em.isInTransaction()) {
@@ -117,6 +120,11 @@ class TransactionGuard implements Guard, EventSubscriber {
     if (this.#failure !== null) {
       throw this.#kind.rollbackError(this.#failure.cause);
     }
+  }
+
+  /** Resolves just before the COMMIT or ROLLBACK, unless MikroORM emits no event for it. */
+  ending(): Promise<void> {
+    return new Promise(resolve => (this.#onEnding = resolve));
   }
 
   allowRollback(): void {
@@ -145,20 +153,25 @@ class TransactionGuard implements Guard, EventSubscriber {
   }
 
   /** Compares the transaction, because a fork with `keepTransactionContext` can commit it too. */
-  beforeTransactionCommit({ em, transaction }: TransactionEventArgs): Promise<void> | undefined {
-    if (transaction !== this.transaction || this.#phase === 'commit') return undefined;
+  beforeTransactionCommit({ em, transaction }: TransactionEventArgs): Promise<void> | void {
+    if (transaction !== this.transaction) return;
+    if (this.#phase === 'commit') return this.#onEnding?.();
     if (this.#kind.outcomeEvent !== 'beforeTransactionCommit' || !this.#isOutcomeDue(em)) this.#refuse('em.commit()');
 
     // The check that every commit gets has run already.
-    return this.#writeOutcome().then(() => assertNoSavepointConflict(this.transaction));
+    return this.#writeOutcome()
+      .then(() => assertNoSavepointConflict(this.transaction))
+      .then(this.#onEnding);
   }
 
   beforeTransactionRollback({ em }: TransactionEventArgs): void {
-    if (em === this.#em && this.#phase === 'callback') {
+    if (em !== this.#em) return;
+    if (this.#phase === 'callback') {
       // The rollback's first subscriber has marked it as closed.
       recordOf(this.transaction).isClosed = false;
       this.#refuse('em.rollback()');
     }
+    this.#onEnding?.();
   }
 
   #isOutcomeDue(em: EntityManager): boolean {
