@@ -1,13 +1,19 @@
 // What the library does, in order, when a transaction of the ORM begins, opens a savepoint, commits or rolls back.
 //
-// A call such as `jobs.stage()` writes its rows at once, on the transaction's connection, and leaves the rest in the
-// transaction's record. The library sees each end of a transaction at three depths, as here for a commit:
+// A call such as `jobs.stage()` writes its rows at once, on the transaction's connection, and leaves its events
+// (`commitCallbacks`) and notifications (`changedJobs`) for the commit. Each transaction and savepoint has a
+// `TransactionRecord`, and these lists are in `record.shared`, which a transaction shares with its savepoints.
+//
+// The library sees each end of a transaction at three depths, as here for a commit:
 //
 //   em.commit(), or the end of em.transactional() or em.flush(); MikroORM has flushed by then
 //   └ connection.commit()               `aroundCommit`, with MikroORM 7
 //     ├ event beforeTransactionCommit   `beforeCommit`
-//     ├ the driver sends COMMIT         `patches/transaction-commands.ts`, only if a step below has asked for it
+//     ├ the driver sends COMMIT         `patches/transaction-commands.ts`, which appends PostgreSQL's NOTIFY
 //     └ event afterTransactionCommit    `afterCommit`
+//
+// If the COMMIT fails, `afterCommit` doesn't run. If PostgreSQL turns it into a rollback, because the application has
+// caught a statement's error, the job is lost with the other rows, and it is up to the driver to report that.
 //
 // A transaction that the library opens for a job, step or unit of work goes through all of this too, and
 // `handlers/transaction-boundary.ts` adds its outcome.
@@ -166,6 +172,8 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
 /**
  * An error here prevents the COMMIT. `em.transactional()` and `em.flush()` then roll back, and so must the caller of
  * `em.commit()`. If the transaction never called the library, no step has anything to do.
+ *
+ * Subscribers that were registered after `new Jobs()` run after these checks, so they must await their calls.
  */
 async function beforeCommit(em: EntityManager, { transaction, shared }: TransactionRecord): Promise<void> {
   // 1. If this is the transaction of a flush, insert the jobs that `stageAndFlush()` has tied to that flush.
@@ -184,7 +192,8 @@ async function beforeCommit(em: EntityManager, { transaction, shared }: Transact
   // 4. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
   await throwUnhandled(transaction);
 
-  // 5. Throw if a savepoint's rollback has undone the call of a parallel branch, or has missed one of its own.
+  // 5. Throw if a savepoint's rollback has undone a call made outside it, as in another branch of a `Promise.all()`, or
+  //    has left a call made inside it in place.
   await assertNoSavepointConflict(transaction);
 }
 
@@ -198,7 +207,7 @@ async function afterCommit(em: EntityManager, { shared }: TransactionRecord): Pr
   // 1. In a job handler, take the removals that were written off the pending changes of `job.em`.
   removalsCommitted(em);
 
-  // 2. Emit events such as `staged`, and announce outbox messages, cancellations and changed schedules.
+  // 2. Emit events such as `job_staged`, and announce outbox messages, cancellations and changed schedules.
   for (const { addedIn, callback } of shared.commitCallbacks.splice(0)) {
     if (!addedIn.isRolledBack) callback();
   }
@@ -228,5 +237,6 @@ async function beforeRollback(em: EntityManager, record: TransactionRecord): Pro
 
 /** The commit ignores a rolled-back savepoint's events and rejections. A rolled-back transaction's record is just dropped. */
 function afterRollback(record: TransactionRecord): void {
+  // Already set, unless `refuseAfterRollback` has left this savepoint unpatched.
   if (record.isSavepoint) record.hasBegunRollback = true;
 }
