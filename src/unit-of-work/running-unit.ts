@@ -119,15 +119,18 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     if (em === this.em) this.#openFlushes--;
   }
 
-  /** Runs the last statements of the transaction, between the flush and the COMMIT. */
-  async beforeCommit(): Promise<void> {
+  /** Waits for the calls that hooks have made, and accepts no further ones. */
+  async beforeOutcome(): Promise<void> {
     await this.#callsEnd();
     if (this.#openFlushes > 0) {
       this.fail(new UnitRolledBackError('a flush of its EntityManager had failed'));
     }
     this.#check();
     this.#phase = 'committing';
+  }
 
+  /** Runs the last statements of the transaction, between the flush and the COMMIT. */
+  async writeOutcome(): Promise<void> {
     this.#hasMessages = await this.#messages.write(this.#session);
     // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
     // statement must succeed after the callback's last one.

@@ -158,6 +158,25 @@ forEachDatabase(
   world => {
     beforeEach(async () => void (await world.orm.em.execute('delete from durable_inbox_message')));
 
+    test.each([0, 10, 20, 30])(
+      'a savepoint that begins %i microtasks late never undoes only the outcome',
+      async ticks => {
+        const rollBackLater = async (em: Em) => {
+          for (let tick = 0; tick < ticks; tick++) await Promise.resolve();
+          await em.transactional(() => fail());
+        };
+        const work: Work = async em => {
+          await em.insert(Note, { id: 'n', text: '' });
+          rollBackLater(em).catch(ignore);
+        };
+
+        await world.jobs.submit(plain.create(null, { id: 'job' }));
+        await world.drain(world.jobs.handler(plain, job => job.transactional(work)));
+
+        expect([['succeeded', 'n'], ['failed']]).toContainEqual([await world.stateOf('job'), ...(await world.notes())]);
+      },
+    );
+
     describe.each(callers)('%s', (_, kind, call) => {
       const cases = Object.entries(protections).filter(([, { appliesTo }]) => appliesTo?.(kind, world.driver!) ?? true);
 

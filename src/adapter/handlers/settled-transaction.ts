@@ -60,15 +60,15 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       await lock?.(transaction, signal);
     },
     work: () => work(transaction),
-    writeOutcome: async value => {
+    beforeOutcome: async () => {
       const deleted = deletedBy(transaction.getUnitOfWork(false));
       [transaction, em].forEach(each => unschedule(each, deleted));
       forgetDeleted(transaction, deleted);
       await flushHookChanges(transaction, deleted);
       // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
       await trackedCalls(transaction.getTransactionContext<DriverTransaction>()!);
-      await settle(storeIn(transaction), value);
     },
+    writeOutcome: value => settle(storeIn(transaction), value),
   });
   removalsCommitted(transaction);
 

@@ -3,7 +3,7 @@ import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
 import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
-import { assertNoSavepointConflict, recordFinalWrites } from '../transactions/pending-calls.ts';
+import { assertNoSavepointConflict, recordFinalWrites, recordOutcome } from '../transactions/pending-calls.ts';
 import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 
 /** What all transactions of jobs, or all units of work, have in common. */
@@ -29,6 +29,8 @@ interface GuardedTransaction<Em, T> {
   /** Prepares the new transaction, and takes the locks that must precede the application's statements. */
   begin(em: Em, guard: Guard): Promise<void>;
   work(): Promise<T>;
+  /** Finishes what the callback and the final flush have left. It may run application code, unlike `writeOutcome`. */
+  beforeOutcome(): Promise<void>;
   /** Writes the settlement, checkpoint or receipt. Its statement also detects a transaction that PostgreSQL has aborted. */
   writeOutcome(result: T): Promise<void>;
 }
@@ -74,7 +76,10 @@ export function guardedTransaction<Em extends EntityManager, T>(
       // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
       await assertNoSavepointConflict(guard.transaction);
 
-      guard.afterFinalFlush(() => given.writeOutcome(result));
+      guard.afterFinalFlush(async () => {
+        await given.beforeOutcome();
+        await recordOutcome(guard.transaction, kind.outcomeName, () => given.writeOutcome(result));
+      });
       return result;
     } catch (error) {
       guard.allowRollback();
@@ -135,7 +140,7 @@ class TransactionGuard implements Guard, EventSubscriber {
   afterFinalFlush(write: () => Promise<void>): void {
     this.#phase = 'flush';
     this.#write = write;
-    this.#protectNextWrites();
+    recordFinalWrites(this.transaction, this.#kind.outcomeName);
     if (this.#kind.outcomeEvent !== 'afterFlush') return;
 
     // Registered last, so that an error of the application's subscribers comes before the outcome. A flush that the
@@ -181,15 +186,8 @@ class TransactionGuard implements Guard, EventSubscriber {
   async #writeOutcome(): Promise<void> {
     this.#phase = 'outcome';
     this.check();
-    this.#protectNextWrites();
     await this.#write!();
     this.#phase = 'commit';
-  }
-
-  /** Fails the commit if a savepoint that is open now is rolled back, which would undo the writes that follow. */
-  #protectNextWrites(): void {
-    // Only a root: MikroORM 6 doesn't report the rollback of the testing kit's savepoint.
-    if (recordOf(this.transaction).parent === undefined) recordFinalWrites(this.transaction, this.#kind.outcomeName);
   }
 
   #refuse(call: string): never {

@@ -129,7 +129,18 @@ export function recordCall<T>(
 /** Records the writes that follow a callback. A nested transaction that the callback didn't await could undo them. */
 export function recordFinalWrites(transaction: DriverTransaction, subject: string): void {
   const record = recordOf(transaction);
-  logForWrites(record)?.expect(record, subject);
+  // Only a root: MikroORM 6 doesn't report the rollback of the testing kit's savepoint.
+  if (record.parent === undefined) logForWrites(record)?.expect(record, subject);
+}
+
+/** Like `recordFinalWrites`, but also covers a nested transaction that begins during `write`, which must open none. */
+export function recordOutcome(
+  transaction: DriverTransaction,
+  subject: string,
+  write: () => Promise<void>,
+): Promise<void> {
+  const record = recordOf(transaction);
+  return record.parent === undefined ? startSavepointLog(record).expectDuring(record, subject, write) : write();
 }
 
 /** @throws SavepointConflictError if the transaction would commit without a call's write, or with a rolled-back one */

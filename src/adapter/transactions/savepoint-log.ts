@@ -45,6 +45,8 @@ export class SavepointLog {
   readonly #seesStatements: boolean;
   #hasRollback = false;
   #running: Call | undefined;
+  /** Counts as a write in every savepoint that begins. */
+  #ongoing: Call | undefined;
 
   constructor(root: Partial<Pick<KnexTransaction, 'on'>>) {
     this.#seesStatements = root.on !== undefined;
@@ -53,6 +55,7 @@ export class SavepointLog {
 
   begin(name: string): void {
     this.#savepoints.push({ name, writesBefore: this.#writes.length });
+    if (this.#ongoing !== undefined) this.#writes.push(this.#ongoing);
   }
 
   release(name: string): void {
@@ -85,10 +88,17 @@ export class SavepointLog {
     }
   }
 
-  expect(transaction: Scope, subject: string): void {
+  expect(transaction: Scope, subject: string): Call {
     const call = { transaction, effects: [{ subject, key: Symbol(), isWritten: true }] };
     this.#calls.push(call);
     this.#writes.push(call);
+
+    return call;
+  }
+
+  expectDuring(transaction: Scope, subject: string, write: () => Promise<void>): Promise<void> {
+    this.#ongoing = this.expect(transaction, subject);
+    return write().finally(() => (this.#ongoing = undefined));
   }
 
   assertNoConflict(within: Scope): void {
