@@ -13,7 +13,7 @@
 //     └ event afterTransactionCommit    `afterCommit`
 //
 // If the COMMIT fails, `afterCommit` doesn't run. If PostgreSQL turns it into a rollback, because the application has
-// caught a statement's error, the job is lost with the other rows, and it is up to the driver to report that.
+// caught a statement's error, the job is rolled back with the other rows, and it is up to the driver to report that.
 //
 // A transaction that the library opens for a job, step or unit of work goes through all of this too, and
 // `handlers/transaction-boundary.ts` adds its outcome.

@@ -35,7 +35,7 @@ export class TransactionRecord {
   isRollbackRequested = false;
   /** The driver has begun to roll it back. Recorded where the driver's own state doesn't tell. */
   hasBegunRollback = false;
-  /** The driver has begun to commit or release it. Recorded only with `refusesLateStatements`. */
+  /** The driver has begun to commit or release it. Used only with `refusesLateStatements`. */
   hasBegunCommit = false;
   /** `interceptCommands` has replaced its methods. */
   isIntercepted = false;
