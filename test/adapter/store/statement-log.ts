@@ -11,7 +11,10 @@ export class StatementLog {
     logger: message => void this.#lines.push(message),
   };
 
-  /** The statements of one call, in order, without an earlier call's notification or the listener's initial queries. */
+  /**
+   * The statements of one call, in order. Omits what runs in the background: an earlier call's notification, the
+   * listener's initial queries, and the reset of an idle MySQL connection.
+   */
   async of(call: () => Promise<unknown>): Promise<string[]> {
     this.#lines.length = 0;
     await call();
@@ -19,6 +22,6 @@ export class StatementLog {
     return this.#lines
       .splice(0)
       .map(line => line.replace(/^\[query\] /, '').replace(/ \[took .*$/s, ''))
-      .filter(statement => !/^select (pg_notify\(|sought)/.test(statement));
+      .filter(statement => !/^select (pg_notify\(|sought)|^set @@session\.\w+ = @durable_job_/.test(statement));
   }
 }
