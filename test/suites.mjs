@@ -217,6 +217,7 @@ const onMysql = {
       'test/limits/turns.test.ts',
       'test/outages/pool-backlog.test.ts',
       'test/outages/rotated-password.test.ts',
+      'test/processes/closing.test.ts',
       'test/relay/outbox-store.test.ts',
       'test/steps/{blocked-members,store-contract}.test.ts',
       'test/steps/isolated/commits.test.ts',

@@ -1,5 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import pg from 'pg';
+import { OwnConnections } from '../../src/adapter/connection/own-connections.ts';
+import { OwnSession } from '../../src/adapter/connection/sessions.ts';
+import { sqlDialectOf } from '../../src/adapter/sql/sql-dialect-of.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { Executor } from '../../src/executor/executor.ts';
@@ -13,6 +16,7 @@ import {
   dbNameOf,
   dropOrm,
   forEachDriver,
+  isMysql,
   mikroOrmMajor,
   openOrm,
   type TestOrm,
@@ -43,6 +47,22 @@ forEachDriver(driver => {
     expect([code, child.stderr(), child.stdout()]).toEqual([0, '', 'ended with []\n']);
     await dropOrm(orm);
   }, 45_000);
+
+  // Only this pool closes the connections that are in use, instead of waiting for them.
+  if (isMysql(driver) && mikroOrmMajor === 7) {
+    test("the library's transaction doesn't reopen an ORM that is closed between two statements", async () => {
+      const orm = await createOrm(driver, jobEntities);
+      const host = await openOrm(driver, jobEntities, { dbName: dbNameOf(orm) });
+      const session = new OwnSession(new OwnConnections(host.em, sqlDialectOf(host.em), null, new Log()), Math.random);
+
+      const error = await session.atomically(() => host.em.getConnection().close(true)).catch(String);
+      const isConnected = await host.isConnected();
+      await closeOrm(host);
+      await dropOrm(orm);
+
+      expect([isConnected, error]).toEqual([false, expect.stringContaining('The ORM is closed')]);
+    });
+  }
 
   describe('an executor whose ORM is closed before its stop', () => {
     let orm: TestOrm;

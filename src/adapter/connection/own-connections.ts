@@ -14,7 +14,7 @@ import { OpenCalls } from './open-calls.ts';
 import { PostgresqlPreparedStatements } from './postgresql-prepared-statements.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { hiding, isHiddenCall, unlogged } from './query-log.ts';
-import { checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
+import { assertOrmOpen, checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
 
 /**
@@ -339,7 +339,13 @@ class SessionTransactions {
       throw error;
     }
 
-    const run = hiding(runOn(this.#em, connection, null), isHiddenCall(this.#em, onAcquired));
+    const send = hiding(runOn(this.#em, connection, null), isHiddenCall(this.#em, onAcquired));
+    const run = runnerOf(async statement => {
+      // MikroORM 7 closes this connection without waiting for it, and would reopen the ORM for the next statement.
+      if (ormConnectionOf(this.#em).connected === false) assertOrmOpen(this.#em);
+      return send(statement);
+    });
+
     return { run, since: uptime.now(), release };
   }
 
