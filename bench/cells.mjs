@@ -4,6 +4,7 @@ import { enqueueingCells } from './cells/enqueueing.mjs';
 import { featureCells } from './cells/features.mjs';
 import { limitCells } from './cells/limits.mjs';
 import { mysqlCells } from './cells/mysql.mjs';
+import { pipelineCells } from './cells/pipeline.mjs';
 import { tunedCells } from './cells/tuned.mjs';
 import { workflowCells } from './cells/workflows.mjs';
 import { workloadCells } from './cells/workloads.mjs';
@@ -19,8 +20,12 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `limit`: the `limit` option of our definitions, without its `key`
  * - `heapMiB`: the heap limit of each process
  * - `isProducerOnly`: no worker process is started
+ * - `adapter`, `callers`: the module of systems/ that replaces the system's own, and its concurrency
+ *
+ * A cell with `repeats` is measured that often, unless `--repeats` is given.
  */
 export const cells = Object.entries({
+  ...pipelineCells,
   ...defaultCells,
   ...mysqlCells,
   ...enqueueingCells,

@@ -1,13 +1,14 @@
 /*
  * Compares the working tree with an earlier commit.
  *
- *   npm run bench -- compare --against <commit> [--only drain,sqlite,transactional,stage,submit] [--rounds 40]
+ *   npm run bench -- compare --against <commit> [--only drain,sqlite,transactional,consume,stage,submit] [--rounds 40]
  *
  * A shared machine's speed drifts within seconds by more than most changes cost. So both builds keep their processes
  * and databases, and take short turns.
  */
 import { parseArgs } from 'node:util';
 import { buildOf } from './builds.mjs';
+import { pipelineShape } from './cells/pipeline.mjs';
 import { ours } from './cells/variants.mjs';
 import { median, quantile, sum } from './measure/numbers.mjs';
 import { format, table } from './report/table.mjs';
@@ -18,6 +19,7 @@ const workloads = {
   drain: draining('postgresql'),
   sqlite: draining('sqlite'),
   transactional: draining('postgresql', 300, { writes: 'atomically' }),
+  consume: { shape: pipelineShape, warmUps: 15, turn: rig => rig.run('consume', { count: 300 }) },
   stage: enqueueing('stage', 150),
   submit: enqueueing('submit', 500),
 };

@@ -38,7 +38,7 @@ function parseOptions() {
       must: flag,
       missing: flag,
       systems: { type: 'string', default: '' },
-      repeats: { type: 'string', default: String(minRepeats) },
+      repeats: { type: 'string' },
       scale: { type: 'string', default: '1' },
       statements: flag,
       results: { type: 'string' },
@@ -47,7 +47,7 @@ function parseOptions() {
     },
   });
   const [only, systems] = [values.only, values.systems].map(list => list.split(',').filter(Boolean));
-  const [repeats, scale] = [values.repeats, values.scale].map(Number);
+  const [repeats, scale] = [values.repeats ?? minRepeats, values.scale].map(Number);
 
   if (!Number.isInteger(repeats) || repeats < 1 || !(scale > 0)) {
     throw new Error('--repeats must be a positive integer, and --scale a positive number.');
@@ -55,7 +55,7 @@ function parseOptions() {
   if (values.write && (scale !== 1 || repeats < minRepeats || systems.length > 0 || values.results !== undefined)) {
     throw new Error(`--write needs ${minRepeats} or more repeats, and excludes --scale, --systems and --results.`);
   }
-  return { ...values, only, systems, repeats, scale };
+  return { ...values, only, systems, repeats: values.repeats && repeats, scale };
 }
 
 function withoutCompleteCells(measurements) {

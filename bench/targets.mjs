@@ -1,3 +1,6 @@
+/** The fewest repeats from which a ratio of times is judged. */
+export const minRepeats = 3;
+
 /** How a target's value follows from our figure and the peer's, and whether `must` is a floor or a ceiling. */
 const rate = { prefers: 'higher', valueOf: (ours, peer) => ours / peer, isFloor: true };
 const latency = { prefers: 'lower', valueOf: (ours, peer) => peer / ours, isFloor: true };
@@ -10,8 +13,15 @@ const keeping = (setting, keep) => ({
   isPeer: peer => keep === 'nothing' || peer.keep !== 'nothing',
 });
 
+/** Of the hand-written pipelines, only the one with pg-boss also completes a job in the handler's transaction. */
+const byHand = { baseline: 'pg-boss', minRepeats: 5 };
+
 /** Ratios to the best peer on the same database. `must` is the floor for any change; a run that misses one fails. */
 export const mainTargets = [
+  target('Consume a message', 'pipeline', 'consume: messages/s', rate, 0.95, 1.3, byHand),
+  target('Consume a message at 2 ms', 'pipeline-2ms', 'consume: messages/s', rate, 0.9, 1.2, byHand),
+  target('Node CPU per consumed message', 'pipeline', 'consume: Node CPU, µs', cost, 1.5, 1, byHand),
+  target("Run the message's job", 'pipeline', 'run: jobs/s', rate, 0.9, 1.2, byHand),
   target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.35, 1.8),
   target('Default drain at 2 ms', 'drain-2ms', 'jobs/s', rate, 1.4, 1.75),
   target('Node CPU per job in the default drain', 'drain', 'Node CPU, µs', cost, 1, 0.6, { isPeer: peer => peer.system === 'pg-boss' }),
@@ -60,6 +70,7 @@ export const conditionTargets = [
   target('Large batch: statements per member', 'steps-batch', 'statements', count, 0.1),
   target('A million rows: heap growth, MiB', 'steps-heap', 'growth, MiB', count, 10, undefined, { ours: 'ours, iterate' }),
   target('100,000 suspensions: heap growth, MiB', 'steps-heap', 'growth, MiB', count, 10, undefined, { ours: 'ours, suspensions' }),
+  target('200,000 `consume()` calls: heap growth, MiB', 'consume-heap', 'growth, MiB', count, 3),
   target('Burst: buffers', 'burst', 'buffers', count, 45),
   target('200 definitions, backlog: buffers', 'definitions', 'buffers', count, 130),
   target('200 definitions, backlog: WAL bytes', 'definitions', 'WAL bytes', count, 2500),
@@ -81,9 +92,6 @@ export const conditionTargets = [
 
 export const targets = [...mainTargets, ...conditionTargets];
 
-/** The fewest repeats from which a ratio of times is judged. */
-export const minRepeats = 3;
-
 function target(name, cell, figure, kind, must, goal, overrides) {
   return {
     name,
@@ -94,6 +102,7 @@ function target(name, cell, figure, kind, must, goal, overrides) {
     goal,
     ours: 'ours',
     isPeer: () => true,
+    minRepeats,
     isCount: kind === count,
     ...overrides,
   };

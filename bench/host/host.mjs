@@ -18,14 +18,14 @@ let readMemory = () => ({});
 
 const commands = {
   /** Imports the modules, so that this overlaps with the preparation of the database. */
-  async load({ system, hasApplication }) {
-    await import(`../systems/${system}.mjs`);
+  async load({ adapter, hasApplication }) {
+    await import(`../systems/${adapter}.mjs`);
     if (hasApplication) application = await import('./application.mjs');
   },
 
   async open({ count = 1, ...options }) {
     shape = options;
-    const { open, ormOptions } = await import(`../systems/${shape.system}.mjs`);
+    const { open, ormOptions } = await import(`../systems/${shape.adapter ?? shape.system}.mjs`);
     while (instances.length < count) {
       const orm = await application?.openApplication(shape, await ormOptions?.(shape));
       instances.push({ orm, system: await open({ ...shape, orm }) });

@@ -7,5 +7,5 @@ const build = `${pathToFileURL(process.env.BENCH_BUILD).href}/`;
 
 registerHooks({
   resolve: (specifier, context, next) =>
-    next(context.parentURL?.startsWith(systems) ? specifier.replace('../dist/', build) : specifier, context),
+    next(context.parentURL?.startsWith(systems) ? specifier.replace(/^(\.\.\/)+dist\//, build) : specifier, context),
 });

@@ -1,4 +1,4 @@
-import { jetstreamManager } from '@nats-io/jetstream';
+import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { connect as connectToRabbitmq } from 'amqplib';
 import { NatsServer } from '../../test/brokers/support/nats-server.ts';
@@ -32,14 +32,26 @@ async function openRabbitmq({ rabbitmq }, url) {
 }
 
 async function openNats({ nats }, servers) {
+  const stream = await openStream(servers);
+  await stream.close();
+
+  return { transport: nats({ connection: { servers } }), source: { stream: name, durable: name } };
+}
+
+/** Creates an empty NATS stream with a durable consumer. */
+export async function openStream(servers) {
   const connection = await connectToNats({ servers });
   const manager = await jetstreamManager(connection);
   if ((await manager.streams.names().next()).includes(name)) await manager.streams.delete(name);
   await manager.streams.add({ name, subjects: [name] });
   await manager.consumers.add(name, { durable_name: name, ack_policy: 'explicit' });
-  await connection.close();
+  const client = jetstream(connection);
 
-  return { transport: nats({ connection: { servers } }), source: { stream: name, durable: name } };
+  return {
+    address: { servers, stream: name, durable: name },
+    publish: message => client.publish(name, JSON.stringify(message), { msgID: message.id }),
+    close: () => connection.close(),
+  };
 }
 
 function missing(program) {

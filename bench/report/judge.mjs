@@ -1,6 +1,5 @@
 import { cells } from '../cells.mjs';
 import { median } from '../measure/numbers.mjs';
-import { minRepeats } from '../targets.mjs';
 
 /**
  * Returns the targets whose cells have rows, each with `values` (one per repeat), the `peer` that it is compared with, and
@@ -24,14 +23,14 @@ function judgeOne(target, rows) {
     .filter(([repeat]) => !isRatio || peer?.series.has(repeat))
     .map(([repeat, value]) => target.valueOf(value, peer?.series.get(repeat)));
   const judged = { ...target, values, peer: peer?.name };
-  if (values.length < (target.isCount ? 1 : minRepeats)) return judged;
+  if (values.length < (target.isCount ? 1 : target.minRepeats)) return judged;
 
   const meets = limit => (target.isFloor ? median(values) >= limit : median(values) <= limit);
   return { ...judged, isMet: meets(target.must), isGoalMet: meets(target.goal) };
 }
 
 /** Chooses by the median. The best of each repeat would add up the luck of several peers. A target's `baseline` replaces the peers. */
-function bestPeer({ cell, figure, ours, isPeer, baseline, prefers }, rows) {
+export function bestPeer({ cell, figure, ours, isPeer, baseline, prefers }, rows) {
   const { variants } = cells.find(({ name }) => name === cell);
   const { database } = variants.find(({ name }) => name === ours);
   const rank = ({ series }) => median([...series.values()]) * (prefers === 'higher' ? -1 : 1);

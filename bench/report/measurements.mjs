@@ -4,7 +4,7 @@ import { seriesOf } from './judge.mjs';
 import { format, spread, table } from './table.mjs';
 
 /** Rates and latencies vary between repeats, so they are shown with their range. */
-const hasRange = /(jobs|steps)\/s|p\d\d, ms|%/;
+const hasRange = /(jobs|messages|steps)\/s|p\d\d, ms|%/;
 
 /** A section for each cell that has rows. */
 export function measurements(rows) {

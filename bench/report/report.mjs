@@ -1,4 +1,4 @@
-import { conditionTargets, mainTargets, minRepeats } from '../targets.mjs';
+import { conditionTargets, mainTargets } from '../targets.mjs';
 import { judge } from './judge.mjs';
 import { measurements } from './measurements.mjs';
 import { spread, table } from './table.mjs';
@@ -82,7 +82,7 @@ function limit({ isFloor }, value) {
   return value === undefined ? '–' : `${isFloor ? '≥' : '≤'} ${value.toLocaleString('en')}`;
 }
 
-function result({ values, isMet, isGoalMet }) {
+function result({ values, isMet, isGoalMet, minRepeats }) {
   if (isMet === undefined) return values.length === 0 ? 'not measured' : `needs ${minRepeats} repeats`;
   if (!isMet) return '**missed**';
   return isGoalMet ? 'goal met' : 'must met';

@@ -3,14 +3,24 @@ import path from 'node:path';
 import { median } from '../measure/numbers.mjs';
 import { settings } from '../settings.mjs';
 import { mainTargets } from '../targets.mjs';
-import { judge, seriesOf } from './judge.mjs';
+import { bestPeer, seriesOf } from './judge.mjs';
 import { measurements } from './measurements.mjs';
 import { conditions, verdicts } from './report.mjs';
 import { format, table } from './table.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 
-/** The rows of the overview: each cell's first target, under a label that needs no knowledge of the harness. */
+/** The first rows of the overview. They name the best peer, although the targets of these cells name pg-boss. */
+const pipeline = {
+  consume: scenario('Consume a message: commit its receipt, a row, a job and an outbox message', 'pipeline', 'consume: messages/s'),
+  consumeAt2ms: scenario('The same with a round trip of 2 ms', 'pipeline-2ms', 'consume: messages/s'),
+  run: scenario('Run that job, which updates the row in a transaction', 'pipeline', 'run: jobs/s'),
+  runAt2ms: scenario('The same with a round trip of 2 ms', 'pipeline-2ms', 'run: jobs/s'),
+  backlog: scenario("From a NATS message to its job's committed effect, with a backlog", 'broker-to-effect', 'messages/s'),
+  single: scenario('The same for a single message', 'broker-to-effect', 'p50, ms', 'lower'),
+}; // prettier-ignore
+
+/** The other rows of the overview: each cell's first target, under a label that needs no knowledge of the harness. */
 const overviewLabels = {
   drain: 'Run a backlog of empty jobs, ten at once',
   definitions: 'The same with 200 definitions',
@@ -30,7 +40,7 @@ export function writePages(results) {
   writeBetweenMarkers('docs/benchmarks.md', 'overview', [overview(rows)]);
 
   const sentence = headline(results);
-  if (sentence !== undefined) writeBetweenMarkers('README.md', 'figures', [sentence]);
+  if (sentence !== undefined) writeBetweenMarkers('README.md', 'figures', [...pipelineHeadline(rows), sentence]);
 }
 
 function writeBetweenMarkers(page, marker, parts) {
@@ -43,17 +53,42 @@ function writeBetweenMarkers(page, marker, parts) {
   fs.writeFileSync(file, `${before}${[begin, ...parts, end].join('\n\n')}${after}`);
 }
 
-function overview(rows) {
-  const targets = Object.keys(overviewLabels).map(name => mainTargets.find(({ cell }) => cell === name));
-  const lines = judge(targets, rows)
-    .filter(({ values }) => values.length > 0)
-    .map(({ cell, figure, ours, peer }) => {
-      const unit = figure.split(', ').at(-1);
-      const valueOf = variant => `${format(median([...seriesOf(rows, cell, variant, figure).values()]))} ${unit}`;
-      return [overviewLabels[cell], peer.split(',')[0], valueOf(peer), valueOf(ours)];
-    });
+function scenario(label, cell, figure, prefers = 'higher') {
+  return { label, cell, figure, prefers, ours: 'ours', isPeer: ({ system }) => system !== 'orm-only' };
+}
 
+function overview(rows) {
+  const others = Object.entries(overviewLabels).map(([name, label]) => ({
+    ...mainTargets.find(({ cell }) => cell === name),
+    label,
+  }));
+
+  return comparisonTable(comparisons([...Object.values(pipeline), ...others], rows));
+}
+
+/** A line for each scenario in which ours and a peer have been measured. */
+function comparisons(scenarios, rows) {
+  return scenarios.flatMap(each => {
+    const [peer, ours] = [bestPeer(each, rows), seriesOf(rows, each.cell, each.ours, each.figure)];
+    if (peer === undefined || ours.size === 0) return [];
+    const valueOf = series => `${format(median([...series.values()]))} ${each.figure.split(' ').at(-1)}`;
+
+    return [[each.label, peer.name.split(',')[0], valueOf(peer.series), valueOf(ours)]];
+  });
+}
+
+function comparisonTable(lines) {
   return table(['scenario', 'best peer', 'its median', 'our median'], lines, 2);
+}
+
+function pipelineHeadline(rows) {
+  const lines = comparisons([pipeline.consume, pipeline.run, pipeline.backlog, pipeline.single], rows);
+  const introduction = [
+    'The table compares this library with the same work written by hand with MikroORM and another job queue, which gives',
+    '[fewer guarantees](docs/benchmarks.md#the-message-pipeline).',
+  ].join('\n');
+
+  return lines.length === 0 ? [] : [introduction, comparisonTable(lines)];
 }
 
 /** Undefined until both of its figures have been measured. */

@@ -5,7 +5,7 @@ import path from 'node:path';
 const folder = path.join(import.meta.dirname, '../host');
 
 /** Starts ../host/host.mjs in a process of its own. `call` runs one of its commands. */
-export function startHost({ system, hasApplication, mikroOrm, heapMiB, build }) {
+export function startHost({ system, adapter = system, hasApplication, mikroOrm, heapMiB, build }) {
   const preload = mikroOrm === 6 ? ['--import', path.join(folder, 'use-mikro-orm-6.mjs')] : [];
   if (build !== undefined) preload.push('--import', path.join(folder, 'use-build.mjs'));
   const heapLimit = heapMiB === undefined ? [] : [`--max-old-space-size=${heapMiB}`];
@@ -31,7 +31,7 @@ export function startHost({ system, hasApplication, mikroOrm, heapMiB, build }) 
       pending.set(++nextId, { resolve, reject });
       child.send({ id: nextId, command, options }, error => error && reject(error));
     });
-  const loaded = send('load', { system, hasApplication });
+  const loaded = send('load', { adapter, hasApplication });
   // The next call reports a failure to load.
   loaded.catch(() => {});
 

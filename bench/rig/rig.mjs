@@ -205,7 +205,7 @@ export class Rig {
   }
 
   #openOptions(role, setting = this.#shape.setting) {
-    return { ...this.#shape, ...this.#database.addressOf(role), role, options: settings[this.system][setting] };
+    return { ...this.#shape, ...this.#database.addressOf(role), role, options: settings[this.system]?.[setting] };
   }
 
   #all(command, options) {

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import pg from 'pg';
+import { NatsServer } from '../../test/brokers/support/nats-server.ts';
 import { PgBouncer } from '../../test/poolers/support/pgbouncer.ts';
 import { inFreshDatabase, run } from '../database/databases.mjs';
 import { startDelayProxy } from '../database/delay-proxy.mjs';
@@ -30,8 +31,12 @@ export async function startCountingServer() {
 }
 
 /** Whether the programs that a variant needs are installed. */
-export function isAvailable({ database, isPooled }) {
-  return (database !== 'redis' || hasRedis) && (!isPooled || PgBouncer.isInstalled);
+export function isAvailable({ database, isPooled, needsNats }) {
+  return (
+    (database !== 'redis' || hasRedis) &&
+    (!isPooled || PgBouncer.isInstalled) &&
+    (!needsNats || NatsServer.find() !== null)
+  );
 }
 
 /**

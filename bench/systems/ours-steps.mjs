@@ -1,5 +1,6 @@
 import { defineJob, defineWorkflow } from '../dist/index.mjs';
 import { Purchase, purchase } from '../host/application.mjs';
+import { heapSampler } from '../measure/heap.mjs';
 import { range } from '../measure/numbers.mjs';
 
 const workflow = defineWorkflow()({ name: 'workflow', steps: ['step'] });
@@ -96,20 +97,4 @@ export function stepWorkloads(jobs) {
     await Promise.all([promise, enqueue()]);
     unsubscribe();
   }
-}
-
-/** Samples the heap after each tenth of the work. The first sample is the baseline, because code is compiled by then. */
-function heapSampler(count) {
-  const samples = [];
-  let done = 0;
-
-  return {
-    advance(by) {
-      done += by;
-      if (done < ((samples.length + 1) * count) / 10) return;
-      globalThis.gc();
-      samples.push(process.memoryUsage().heapUsed / 2 ** 20);
-    },
-    result: () => ({ done, heapMiB: Math.max(...samples), heapGrowthMiB: Math.max(...samples) - samples[0] }),
-  };
 }

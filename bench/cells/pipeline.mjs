@@ -1,0 +1,91 @@
+import { NatsServer } from '../../test/brokers/support/nats-server.ts';
+import { ours, variant } from './variants.mjs';
+
+const inOneProcess = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true };
+export const pipelineShape = { ...inOneProcess, callers: 8 };
+
+const variants = [
+  ours,
+  variant('pg-boss'),
+  variant('graphile-worker', 'default', { maxRepeats: 3 }),
+  variant('orm-only', 'default', { name: 'only the business row', isMeasuredOnce: true }),
+];
+
+export const pipelineCells = {
+  pipeline: {
+    title: 'Consume a message and run its job',
+    description:
+      'Eight callers consume 6,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](#the-message-pipeline).',
+    shape: pipelineShape,
+    repeats: 5,
+    variants,
+    run: rig => consumeAndRun(rig, 4000, 6000),
+  },
+
+  'pipeline-2ms': {
+    title: 'Consume a message and run its job at 2 ms',
+    description:
+      "The same with a round trip of 2 ms to the database, and 1,500 messages after a warm-up of 1,000. In so short a run, Node's CPU time includes compilation.",
+    shape: { ...pipelineShape, rttMs: 2 },
+    repeats: 5,
+    variants,
+    run: rig => consumeAndRun(rig, 1000, 1500),
+  },
+
+  'broker-to-effect': {
+    title: "From a broker's message to its job's effect",
+    description:
+      "One process consumes from NATS JetStream and runs the jobs, with default options. The rate is that of a backlog of 3,000 messages, after a warm-up of 3,000. Then 150 messages are published one at a time, and latency runs from the publish call until the job's transaction has committed.",
+    shape: inOneProcess,
+    repeats: 3,
+    variants: ['ours', 'pg-boss'].map(system => variant(system, 'default', { needsNats: true })),
+    async run(rig) {
+      const nats = await NatsServer.start(NatsServer.find());
+      return fromBroker(rig, nats.url).finally(() => nats.stop());
+    },
+  },
+
+  'consume-heap': {
+    title: 'Heap of `consume()`',
+    description:
+      'Eight callers make 200,000 direct calls with an empty callback and one shared `signal`, on SQLite without `fsync`. The heap is sampled after a garbage collection at each tenth, and growth is the largest sample minus the first.',
+    shape: pipelineShape,
+    limitMs: 900_000,
+    variants: [variant('ours', 'default', { database: 'sqlite' })],
+    async run(rig) {
+      const { done, heapMiB, heapGrowthMiB } = await rig.run('sampleHeap', { count: 200_000 });
+      return { messages: done, 'heap, MiB': heapMiB, 'growth, MiB': heapGrowthMiB };
+    },
+  },
+};
+
+async function consumeAndRun(rig, warmUps, count) {
+  await rig.run('consume', { count: warmUps });
+  const consumed = await rig.run('consume', { count });
+
+  await rig.sql('analyze');
+  await rig.call('startJobs', rig.scaled(warmUps));
+  const ran = await rig.run('finishJobs');
+  await rig.call('checkEffects');
+
+  return { ...rateAndCosts(consumed, 'messages/s', 'consume: '), ...rateAndCosts(ran, 'jobs/s', 'run: ') };
+}
+
+async function fromBroker(rig, url) {
+  const drain = count => rig.call('publishBacklog', rig.scaled(count)).then(() => rig.run('drainBroker'));
+  await rig.call('openStream', url);
+  await rig.call('startJobs');
+  await drain(3000);
+
+  await rig.sql('analyze');
+  const backlog = await drain(3000);
+  const { p50, p95 } = await rig.run('publishSingly', { count: 150, gapMs: 10 });
+  await rig.call('checkEffects');
+  await rig.call('unsubscribe');
+
+  return { ...rateAndCosts(backlog, 'messages/s'), 'p50, ms': p50, 'p95, ms': p95 };
+}
+
+function rateAndCosts({ rate, nodeMicros, statements }, unit, phase = '') {
+  return { [`${phase}${unit}`]: rate, [`${phase}Node CPU, µs`]: nodeMicros, [`${phase}statements`]: statements };
+}

@@ -1,0 +1,12 @@
+import { range } from '../measure/numbers.mjs';
+
+/** Calls `work` for each item, from so many concurrent callers. */
+export async function inParallel(callers, items, work) {
+  const remaining = items.values();
+
+  await Promise.all(
+    range(callers).map(async () => {
+      for (const item of remaining) await work(item);
+    }),
+  );
+}
