@@ -174,9 +174,9 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return this.#statistics.prune(before, limit);
   }
 
-  async executors({ onlyActive, skipsMetadata }: Parameters<JobQueries['executors']>[0]): Promise<ExecutorSnapshot[]> {
+  async executors(options: Parameters<JobQueries['executors']>[0]): Promise<ExecutorSnapshot[]> {
     const { read, tables } = this.#session;
-    return (await read(readExecutors(tables, onlyActive, skipsMetadata))).map(toExecutorSnapshot);
+    return (await read(readExecutors(tables, options))).map(toExecutorSnapshot);
   }
 
   async #found<R extends BriefRow, Job>(

@@ -295,7 +295,8 @@ export class FailureJobs {
     }
 
     const owner = executorId === null ? [] : await run(readExecutorMetadata(tables, executorId));
-    const executors = owner.length > 0 ? owner : await run(readExecutors(tables, true));
+    const executors =
+      owner.length > 0 ? owner : await run(readExecutors(tables, { onlyActive: true, skipsRunning: true }));
     return failureJobLookup(executors.map(({ metadata }) => metadata));
   }
 

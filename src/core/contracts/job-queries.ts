@@ -39,6 +39,8 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
     readonly onlyActive: boolean;
     /** @internal Lets the store omit the fields from each executor's metadata, which lists all its definitions. */
     readonly skipsMetadata?: boolean;
+    /** @internal Lets the store report `running` as 0, because counting reads every running job. */
+    readonly skipsRunning?: boolean;
   }): Promise<ExecutorSnapshot[]>;
 }
 

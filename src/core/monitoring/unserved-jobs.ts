@@ -14,10 +14,14 @@ export interface UnknownJobs {
 
 type Store = Pick<ExecutorStore, 'counts' | 'executors' | 'lanes'>;
 
-export async function unservedJobs(store: Store): Promise<UnknownJobs[]> {
-  const executors = await store.executors({ onlyActive: true });
+/** @param isAsked definitions for which it returns false are left out, which saves counting their jobs */
+export async function unservedJobs(
+  store: Store,
+  isAsked: (definition: Pick<UnknownJobs, 'name' | 'version'>) => boolean = () => true,
+): Promise<UnknownJobs[]> {
+  const executors = await store.executors({ onlyActive: true, skipsRunning: true });
   const isUnserved = (jobs: Pick<UnknownJobs, 'queue' | 'name' | 'version'>) => {
-    return !executors.some(executor => serves(executor, jobs));
+    return isAsked(jobs) && !executors.some(executor => serves(executor, jobs));
   };
 
   return (await queuedJobs(store, isUnserved)).filter(isUnserved);

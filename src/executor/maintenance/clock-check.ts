@@ -91,7 +91,7 @@ export class ClockCheck {
       return;
     }
 
-    const executors = await this.#parts.store.executors({ onlyActive: false, skipsMetadata: true });
+    const executors = await this.#parts.store.executors({ onlyActive: false, skipsMetadata: true, skipsRunning: true });
     if (this.#waiting !== null) {
       const { known, since } = this.#waiting;
       const behind = executors.filter(({ id, startedAt }) => !known.has(id) && microsOf(startedAt) < since.now - lease);

@@ -61,7 +61,8 @@ export class DeclaredSchedules {
       return [];
     }
 
-    const executors = [...((await store?.executors({ onlyActive: true })) ?? [])].sort(newestFirst);
+    const active = (await store?.executors({ onlyActive: true, skipsRunning: true })) ?? [];
+    const executors = [...active].sort(newestFirst);
     return this.#schedules.filter(({ id }) => {
       const newest = executors.find(({ schedules }) => schedules?.includes(id));
       return newest === undefined || newest.id === lease?.executorId;

@@ -201,7 +201,7 @@ export class LeaseKeeper {
       return;
     }
 
-    const active = await store.executors({ onlyActive: true });
+    const active = await store.executors({ onlyActive: true, skipsRunning: true });
     if (!active.some(({ id }) => id === this.#executorId) && !this.#isAbandoned) {
       this.#lose();
       await this.#registerAnew();

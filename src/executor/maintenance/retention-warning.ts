@@ -18,7 +18,8 @@ interface Parts {
  */
 export async function warnIfRetentionsDiffer({ store, clock, logger, events }: Parts): Promise<void> {
   try {
-    const conflicts = retentionConflicts(await store.executors({ onlyActive: true }), dateOf(clock.now()));
+    const executors = await store.executors({ onlyActive: true, skipsRunning: true });
+    const conflicts = retentionConflicts(executors, dateOf(clock.now()));
     if (conflicts.length > 0) {
       logger.warn(
         { event: 'retention_differs', conflicts },

@@ -55,12 +55,11 @@ export class UnservedWarning {
 
     this.#nextCheckAt = now + microsOfMs(checkEveryMs);
     // Nothing is queued: an idle executor sends only this query.
-    const { lanes, isMore } = await store.lanes();
-    if (lanes.length === 0 && !isMore) {
+    if (!(await mayHaveQueuedJobs(store))) {
       return;
     }
 
-    const jobs = (await unservedJobs(store)).filter(each => !this.#warned.has(keyOf(each)));
+    const jobs = await unservedJobs(store, each => !this.#warned.has(keyOf(each)));
     if (jobs.length > 0) {
       jobs.forEach(each => this.#warned.add(keyOf(each)));
       this.#warn(jobs);
@@ -82,6 +81,17 @@ export class UnservedWarning {
   #soon(): Micros {
     return this.#parts.clock.now() + microsOfMs(this.#parts.graceMs);
   }
+}
+
+/** Declines every lane that the store finds, so that it counts no jobs. A store may list the lanes without asking. */
+async function mayHaveQueuedJobs(store: ExecutorStore): Promise<boolean> {
+  let hasLane = false;
+  const { lanes, isMore } = await store.lanes(() => {
+    hasLane = true;
+    return false;
+  });
+
+  return hasLane || lanes.length > 0 || isMore;
 }
 
 /** JSON keeps the boundary between name and version unambiguous. */

@@ -1,5 +1,5 @@
 import { dateOf, type Micros } from '../../../core/basics/clock.ts';
-import type { JobFilter, JobOrder } from '../../../core/contracts/job-queries.ts';
+import type { JobFilter, JobOrder, JobQueries } from '../../../core/contracts/job-queries.ts';
 import type { FailureReason, JobState } from '../../../core/job/states.ts';
 import { storedFailureOf } from '../../../core/job/stored-fields.ts';
 import type { JobDetails } from '../../../core/job/snapshot.ts';
@@ -64,10 +64,13 @@ export function dueByQueue(t: Tables, now: Micros) {
  * Lists executors with their numbers of running jobs. The jobs are counted in one pass: the index of running jobs
  * begins with the queue, so a count for each executor would scan all of it.
  */
-export function readExecutors(t: Tables, onlyActive: boolean, skipsMetadata = false) {
+export function readExecutors(t: Tables, options: Parameters<JobQueries['executors']>[0]) {
+  const { onlyActive, skipsMetadata, skipsRunning } = options;
+  const isCounted = skipsRunning ? sql`1 = 0` : sql`j.state = 'running'`;
+
   return sql<TableRows['executor'] & { running: Numeric }>`
     with held as ${t.syntax.materialized} (
-      select j.executor_id, count(*) as running from ${t.job} j where j.state = 'running' group by j.executor_id
+      select j.executor_id, count(*) as running from ${t.job} j where ${isCounted} group by j.executor_id
     )
     select e.id, e.name, e.host, e.state, e.lease_until, e.started_at, coalesce(held.running, 0) as running,
       ${skipsMetadata ? sql`null` : sql`e.metadata`} as metadata
