@@ -25,17 +25,17 @@ export const pipelineCells = {
   'pipeline-2ms': {
     title: 'Consume a message and run its job at 2 ms',
     description:
-      "The same with a round trip of 2 ms to the database, and 1,500 messages after a warm-up of 1,000. In so short a run, Node's CPU time includes compilation.",
+      "The same with a round trip of 2 ms to the database, and 1,200 messages after a warm-up of 1,000. In so short a run, Node's CPU time includes compilation.",
     shape: { ...pipelineShape, rttMs: 2 },
     repeats: 5,
     variants,
-    run: rig => consumeAndRun(rig, 1000, 1500),
+    run: rig => consumeAndRun(rig, 1000, 1200),
   },
 
   'broker-to-effect': {
     title: "From a broker's message to its job's effect",
     description:
-      "One process consumes from NATS JetStream and runs the jobs, with default options. The rate is that of a backlog of 3,000 messages, after a warm-up of 3,000. Then 150 messages are published one at a time, and latency runs from the publish call until the job's transaction has committed.",
+      "One process consumes from NATS JetStream and runs the jobs, with default options. The rate is that of a backlog of 2,000 messages, after a warm-up of 3,000. Then 150 messages are published one at a time, and latency runs from the publish call until the job's transaction has committed.",
     shape: inOneProcess,
     repeats: 3,
     variants: ['ours', 'pg-boss'].map(system => variant(system, 'default', { needsNats: true })),
@@ -48,10 +48,11 @@ export const pipelineCells = {
   'consume-heap': {
     title: 'Heap of `consume()`',
     description:
-      'Eight callers make 200,000 direct calls with an empty callback and one shared `signal`, on SQLite without `fsync`. The heap is sampled after a garbage collection at each tenth, and growth is the largest sample minus the first.',
+      'Eight callers make 200,000 direct calls with an empty callback and one shared `signal`. The heap is sampled after a garbage collection at each tenth, and growth is the largest sample minus the first.',
     shape: pipelineShape,
     limitMs: 900_000,
-    variants: [variant('ours', 'default', { database: 'sqlite' })],
+    // On SQLite, a receipt's lease is never renewed, so a leak of its timer would go unnoticed.
+    variants: [ours],
     async run(rig) {
       const { done, heapMiB, heapGrowthMiB } = await rig.run('sampleHeap', { count: 200_000 });
       return { messages: done, 'heap, MiB': heapMiB, 'growth, MiB': heapGrowthMiB };
@@ -78,7 +79,7 @@ async function fromBroker(rig, url) {
   await drain(3000);
 
   await rig.sql('analyze');
-  const backlog = await drain(3000);
+  const backlog = await drain(2000);
   const { p50, p95 } = await rig.run('publishSingly', { count: 150, gapMs: 10 });
   await rig.call('checkEffects');
   await rig.call('unsubscribe');

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { defineJob, Jobs } from '../../dist/index.mjs';
 import { inParallel } from '../../host/in-parallel.mjs';
 import { heapSampler } from '../../measure/heap.mjs';
@@ -30,14 +29,11 @@ export function open({ orm, callers, onEffect }) {
 
     /** All calls share one signal, like an application's shutdown signal, which must retain nothing of them. */
     async sampleHeap({ count }) {
-      await orm.em.execute('pragma synchronous = off');
       const { signal } = new AbortController();
       const heap = heapSampler(count);
 
       await inParallel(callers, range(count), async () => {
         await jobs.unitOfWork.consume(orderPaid(randomUUID()), 'billing', async () => heap.advance(1), { signal });
-        // SQLite is synchronous, and weak references are released only between turns of the event loop.
-        await nextTurn();
       });
       return heap.result();
     },
