@@ -96,7 +96,7 @@ function counter() {
 
   return {
     value: () => value,
-    increment() {
+    increment: () => {
       if (++value === waiter?.count) waiter.resolve();
     },
     async until(count) {
