@@ -77,10 +77,11 @@ async function measureVacuum(url) {
     return work().finally(() => Promise.all([executor.stop(), relay.stop()]));
   };
   const trickle = async count => {
-    for (let n = 0; n < count; n++)
-      await add(1)
-        .then(finished)
-        .then(() => sleep(50));
+    for (let n = 0; n < count; n++) {
+      await add(1);
+      await finished();
+      await sleep(50);
+    }
   };
   const probe = title =>
     withWorkers(async () => {
