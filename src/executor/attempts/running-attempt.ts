@@ -295,6 +295,11 @@ export class RunningAttempts implements Iterable<RunningAttempt> {
     return this.#byToken.size;
   }
 
+  get isAnySettling(): boolean {
+    for (const run of this) if (run.isSettling) return true;
+    return false;
+  }
+
   has(token: string): boolean {
     return this.#byToken.has(token);
   }

@@ -13,6 +13,8 @@ interface PollerParts extends ClaimPipelineParts, PollWaiterParts {
    * flight.
    */
   readonly reconcile: (hasClaimFailed: boolean) => Promise<unknown>;
+  /** Whether a `job.transactional()` is about to commit. */
+  readonly isCommitting?: () => boolean;
   readonly events: Pick<EventStream, 'emit'>;
   readonly problems?: Pick<Problems, 'report' | 'clear'>;
 }
@@ -80,6 +82,8 @@ export class Poller {
       if (wait !== null) {
         await this.#waiter.wait(wait, stopping);
       }
+      // Commits share a flush, so their replies arrive together. One claim then fills all their slots.
+      if (this.#parts.freeSlots() > 0 && this.#parts.isCommitting?.()) await nextTurn();
     }
 
     this.#waiter.close();
