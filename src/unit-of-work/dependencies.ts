@@ -12,7 +12,8 @@ import type { UnitOfWorkOptions } from './options.ts';
 
 /** The dependencies of `jobs.unitOfWork`, provided by `Jobs`. */
 export interface UnitOfWorkDependencies<Em> {
-  readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions'> & SendingDialect;
+  readonly dialect: Pick<SqlDialect, 'hasOneWriter' | 'transactionOptions' | 'insertReceipts' | 'insertAndComplete'> &
+    SendingDialect;
   readonly session: OwnSession;
   readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long `execute()`, `consume()` and `prune()` wait for a pooled connection (the `connectionTimeout` option). */
@@ -31,6 +32,8 @@ export interface UnitOfWorkDependencies<Em> {
   notifyRelays(): void;
   /** Resolves after `ms`, or as soon as the signal is aborted. */
   delay(ms: number, signal: AbortSignal): Promise<void>;
+  /** Schedules `onTimeout` after `ms`, and returns a function that cancels it. */
+  readonly setTimer: (ms: number, onTimeout: () => void) => () => void;
   readonly clock: Clock;
   /** Returns a random number from 0 (inclusive) to 1. */
   random(): number;

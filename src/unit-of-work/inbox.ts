@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto';
+import type { OwnSession } from '../adapter/connection/sessions.ts';
+import type { MessageStatements } from '../adapter/sql/outbox.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import type { Command } from '../adapter/sql/statement.ts';
 import type { Numeric } from '../adapter/sql/table-rows.ts';
@@ -10,12 +12,12 @@ import {
   type Delivery,
 } from '../core/messages/message.ts';
 import {
-  completeReceipt,
   deadLetterSuspect,
   failReceipt,
   insertReceipt,
   leaseExpiredError,
   markDiscarded,
+  newReceiptRow,
   postponeReceipt,
   probeInbox,
   readReceipt,
@@ -26,6 +28,7 @@ import {
   type Receipt,
   type ReceiptRow,
 } from '../adapter/sql/inbox.ts';
+import { ReceiptGroups } from './receipt-groups.ts';
 
 /**
  * The message is due, but an earlier lease on it expired, so it may have crashed a process. Acquire it with
@@ -41,15 +44,17 @@ const maxTries = 3;
 
 /**
  * Reads and writes inbox receipts: one row per message and consumer, with its processing state and lease. Each state
- * transition is one conditional write, and all except `complete()` commit by themselves.
+ * transition is one conditional write that commits by itself. `ReceiptCompletion` has the one that doesn't.
  */
 export class Inbox {
   readonly #session: Session;
+  readonly #groups: ReceiptGroups | undefined;
   readonly #clock: Clock;
   readonly #leaseMs: number;
 
-  constructor(session: Session, clock: Clock, leaseMs: number) {
+  constructor(session: OwnSession, insertReceipts: MessageStatements['insertReceipts'], clock: Clock, leaseMs: number) {
     this.#session = session;
+    this.#groups = insertReceipts && session.canBatch ? new ReceiptGroups(session, insertReceipts) : undefined;
     this.#clock = clock;
     this.#leaseMs = leaseMs;
   }
@@ -59,8 +64,6 @@ export class Inbox {
    * unchanged
    */
   async acquire(delivery: Delivery): Promise<Acquired | Suspect> {
-    const { read, tables } = this.#session;
-
     // Retry if the row that blocked the insert was deleted before it could be read.
     for (let tries = 0; tries < maxTries; tries++) {
       const receipt = await this.#take(delivery);
@@ -68,7 +71,7 @@ export class Inbox {
         return { answer: 'acquired', receipt };
       }
 
-      const [stored] = await read(readReceipt(tables, delivery));
+      const [stored] = await this.#session.read(readReceipt(this.#session.tables, delivery));
       if (stored !== undefined) {
         return answerFor(stored, delivery, this.#clock.now());
       }
@@ -104,11 +107,6 @@ export class Inbox {
     return (await this.#transition(renewReceipt(this.#session.tables, receipt, until, now))) ? until : null;
   }
 
-  /** Marks the message as processed, as the last statement of its transaction. On false, roll the transaction back. */
-  complete(transaction: Session, receipt: Receipt): Promise<boolean> {
-    return this.#transition(completeReceipt(transaction.tables, receipt, this.#clock.now()), transaction);
-  }
-
   /** Counts a failure, and dead-letters the message if `nextAttemptAt` is null. Returns false if the lease was lost. */
   fail(receipt: Receipt, error: string, nextAttemptAt: Micros | null): Promise<boolean> {
     return this.#transition(failReceipt(this.#session.tables, receipt, error, nextAttemptAt, this.#clock.now()));
@@ -132,14 +130,18 @@ export class Inbox {
     const now = this.#clock.now();
     const lease = this.#newLease(now);
 
-    const [inserted] = await write(insertReceipt(tables, delivery, lease, now));
-    const [taken] = inserted === undefined ? await write(reclaimReceipt(tables, delivery, lease, now)) : [inserted];
+    const row = newReceiptRow(delivery, lease, now);
+    const grouped = await this.#groups?.join(row);
+    if (grouped?.has(lease.token) ?? (await write(insertReceipt(tables, row))).length === 1) {
+      return receiptOf(delivery, lease, row);
+    }
 
+    const [taken] = await write(reclaimReceipt(tables, delivery, lease, now));
     return taken === undefined ? null : receiptOf(delivery, lease, taken);
   }
 
-  async #transition(command: Command, { write }: Session = this.#session): Promise<boolean> {
-    return (await write(command)).length === 1;
+  async #transition(command: Command): Promise<boolean> {
+    return (await this.#session.write(command)).length === 1;
   }
 
   #newLease(now: Micros): Lease {

@@ -7,13 +7,13 @@ const followersOf = new WeakMap<AbortSignal, Set<AbortController>>();
  */
 export async function withLinkedSignal<T>(
   sources: ReadonlyArray<AbortSignal | undefined>,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal, controller: AbortController) => Promise<T>,
 ): Promise<T> {
   const linked = new AbortController();
   sources.forEach(source => source && follow(source, linked));
 
   try {
-    return await work(linked.signal);
+    return await work(linked.signal, linked);
   } finally {
     sources.forEach(source => source && unfollow(source, linked));
   }

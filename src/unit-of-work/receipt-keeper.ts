@@ -4,15 +4,12 @@ import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { MessageLostError } from './errors.ts';
 import type { Receipt } from '../adapter/sql/inbox.ts';
 
-interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 'clock' | 'delay'> {
+export interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<never>, 'clock' | 'setTimer'> {
   readonly logger: Logger;
   readonly leaseMs: number;
   /** Renews the lease. Returns its new expiry, or null if it was lost. */
   renew(receipt: Receipt): Promise<Micros | null>;
 }
-
-/** The abort reason of `stop()`. Without one, `abort()` creates a DOMException with a stack trace for every message. */
-const stopped = 'stopped';
 
 /**
  * Renews the lease on a message's receipt (its row in the inbox table) in the background, every third of its duration.
@@ -21,58 +18,43 @@ const stopped = 'stopped';
 export class ReceiptKeeper {
   readonly #dependencies: ReceiptKeeperDependencies;
   readonly #receipt: Receipt;
-  readonly #lost = new AbortController();
-  readonly #stopped = new AbortController();
+  readonly #controller: AbortController;
+  #state: 'held' | 'lost' | 'stopped' = 'held';
   #leaseUntil: Micros;
-  #loop: Promise<void> = Promise.resolve();
+  /** Cancels the one timer: that of the next renewal or, during a renewal, that of the lease's expiry. */
+  #cancelTimer: (() => void) | undefined;
+  #renewal: Promise<void> | undefined;
 
-  constructor(dependencies: ReceiptKeeperDependencies, receipt: Receipt) {
+  /** @param controller is aborted with a `MessageLostError` when the message is lost */
+  constructor(dependencies: ReceiptKeeperDependencies, receipt: Receipt, controller: AbortController) {
     this.#dependencies = dependencies;
     this.#receipt = receipt;
+    this.#controller = controller;
     this.#leaseUntil = receipt.leaseUntil;
   }
 
-  /** Aborted, with a MessageLostError, when the message is lost. */
-  get signal(): AbortSignal {
-    return this.#lost.signal;
+  get isLost(): boolean {
+    return this.#state === 'lost';
   }
 
   start(): void {
-    this.#loop = this.#run();
+    this.#setTimer(this.#dependencies.leaseMs / 3, () => {
+      this.#renewal = this.#renew().then(() => this.start());
+      // A renewal may hang.
+      this.#watchExpiry();
+    });
   }
 
   /** Stops renewing the lease and watching its expiry, without waiting for a renewal in flight. */
   stop(): void {
-    this.#stopped.abort(stopped);
+    this.#cancelTimer?.();
+    if (this.#state === 'held') this.#state = 'stopped';
   }
 
-  /** Stops, and resolves when no query or timer is left. */
-  async end(): Promise<void> {
+  /** Stops, and resolves when no query is left. */
+  end(): Promise<void> | undefined {
     this.stop();
-    await this.#loop;
-  }
-
-  async #run(): Promise<void> {
-    while (await this.#nextTurn()) {
-      // A renewal may hang, so watch for the lease's expiry concurrently.
-      const lapse = new AbortController();
-      const renewal = this.#renew();
-      const lapsed = this.#lapsed(AbortSignal.any([lapse.signal, this.#stopped.signal]));
-
-      await Promise.race([renewal, lapsed]);
-      lapse.abort();
-      await Promise.all([renewal, lapsed]);
-    }
-  }
-
-  async #nextTurn(): Promise<boolean> {
-    const isOver = () => this.#stopped.signal.aborted || this.#lost.signal.aborted;
-
-    if (!isOver()) {
-      await this.#dependencies.delay(this.#dependencies.leaseMs / 3, this.#stopped.signal);
-    }
-
-    return !isOver();
+    return this.#renewal;
   }
 
   async #renew(): Promise<void> {
@@ -93,22 +75,24 @@ export class ReceiptKeeper {
     }
   }
 
-  async #lapsed(signal: AbortSignal): Promise<void> {
-    for (;;) {
-      const left = this.#leaseUntil - this.#dependencies.clock.now();
-      if (left <= 0) {
-        return this.#lose();
-      }
-      await this.#dependencies.delay(left / microsOfMs(1), signal);
-      if (signal.aborted) {
-        return;
-      }
+  #watchExpiry(): void {
+    const left = this.#leaseUntil - this.#dependencies.clock.now();
+    if (left <= 0) {
+      this.#lose();
+    } else {
+      this.#setTimer(left / microsOfMs(1), () => this.#watchExpiry());
     }
   }
 
+  #setTimer(ms: number, onTimeout: () => void): void {
+    this.#cancelTimer?.();
+    if (this.#state === 'held') this.#cancelTimer = this.#dependencies.setTimer(ms, onTimeout);
+  }
+
   #lose(): void {
-    if (!this.#stopped.signal.aborted) {
-      this.#lost.abort(new MessageLostError(this.#receipt.messageId, this.#receipt.consumer));
+    if (this.#state === 'held') {
+      this.#state = 'lost';
+      this.#controller.abort(new MessageLostError(this.#receipt.messageId, this.#receipt.consumer));
     }
   }
 }

@@ -8,17 +8,13 @@ import {
   writeMessages,
   type PendingMessage,
   type SendingDialect,
+  type InsertMessages,
 } from '../adapter/store/write-messages.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
 import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 import { UnitRolledBackError } from './errors.ts';
-
-/**
- * The last write before the COMMIT, with which `consume()` marks its message as processed. Resolves with whether it
- * sent a statement; rejects to roll back.
- */
-export type LastWrite = (transaction: Session) => Promise<boolean>;
+import type { ReceiptCompletion } from './receipt-completion.ts';
 
 /**
  * The state of one `jobs.unitOfWork` transaction (a unit), shared by the outermost `execute()` and all nested calls.
@@ -26,7 +22,7 @@ export type LastWrite = (transaction: Session) => Promise<boolean>;
 export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   readonly em: Em;
   readonly #signal: AbortSignal;
-  readonly #lastWrite: LastWrite;
+  readonly #completion: ReceiptCompletion | null;
   readonly #session: Session;
   readonly #messages: PendingMessages;
   readonly #guard: Guard;
@@ -45,12 +41,12 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     signal: AbortSignal,
     session: Session,
     messages: PendingMessages,
-    lastWrite: LastWrite,
+    completion: ReceiptCompletion | null,
   ) {
     this.em = em;
     this.#signal = signal;
     this.#session = session;
-    this.#lastWrite = lastWrite;
+    this.#completion = completion;
     this.#messages = messages;
     this.#guard = guard;
     em.getEventManager().registerSubscriber(this);
@@ -95,7 +91,8 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
    */
   attempt<T>(call: () => Promise<T>): Promise<T> {
     const result = this.#attempt(call);
-    const settled = result.then(nothing, nothing).finally(() => this.#calls.delete(settled));
+    const forget = (): void => void this.#calls.delete(settled);
+    const settled = result.then(forget, forget);
     this.#calls.add(settled);
 
     return result;
@@ -104,7 +101,7 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   /** Runs the callback. Once this resolves, the EntityManager may be flushed and the transaction committed. */
   async work<T>(work: () => Promise<T>): Promise<T> {
     const result = await work();
-    await this.#callsEnd();
+    while (this.#calls.size > 0) await Promise.all(this.#calls);
     this.#check();
     this.#hasReturned = true;
 
@@ -121,7 +118,7 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
 
   /** Waits for the calls that hooks have made, and accepts no further ones. */
   async beforeOutcome(): Promise<void> {
-    await this.#callsEnd();
+    while (this.#calls.size > 0) await Promise.all(this.#calls);
     if (this.#openFlushes > 0) {
       this.fail(new UnitRolledBackError('a flush of its EntityManager had failed'));
     }
@@ -131,12 +128,17 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
 
   /** Runs the last statements of the transaction, between the flush and the COMMIT. */
   async writeOutcome(): Promise<void> {
-    this.#hasMessages = await this.#messages.write(this.#session);
-    // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
-    // statement must succeed after the callback's last one.
-    if (!(await this.#lastWrite(this.#session)) && !this.#hasMessages) {
-      await this.#session.read(sql`select 1`);
+    const session = this.#session;
+    const completion = this.#completion;
+    this.#hasMessages = this.#messages.size > 0;
+    if (this.#hasMessages) {
+      await this.#messages.write(session, completion?.writeWith.bind(completion, session));
+    } else if (completion === null) {
+      // PostgreSQL silently turns the COMMIT of a transaction with a swallowed error into a rollback. To detect that, one
+      // statement must succeed after the callback's last one.
+      await session.read(sql`select 1`);
     }
+    if (completion?.isWritten === false) await completion.write(session);
 
     this.#check();
     this.#isComplete = true;
@@ -160,31 +162,27 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     }
   }
 
-  async #callsEnd(): Promise<void> {
-    while (this.#calls.size > 0) {
-      await Promise.all(this.#calls);
-    }
-  }
-
   #check(): void {
     this.#guard.check();
     this.#signal.throwIfAborted();
   }
 }
 
-function nothing(): void {}
-
 /** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
 export class PendingMessages {
   readonly #clock: CreationClock;
   readonly #dialect: SendingDialect;
   readonly #traced: UnitOfWorkDependencies<unknown>['traced'];
-  #messages = new Map<string, PendingMessage>();
+  readonly #messages = new Map<string, PendingMessage>();
 
   constructor(clock: CreationClock, { dialect, traced }: Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'traced'>) {
     this.#clock = clock;
     this.#dialect = dialect;
     this.#traced = traced;
+  }
+
+  get size(): number {
+    return this.#messages.size;
   }
 
   /** @throws InvalidMessageError @throws MessageContractError */
@@ -201,15 +199,19 @@ export class PendingMessages {
   }
 
   drop(): void {
-    this.#messages = new Map();
+    this.#messages.clear();
   }
 
-  /** Returns whether there were any messages. @throws MessageContractError if a different stored message has the id */
-  async write(session: Session): Promise<boolean> {
+  /** @throws MessageContractError if a different stored message has the id */
+  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<unknown> {
     const messages = [...this.#messages.values()];
     this.drop();
-    await writeMessages({ ...session, dialect: this.#dialect }, messages, this.#clock.now());
 
-    return messages.length > 0;
+    return writeMessages(
+      { tables, write, isTransaction, dialect: this.#dialect },
+      messages,
+      this.#clock.now(),
+      insertLast,
+    );
   }
 }

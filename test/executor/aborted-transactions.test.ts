@@ -131,6 +131,32 @@ forEachDriver(driver => {
     expect(await world.notes()).toEqual([]);
   });
 
+  test('a cancel rejects the running, queued and later statements with its reason', async () => {
+    let reasons: unknown;
+    const work = async (em: EntityManager) => {
+      const sleep = () => em.execute('select pg_sleep(3600)').catch(error => error.why);
+      reasons = [...(await Promise.all([sleep(), sleep()])), await sleep()];
+    };
+
+    await cutShort(
+      job => job.transactional(work),
+      () => world.jobs.scope('').cancel('a'),
+    );
+
+    expect(reasons).toEqual(['cancelled', 'cancelled', 'cancelled']);
+    expect((await world.job('a')).state).toBe('cancelled');
+  });
+
+  test('a cancel aborts a statement in a savepoint', async () => {
+    await cutShort(
+      job => job.transactional(em => em.transactional(insertAndSleep)),
+      () => world.jobs.scope('').cancel('a'),
+    );
+
+    expect((await world.job('a')).state).toBe('cancelled');
+    expect(await world.notes()).toEqual([]);
+  });
+
   test('a timeout aborts the running statement, and the connection stays usable', async () => {
     let afterwards: unknown;
     await cutShort(

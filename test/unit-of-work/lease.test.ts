@@ -13,10 +13,11 @@ describe('a lease', () => {
     const logged: string[] = [];
     let count = 0;
     const log = ({ event }: { event: string }) => void logged.push(event);
+    const controller = new AbortController();
     const keeper = new ReceiptKeeper(
       {
         clock: time,
-        delay: time.delay,
+        setTimer: time.setTimer,
         leaseMs: 60_000,
         logger: { info: log, warn: log, error: log },
         renew: () => renew(time, ++count),
@@ -29,17 +30,18 @@ describe('a lease', () => {
         lastError: null,
         leaseUntil: time.now() + 60_000_000,
       },
+      controller,
     );
     keeper.start();
 
-    return { time, keeper, logged, renewals: () => count };
+    return { time, keeper, signal: controller.signal, logged, renewals: () => count };
   };
   const extended = async (time: ManualTime) => time.now() + 60_000_000;
   /** Lets everything run that doesn't wait for the clock. */
   const settle = () => new Promise(resolve => setImmediate(resolve));
 
   test('is renewed every third of its duration while it is held', async () => {
-    const { time, keeper, renewals } = setup(extended);
+    const { time, keeper, signal, renewals } = setup(extended);
 
     for (let turn = 1; turn <= 5; turn++) {
       expect(time.timers).toEqual([20_000]);
@@ -51,72 +53,72 @@ describe('a lease', () => {
       expect(renewals()).toBe(turn);
     }
 
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
     await keeper.end();
   });
 
   test('is lost when a renewal reports that, and is not renewed again', async () => {
-    const { time, keeper, renewals } = setup(async () => null);
+    const { time, keeper, signal, renewals } = setup(async () => null);
 
     time.advance(20_000);
     await settle();
 
-    expect(keeper.signal.reason).toBeInstanceOf(MessageLostError);
+    expect(signal.reason).toBeInstanceOf(MessageLostError);
     expect(time.timers).toEqual([]);
     expect(renewals()).toBe(1);
     await keeper.end();
   });
 
   test('survives a failed renewal, which is logged and retried', async () => {
-    const { time, keeper, logged } = setup((now, count) =>
+    const { time, keeper, signal, logged } = setup((now, count) =>
       count === 1 ? Promise.reject(new Error('down')) : extended(now),
     );
 
     time.advance(20_000);
     await settle();
     expect(logged).toEqual(['message_renewal_failed']);
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
     time.advance(20_000);
     await settle();
     time.advance(59_999); // more than is left without the second renewal
     await settle();
 
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
     await keeper.end();
   });
 
   test('is lost when it expires while renewals fail', async () => {
-    const { time, keeper } = setup(() => Promise.reject(new Error('down')));
+    const { time, keeper, signal } = setup(() => Promise.reject(new Error('down')));
 
     for (let turn = 0; turn < 3; turn++) {
-      expect(keeper.signal.aborted).toBe(false);
+      expect(signal.aborted).toBe(false);
       time.advance(20_000);
       await settle();
     }
 
-    expect(keeper.signal.reason).toBeInstanceOf(MessageLostError);
+    expect(signal.reason).toBeInstanceOf(MessageLostError);
     await keeper.end();
   });
 
   test('is lost when it expires while a renewal hangs', async () => {
     let end!: (until: Micros | null) => void;
-    const { time, keeper } = setup(() => new Promise(resolve => (end = resolve)));
+    const { time, keeper, signal } = setup(() => new Promise(resolve => (end = resolve)));
 
     time.advance(20_000);
     await settle();
     time.advance(39_999);
     await settle();
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
     time.advance(1);
     await settle();
 
-    expect(keeper.signal.reason).toBeInstanceOf(MessageLostError);
+    expect(signal.reason).toBeInstanceOf(MessageLostError);
     end(null);
     await keeper.end();
   });
 
   test('that is released is not renewed, is not reported as lost and leaves no timer', async () => {
-    const { time, keeper, renewals } = setup(async () => null);
+    const { time, keeper, signal, renewals } = setup(async () => null);
 
     await keeper.end();
     time.advance(120_000);
@@ -124,12 +126,12 @@ describe('a lease', () => {
 
     expect(renewals()).toBe(0);
     expect(time.timers).toEqual([]);
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
   });
 
   test("that was released is not reported as lost by an earlier renewal's response", async () => {
     let end!: (until: Micros | null) => void;
-    const { time, keeper } = setup(() => new Promise(resolve => (end = resolve)));
+    const { time, keeper, signal } = setup(() => new Promise(resolve => (end = resolve)));
     time.advance(20_000);
     await settle();
 
@@ -137,7 +139,7 @@ describe('a lease', () => {
     end(null);
     await keeper.end();
 
-    expect(keeper.signal.aborted).toBe(false);
+    expect(signal.aborted).toBe(false);
     expect(time.timers).toEqual([]);
   });
 });

@@ -14,8 +14,14 @@ const createJobs = (orm: TestOrm) =>
     unitOfWork: { maxFailures: Number(maxFailures), lease: '10m', busyWait: '10m', busyCheckEvery: 20 },
   });
 
-if (run === '0') {
-  // The first crash finds every message in progress. On SQLite, one ORM would run them one after the other.
+if (run === '0' && driver === 'postgresql') {
+  // The first crash finds every message in progress, with receipts from one statement.
+  const { unitOfWork } = createJobs(await open());
+  let begun = 0;
+  const work = () => (++begun === ids.length ? crash() : new Promise<void>(() => {}));
+  await Promise.all(ids.map((id: string) => unitOfWork.consume(aMessage({ id }), 'billing', work)));
+} else if (run === '0') {
+  // On SQLite, one ORM would run the messages one after the other.
   for (const id of ids) {
     const orm = await open();
     await new Promise<void>((acquired, failed) => {

@@ -99,6 +99,7 @@ export function createUnitOfWork(
     notifyRelays: () => {},
     stage: (em, ...given) => jobs.stage(em, ...(given as [Submission])),
     delay: time.delay,
+    setTimer: time.setTimer,
     clock: time,
     random: () => 0.5,
     logger,

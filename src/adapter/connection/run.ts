@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionTimeoutError, SchemaMissingError } from '../../core/basics/errors.ts';
+import { setNodeTimer } from '../../core/loops/waiting.ts';
 import type { Kysely } from '../drivers/kysely.ts';
 import { knexClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { isSchemaMissing, withoutData } from '../sql/database-errors.ts';
@@ -223,13 +224,11 @@ export function withAcquireTimeout<T>(
         throw refusal.error;
       }
     };
-    start(onAcquired).then(resolve, reject).finally(cancel);
+    start(onAcquired).then(
+      result => (cancel(), resolve(result)),
+      (error: Error) => (cancel(), reject(error)),
+    );
   });
-}
-
-function setNodeTimer(ms: number, onTimeout: () => void): () => void {
-  const timeout = setTimeout(onTimeout, ms);
-  return () => clearTimeout(timeout);
 }
 
 /**

@@ -38,6 +38,7 @@ export const derivingMethods = ['stream', 'withPlugin', 'withPlugins', 'withPlug
 export interface KyselyExecutor
   extends ConnectionProvider, Record<(typeof derivingMethods)[number], (...args: unknown[]) => unknown> {
   executeQuery: (query: KyselyQuery, ...rest: unknown[]) => Promise<unknown>;
+  readonly plugins?: readonly unknown[];
   withConnectionProvider(provider: ConnectionProvider): KyselyExecutor;
 }
 
@@ -55,9 +56,11 @@ export interface RawConnection {
   ): Promise<{ readonly rows: Array<Record<string, unknown>> }>;
   /** From 0.29 on, if the dialect can cancel a statement. */
   cancelQuery?: (...args: unknown[]) => Promise<void>;
+  /** Must precede the first `cancelQuery`, which needs the id of the server process. */
+  collectSessionInfo?(): Promise<void>;
 }
 
-interface KyselyQuery<Sql = string> {
+export interface KyselyQuery<Sql = string> {
   readonly sql: Sql;
   readonly parameters: readonly unknown[];
 }

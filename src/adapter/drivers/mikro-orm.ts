@@ -83,6 +83,13 @@ export function ormClientOf(connection: OrmConnection): object {
   return connection.getKnex === undefined ? connection.getClient() : connection.getKnex();
 }
 
+/** Identifies the current pool, for state that must not outlive it. Undefined unless the ORM is connected. */
+export function poolKeyOf(em: EntityManager): object | undefined {
+  const connection = ormConnectionOf(em);
+  // Asking a closed ORM for its client would create one.
+  return connection.connected ? (connection.getClient?.() ?? knexClientOf(em)!.pool) : undefined;
+}
+
 /** Undefined with MikroORM 7. */
 export function knexClientOf<Client = object>(em: EntityManager): KnexClient<Client> | undefined {
   return ormConnectionOf(em).getKnex?.().client as KnexClient<Client> | undefined;
@@ -101,4 +108,11 @@ export function hasPlainOptions(em: EntityManager): boolean {
 /** Whether connections take on the session variables and role of the caller that acquires them (MikroORM 7.2). */
 export function hasSessionContext(em: EntityManager): boolean {
   return (em.config.getAll() as { readonly sessionContext?: unknown }).sessionContext === 'connection';
+}
+
+/** Whether a connection's settings, such as a tenant for row-level security, may depend on who acquires it. */
+export function hasConnectionsPerCaller(em: EntityManager): boolean {
+  const { onReserveConnection = ormConnectionOf(em).options.onReserveConnection } =
+    em.config.getAll() as ConnectionOptions;
+  return hasSessionContext(em) || onReserveConnection !== undefined || !hasPlainOptions(em);
 }

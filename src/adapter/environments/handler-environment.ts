@@ -129,7 +129,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     attempt?: Attempt,
   ): Promise<T> {
     assertNoAmbientTransaction(em, 'job.transactional()', 'It opens its own transaction, so call it outside yours.');
-    return warnIfFlushedLater(em, { logger: this.#logger, attempt }, work, watched => {
+    return await warnIfFlushedLater(em, { logger: this.#logger, attempt }, work, watched => {
       return this.#transaction(em, watched, settle, signal);
     });
   }
@@ -166,7 +166,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
       lock: await this.#session.prepareTransaction(),
     };
 
-    return settledTransaction(em, parts, work, settle, signal);
+    return await settledTransaction(em, parts, work, settle, signal);
   }
 
   async #runInContext<T>(

@@ -1,7 +1,9 @@
 import { TransactionContext, type EntityManager, type EventSubscriber, type TransactionOptions } from '@mikro-orm/core';
 import { TransactionControlError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import type { Kysely } from '../drivers/kysely.ts';
 import { canCancel, handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
+import { sendWithOneListener } from '../patches/cancellable-statements.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
@@ -56,15 +58,20 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       transaction = begun;
       followRemovals(em, transaction);
       transaction.getEventManager().registerSubscriber(rawValues);
-      await handleCancelClientErrors(transaction);
-      await lock?.(transaction, signal);
+      const isOnPg = await handleCancelClientErrors(transaction);
+      if (isOnPg && isCancellable) sendWithOneListener(transaction.getTransactionContext<Kysely>()!);
+      if (lock !== undefined) await lock(transaction, signal);
     },
     work: () => work(transaction),
     beforeOutcome: async () => {
       const deleted = deletedBy(transaction.getUnitOfWork(false));
       [transaction, em].forEach(each => unschedule(each, deleted));
       forgetDeleted(transaction, deleted);
-      await flushHookChanges(transaction, deleted);
+      const changed = withoutReferencesTo(deleted, [
+        ...changedIn(transaction),
+        ...addedDuringFlush(transaction, deleted).keys(),
+      ]);
+      if (changed.length > 0) await flushHookChanges(transaction, changed);
       // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
       await trackedCalls(transaction.getTransactionContext<DriverTransaction>()!);
     },
@@ -76,12 +83,7 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
 }
 
 /** Writes what hooks have assigned or persisted during a flush. It takes a fork, because that flush is still running. */
-async function flushHookChanges(em: EntityManager, deleted: readonly object[]): Promise<void> {
-  const changed = withoutReferencesTo(deleted, [...changedIn(em), ...addedDuringFlush(em, deleted).keys()]);
-  if (changed.length === 0) {
-    return;
-  }
-
+async function flushHookChanges(em: EntityManager, changed: readonly object[]): Promise<void> {
   const fork = em.fork({ keepTransactionContext: true });
   entitiesOf(em).forEach(entity => fork.getUnitOfWork(false).getIdentityMap().store(entity));
   await TransactionContext.create(fork, () => fork.persist(changed).flush());

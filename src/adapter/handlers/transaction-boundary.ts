@@ -76,10 +76,7 @@ export function guardedTransaction<Em extends EntityManager, T>(
       // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
       await assertNoSavepointConflict(guard.transaction);
 
-      guard.afterFinalFlush(async () => {
-        await given.beforeOutcome();
-        await recordOutcome(guard.transaction, kind.outcomeName, () => given.writeOutcome(result));
-      });
+      guard.afterFinalFlush({ prepare: () => given.beforeOutcome(), write: () => given.writeOutcome(result) });
       return result;
     } catch (error) {
       guard.allowRollback();
@@ -92,6 +89,8 @@ export function guardedTransaction<Em extends EntityManager, T>(
   return ended;
 }
 
+type Outcome = Readonly<Record<'prepare' | 'write', () => Promise<void>>>;
+
 /** Lets only the library end the transaction, and lets it commit only after the outcome. Savepoints are ignored. */
 class TransactionGuard implements Guard, EventSubscriber {
   readonly transaction: DriverTransaction;
@@ -99,7 +98,7 @@ class TransactionGuard implements Guard, EventSubscriber {
   readonly #kind: TransactionKind;
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
   #failure: { readonly cause: unknown } | null = null;
-  #write: (() => Promise<void>) | undefined;
+  #outcome: Outcome | undefined;
   #onEnding: (() => void) | undefined;
 
   constructor(em: EntityManager, kind: TransactionKind) {
@@ -137,9 +136,9 @@ class TransactionGuard implements Guard, EventSubscriber {
   }
 
   /** Schedules the outcome after the flush with which `em.transactional()` ends. */
-  afterFinalFlush(write: () => Promise<void>): void {
+  afterFinalFlush(outcome: Outcome): void {
     this.#phase = 'flush';
-    this.#write = write;
+    this.#outcome = outcome;
     recordFinalWrites(this.transaction, this.#kind.outcomeName);
     if (this.#kind.outcomeEvent !== 'afterFlush') return;
 
@@ -186,7 +185,8 @@ class TransactionGuard implements Guard, EventSubscriber {
   async #writeOutcome(): Promise<void> {
     this.#phase = 'outcome';
     this.check();
-    await this.#write!();
+    await this.#outcome!.prepare();
+    await recordOutcome(this.transaction, this.#kind.outcomeName, this.#outcome!.write);
     this.#phase = 'commit';
   }
 

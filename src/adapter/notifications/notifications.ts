@@ -50,7 +50,7 @@ export function createHintChannel(
     connect: stopped => connectListener(em, notifications.connectionString, stopped),
     sender,
     onHint: hint => hints.deliver(hint),
-    // Inside the committing code's context, finding the ORM's own tables would fork an EntityManager.
+    // The lookup belongs to no request.
     table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
     logger,
   });

@@ -45,12 +45,14 @@ export async function canCancel(em: EntityManager): Promise<boolean> {
  * Adds an `error` listener to the client that cancels this transaction's statements. Kysely (0.29.2 to 0.29.10) opens a
  * separate client for that without a listener, so losing the server at that moment would crash the process. The client
  * also gets the current password, and its failure is logged.
+ *
+ * @returns whether the transaction is on a `pg` connection that is now ready for `cancelQuery()`
  */
-export async function handleCancelClientErrors(transaction: EntityManager): Promise<void> {
+export async function handleCancelClientErrors(transaction: EntityManager): Promise<boolean> {
   const pool = (await nativeClientOf(transaction)) as PgPool | ThreadPool | undefined;
   const clients = isThreadPool(pool) ? threadClientsOf(pool) : pool?.Client?.prototype;
   if (clients === undefined) {
-    return;
+    return false;
   }
 
   if (hasHiddenPool(transaction)) {
@@ -68,8 +70,11 @@ export async function handleCancelClientErrors(transaction: EntityManager): Prom
         clients,
         connection,
       );
+      await connection.collectSessionInfo?.();
     }
   });
+
+  return !isThreadPool(pool);
 }
 
 function guardCancel(

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { isTarnPool, markDisposed } from '../drivers/knex.ts';
 import type { Kysely, RawConnection } from '../drivers/kysely.ts';
-import { ormConnectionOf, type Connection7, type OrmConnection } from '../drivers/mikro-orm.ts';
+import { ormConnectionOf, poolKeyOf, type Connection7, type OrmConnection } from '../drivers/mikro-orm.ts';
 import { isThreadClient, isThreadPool, type ThreadClient } from '../drivers/mysql2.ts';
 import { isPgPool, type PgCallback, type PgClient, type PgPool } from '../drivers/pg.ts';
 import { isSqlite, type SqliteDatabase, type SqliteState } from '../drivers/sqlite.ts';
@@ -18,6 +18,8 @@ const rollback = consistingOf(/rollback/);
 const ends = consistingOf(/commit|end|rollback/);
 
 const watched = new WeakSet<object>();
+/** The keys of pools that are watched. Every transaction asks, so the answer must need no promise. */
+const finished = new WeakSet<object>();
 
 /**
  * Releases connections that would otherwise leak. Once the whole pool has leaked, every query waits forever.
@@ -36,8 +38,14 @@ const watched = new WeakSet<object>();
  *
  * @param transaction the application's open transaction, if the call is made in one: on SQLite it holds the only
  * connection
+ * @returns undefined if there is nothing left to do
  */
-export async function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> {
+export function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> | undefined {
+  const key = poolKeyOf(em);
+  return key !== undefined && finished.has(key) ? undefined : watchPool(em, transaction, key);
+}
+
+async function watchPool(em: EntityManager, transaction: object | undefined, key: object | undefined): Promise<void> {
   const connection = ormConnectionOf(em);
   const client = await driverPoolOf(em);
 
@@ -46,6 +54,8 @@ export async function freeLostConnections(em: EntityManager, transaction?: objec
   } else if (!watched.has(client)) {
     const leaks = connection.getClient !== undefined && (await kyselyStatusOf(connection.getClient())) !== 'fixed';
     watchNativeClient(em, client, leaks);
+  } else if (key !== undefined) {
+    finished.add(key);
   }
 }
 

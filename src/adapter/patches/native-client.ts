@@ -1,7 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { runDetached } from '../../core/loops/async-context.ts';
 import { derivingMethods, type Kysely, type KyselyClass } from '../drivers/kysely.ts';
-import { hasPlainOptions, knexClientOf, ormConnectionOf, type Connection7 } from '../drivers/mikro-orm.ts';
+import { hasPlainOptions, knexClientOf, ormConnectionOf, poolKeyOf, type Connection7 } from '../drivers/mikro-orm.ts';
 import type { PgPool } from '../drivers/pg.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 
@@ -9,10 +10,26 @@ import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
  * The native client under MikroORM 7: a `pg` pool or, from 7.2 on, a `mysql2` pool or a better-sqlite3 database.
  * Undefined if the driver exposes none (MikroORM 6, an application-supplied Kysely) or can't provide it at the moment.
  */
-export async function nativeClientOf(em: EntityManager): Promise<object | undefined> {
-  const client = hasHiddenPool(em) ? hiddenPoolOf(em) : ormConnectionOf(em).getNativeClient?.();
+export function nativeClientOf(em: EntityManager): Promise<object | undefined> {
+  const key = poolKeyOf(em);
+  return (key && nativeClients.get(key)) ?? findNativeClient(em, key);
+}
 
-  return client?.catch(() => undefined);
+/** Each transaction asks several times, and the ORM's answer takes about ten promises. */
+const nativeClients = new WeakMap<object, Promise<object>>();
+
+async function findNativeClient(em: EntityManager, key: object | undefined): Promise<object | undefined> {
+  const lookup = hasHiddenPool(em) ? hiddenPoolOf(em) : ormConnectionOf(em).getNativeClient?.();
+  const client = await lookup?.catch(() => undefined);
+  if (client !== undefined && key !== undefined) {
+    // A promise retains the async context that created it, and with it a request's EntityManager.
+    nativeClients.set(
+      key,
+      runDetached(() => Promise.resolve(client)),
+    );
+  }
+
+  return client;
 }
 
 /** What holds the ORM's connections: the `TarnPool` of MikroORM 6, until it is closed, or else `nativeClientOf`. */

@@ -2,7 +2,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { InboxFilter, MessagePosition, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { Delivery } from '../../core/messages/message.ts';
 import { oneOf } from './conditions.ts';
-import { sql, values, type Command, type NoColumns, type Selected, type Statement } from './statement.ts';
+import { prepared, sql, values, type Command, type NoColumns, type Selected, type Statement } from './statement.ts';
 import { sqlNull, type Assignments, type Update } from './syntax.ts';
 import { columnsOf, namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -30,6 +30,9 @@ export interface Receipt {
   readonly lastError: string | null;
 }
 
+/** Identifies a leased receipt, by values or by the placeholders of `preparedOnce`. */
+type LeasedKey = Readonly<Record<'messageId' | 'consumer' | 'token', string | Statement>>;
+
 /**
  * The result of trying to lease a message for a consumer. `busy`: another delivery holds the lease, or the retry isn't
  * due; `until` is when that wait ends, as far as is known.
@@ -40,17 +43,13 @@ export type Acquired =
   | { readonly answer: 'already_processed' }
   | { readonly answer: 'dead_lettered'; readonly error?: Error };
 
-/**
- * Inserts the receipt (inbox row) for a message's first delivery to a consumer. Of two concurrent deliveries, one gets
- * the row; the other waits and gets none.
- */
-export function insertReceipt(
-  t: Tables,
+/** The receipt (inbox row) for a message's first delivery to a consumer. */
+export function newReceiptRow(
   { messageId, consumer, name, version, contentHash }: Delivery,
   { token, leaseUntil }: Pick<Receipt, 'token' | 'leaseUntil'>,
   now: Micros,
 ) {
-  const row = {
+  return {
     message_id: messageId,
     consumer,
     name,
@@ -62,13 +61,17 @@ export function insertReceipt(
     failure_count: 0,
     received_at: now,
   };
+}
 
-  return t.syntax.insertNew({
-    table: t.inbox,
-    columns: namesOf(row),
-    rows: [Object.values(row)],
-    returning: ['failure_count'],
-  });
+export type NewReceiptRow = ReturnType<typeof newReceiptRow>;
+
+/** Of two concurrent deliveries, one gets the row; the other waits and gets none. */
+export function insertReceipt(t: Tables, row: NewReceiptRow): Command<TableRow<'inbox', 'token'>> {
+  const rows = [Object.values(row)];
+
+  return prepared(
+    t.syntax.insertNew({ table: t.inbox, columns: namesOf(row), rows, returning: ['token'], maySkipOthers: true }),
+  );
 }
 
 export type ReceiptRow = TableRow<'inbox', 'name' | 'version' | 'state'> & {
@@ -149,7 +152,7 @@ export function renewReceipt(t: Tables, receipt: Receipt, until: Micros, now: Mi
  * Marks a message's inbox row as processed, in the same transaction as the consumer's writes. If no row is returned,
  * this delivery has lost its lease and must not commit.
  */
-export function completeReceipt(t: Tables, receipt: Receipt, now: Micros): Command {
+export function completeReceipt(t: Tables, receipt: LeasedKey, now: Micros | Statement): Command {
   return updateLeasedReceipt(t, receipt, now, {
     state: sql`'processed'`,
     token: sqlNull,
@@ -257,8 +260,11 @@ const receiptKey = ['message_id', 'consumer'] as const;
 /** Updates a message's receipt (inbox row) for one consumer. Returns no row unless it meets `where`. */
 function updateReceipt<Returned = NoColumns>(
   t: Tables,
-  { messageId, consumer }: Pick<Receipt, 'messageId' | 'consumer'>,
-  { where, ...update }: Pick<Update<TableRows['inbox'], never, Returned>, 'set' | 'where' | 'returning'>,
+  { messageId, consumer }: Omit<LeasedKey, 'token'>,
+  {
+    where,
+    ...update
+  }: Pick<Update<TableRows['inbox'], never, Returned>, 'set' | 'where' | 'returning' | 'isOnlyCounted'>,
 ) {
   return t.syntax.update({
     table: t.inbox,
@@ -269,10 +275,16 @@ function updateReceipt<Returned = NoColumns>(
 }
 
 /** Updates a receipt only while the delivery holds its lease. */
-function updateLeasedReceipt(t: Tables, receipt: Receipt, now: Micros, set: Assignments<TableRows['inbox']>): Command {
+function updateLeasedReceipt(
+  t: Tables,
+  receipt: LeasedKey,
+  now: Micros | Statement,
+  set: Assignments<TableRows['inbox']>,
+): Command {
   const where = sql`token = ${receipt.token} and state = 'processing' and lease_until > ${now}`;
 
-  return updateReceipt(t, receipt, { set, where });
+  // A renewal may write the value that is stored, which some drivers don't count.
+  return updateReceipt(t, receipt, { set, where, isOnlyCounted: set.state !== undefined });
 }
 
 /**

@@ -2,10 +2,11 @@ import { microsOf, type Micros } from '../../core/basics/clock.ts';
 import type { MessagePosition, OutboxFilter } from '../../core/contracts/messages.ts';
 import { outboxStates, type FrozenMessage, type OutboxState, type StopCode } from '../../core/messages/message.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
+import type { NewReceiptRow, Receipt } from './inbox.ts';
 import type { Session } from './session.ts';
-import { Columns, list, Raw, sql, type Command, type Selected, type Statement, type Value } from './statement.ts';
+import { Columns, list, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
 import { sqlNull, type Assignments } from './syntax.ts';
-import { columnsOf, type Flag, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
+import { columnsOf, namesOf, type Flag, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 type Writer = Pick<Session, 'tables' | 'write'>;
@@ -16,6 +17,18 @@ export interface MessageStatements {
   readonly locksDuplicates?: true;
   /** The size of the largest document that the database can store. @default no limit */
   readonly maxDocumentBytes?: number;
+  /**
+   * Inserts the receipts of several calls, skips those that exist, and returns the tokens of the others. It fails instead
+   * of waiting long for a lock. Missing if the database can't bound that wait, or runs one callback at a time.
+   */
+  readonly insertReceipts?: (tables: Tables, rows: readonly NewReceiptRow[]) => Statement<TableRow<'inbox', 'token'>>;
+  /** `insertOutboxMessages` and then `completeReceipt` as one statement. The receipt's row has a null `id`. */
+  readonly insertAndComplete?: (
+    tables: Tables,
+    messages: readonly NewMessage[],
+    receipt: Receipt,
+    now: Micros,
+  ) => Statement<{ readonly id: string | null }>;
   /** Tens of thousands of inbox rows at most, among which to find stuck messages. */
   recentReceipts(tables: Tables): Statement;
   /** Rows with `key` and `createdAt`, among them that of the newest unfinished message of each ordering key. */
@@ -58,39 +71,41 @@ export function insertOutboxMessages(
   { outbox, syntax }: Tables,
   messages: readonly NewMessage[],
 ): Command<MessageIdRow> {
-  // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
-  const columns = messages.some(({ key }) => key !== null) ? [...always, ofKeys] : always;
+  const rows = newMessageRows(messages);
 
   return syntax.insertNew({
     table: outbox,
-    columns: columns.map(([column]) => column),
-    rows: messages.map(message => columns.map(([, valueOf]) => valueOf(message))),
+    columns: namesOf(rows[0]!),
+    rows: rows.map(row => Object.values(row)),
     returning: ['id'],
   });
 }
 
-type Column = readonly [name: keyof TableRows['outbox'], valueOf: (message: NewMessage) => Value];
+/** All rows have the same columns. */
+export function newMessageRows(messages: readonly NewMessage[]) {
+  // Omit `ordering_key` if it is unused: a new version may run before the migration that adds the column.
+  const hasKeys = messages.some(({ key }) => key !== null);
 
-const always: readonly Column[] = [
-  ['id', message => message.id],
-  ['destination', message => message.destination],
-  ['name', message => message.name],
-  ['version', message => message.version],
-  ['document', message => message.document],
-  ['document_sha256', message => message.documentSha256],
-  ['state', () => 'pending'],
-  ['lease_epoch', () => 0],
-  ['send_count', () => 0],
-  ['failure_count', () => 0],
-  ['next_send_at', message => message.nextSendAt],
-  ['send_deadline', message => message.sendDeadline],
-  ['correlation_id', message => message.correlationId],
-  ['trace_parent', message => message.traceParent],
-  ['trace_state', message => message.traceState],
-  ['created_at', message => message.createdAt],
-];
-
-const ofKeys: Column = ['ordering_key', message => message.key];
+  return messages.map(message => ({
+    id: message.id,
+    destination: message.destination,
+    name: message.name,
+    version: message.version,
+    document: message.document,
+    document_sha256: message.documentSha256,
+    state: 'pending',
+    lease_epoch: 0,
+    send_count: 0,
+    failure_count: 0,
+    next_send_at: message.nextSendAt,
+    send_deadline: message.sendDeadline,
+    correlation_id: message.correlationId,
+    trace_parent: message.traceParent,
+    trace_state: message.traceState,
+    created_at: message.createdAt,
+    ...(hasKeys && { ordering_key: message.key }),
+  }));
+}
 
 /** Reads the fields that must match when a message is added again with the same id. `ids` must not be empty. */
 export function readOutboxMessages({ outbox, syntax }: Tables, ids: readonly string[], lock = new Raw('')) {

@@ -107,6 +107,8 @@ export interface Update<R, K, Returned> {
   readonly where: Statement;
   /** A select list over the updated row. @default the key */
   readonly returning?: Statement<Returned> | Columns<Returned>;
+  /** Set if each matching row changes, and the caller only counts the rows. That saves a read on some databases. */
+  readonly isOnlyCounted?: boolean;
 }
 
 interface Deletion<R, K> {

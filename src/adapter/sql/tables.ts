@@ -17,6 +17,7 @@ import {
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { metadataOf } from './registered.ts';
 import { Raw } from './statement.ts';
+import { runDetached } from '../../core/loops/async-context.ts';
 import { syntaxOf } from './syntax-of.ts';
 import type { Syntax } from './syntax.ts';
 import type { Table, TableRows } from './table-rows.ts';
@@ -52,7 +53,10 @@ export function tablesOf(em: EntityManager): Tables {
 
 /** The ORM's own tables, ignoring any request context, to which the global EntityManager would otherwise delegate. */
 export function ownTablesOf(em: EntityManager): Tables {
-  return tablesOf(em.getContext(false) === em ? em : em.fork({ disableContextResolution: true }));
+  const unlessDelegating = () => (em.getContext(false) === em ? tablesOf(em) : undefined);
+
+  // Leaving the context is much cheaper than a fork, but a custom `context` option may still find one.
+  return unlessDelegating() ?? runDetached(unlessDelegating) ?? tablesOf(em.fork({ disableContextResolution: true }));
 }
 
 export interface TableName {

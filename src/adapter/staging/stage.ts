@@ -30,7 +30,7 @@ import { subscribe } from './transaction-lifecycle.ts';
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
  * Executors are notified after the outermost commit.
  */
-export async function stage(
+export function stage(
   callers: CallerDeps,
   given: EntityManager,
   submissions: readonly Submission[],
@@ -204,11 +204,9 @@ function queueCall<T>(
   const transaction = em.getTransactionContext<DriverTransaction>()!;
   const { mayEndTransaction } = parts.dialect;
   const call = () => recordCall(transaction, work, effectsOf);
+  const guarded = mayEndTransaction === undefined ? call : () => guardCall(transaction, mayEndTransaction, call);
 
-  return serialize(transaction, async () => {
-    await freeLostConnections(own, transaction);
-    return mayEndTransaction === undefined ? call() : guardCall(transaction, mayEndTransaction, call);
-  });
+  return serialize(transaction, () => freeLostConnections(own, transaction)?.then(guarded) ?? guarded());
 }
 
 /**

@@ -19,6 +19,7 @@
 // `handlers/transaction-boundary.ts` adds its outcome.
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
+import { isKnexTransaction } from '../drivers/knex.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { followHandlerOrphans, removalsCommitted } from '../handlers/inherited-removals.ts';
 import { beginGuarded } from '../patches/guard-transactions.ts';
@@ -115,9 +116,8 @@ function beforeBegin(em: EntityManager): void {
 }
 
 /** Keeps statements from escaping a later rollback, which Kysely before 0.29.7 and the `sqlite3` driver would allow. */
-async function afterBegin(record: TransactionRecord): Promise<void> {
-  await refuseAfterRollback(record);
-  await orderStatements(record.transaction);
+function afterBegin(record: TransactionRecord): Promise<void> {
+  return isKnexTransaction(record.transaction) ? orderStatements(record.transaction) : refuseAfterRollback(record);
 }
 
 /** From the first savepoint on, savepoint commands take turns with the library's calls, and both are logged for the commit. */
@@ -166,7 +166,7 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
     if (record.shared.isJoined) assertNotAbortedInKysely(record.transaction);
   }
 
-  return commit();
+  await commit();
 }
 
 /**
@@ -187,14 +187,14 @@ async function beforeCommit(em: EntityManager, { transaction, shared }: Transact
   }
 
   // 3. Wait for calls such as `jobs.stage()` that weren't awaited, which could otherwise be half committed.
-  await pendingCalls(transaction);
+  if (shared.lastCall !== undefined) await pendingCalls(transaction);
 
   // 4. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
-  await throwUnhandled(transaction);
+  if (shared.trackedCalls !== undefined) await throwUnhandled(transaction);
 
   // 5. Throw if a savepoint's rollback has undone a call made outside it, as in another branch of a `Promise.all()`, or
   //    has left a call made inside it in place.
-  await assertNoSavepointConflict(transaction);
+  if (shared.savepointLog !== undefined) await assertNoSavepointConflict(transaction);
 }
 
 /**

@@ -72,7 +72,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
   readonly steps: MikroOrmStepStore;
   readonly #deps: StoreDeps;
   readonly #session: Session;
-  readonly #dueJobs: DueJobs;
+  #lazyDueJobs: DueJobs | undefined;
   readonly #executors: ExecutorRegistry;
   readonly #attempts: AttemptWriter;
   readonly #continuations: Continuations;
@@ -93,7 +93,6 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     this.#session = session;
     this.#executors = new ExecutorRegistry(session, clock);
     this.#continuations = new Continuations(deps);
-    this.#dueJobs = new DueJobs(deps, this.#continuations);
     this.#failureJobs = new FailureJobs(deps);
     this.#attempts = new AttemptWriter(deps, this.#continuations, this.#failureJobs);
     this.#actions = new JobActions(deps, this.#continuations);
@@ -104,6 +103,11 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     this.#creationClock = creationClock;
     this.#hints = hints;
     this.capabilities = Object.freeze({ wakeUp: hints.reach });
+  }
+
+  /** Each job's transaction gets a store, which never claims. */
+  get #dueJobs(): DueJobs {
+    return (this.#lazyDueJobs ??= new DueJobs(this.#deps, this.#continuations));
   }
 
   async submit(submissions: readonly Submission[]): Promise<StageResult[]> {

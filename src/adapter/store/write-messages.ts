@@ -8,7 +8,7 @@ import {
   type FrozenMessage,
 } from '../../core/messages/message.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { insertOutboxMessages, readOutboxMessages, type NewMessage } from '../sql/outbox.ts';
+import { insertOutboxMessages, readOutboxMessages, type MessageIdRow, type NewMessage } from '../sql/outbox.ts';
 import type { Session } from '../sql/session.ts';
 import type { Raw } from '../sql/statement.ts';
 
@@ -23,12 +23,16 @@ type Sending = Pick<Session, 'tables' | 'write' | 'isTransaction'> & {
   readonly dialect: SendingDialect;
 };
 
+/** Does the work of `insertOutboxMessages`. */
+export type InsertMessages = (messages: readonly NewMessage[]) => Promise<MessageIdRow[]>;
+
 const batchSize = 100;
 const maxTries = 3;
 
 /**
  * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
  *
+ * @param insertLast inserts the last batch, and may add another write to that statement. Called at most once
  * @returns how many were inserted
  * @throws MessageContractError if the id is already stored with a different message
  */
@@ -36,14 +40,17 @@ export async function writeMessages(
   session: Sending,
   messages: readonly PendingMessage[],
   now: Micros,
+  insertLast?: InsertMessages,
 ): Promise<number> {
-  const placed = await orderAfterStored(session, messages, now);
+  const keys = messages.flatMap(({ key }) => key ?? []);
+  const placed = orderAfter(keys.length === 0 ? new Map() : await newestOf(session, [...new Set(keys)]), messages, now);
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
   let inserted = 0;
   for (let start = 0; start < placed.length; start += batchSize) {
-    inserted += await write(session, placed.slice(start, start + batchSize));
+    const isLast = start + batchSize >= placed.length;
+    inserted += await write(session, placed.slice(start, start + batchSize), isLast ? insertLast : undefined);
   }
 
   return inserted;
@@ -67,16 +74,7 @@ export function assertSameMessage(stored: StoredMessage, given: FrozenMessage): 
   }
 }
 
-/**
- * Moves each creation time past the stored messages with the same key, so that clock skew between processes can't
- * reorder them.
- */
-async function orderAfterStored(
-  session: Sending,
-  messages: readonly PendingMessage[],
-  now: Micros,
-): Promise<NewMessage[]> {
-  const keys = [...new Set(messages.map(({ key }) => key).filter(key => key !== null))];
+async function newestOf(session: Sending, keys: readonly string[]): Promise<Map<string, Micros>> {
   const newest = new Map<string, Micros>();
 
   for (let start = 0; start < keys.length; start += batchSize) {
@@ -86,6 +84,14 @@ async function orderAfterStored(
     }
   }
 
+  return newest;
+}
+
+/**
+ * Moves each creation time past the stored messages with the same key, so that clock skew between processes can't
+ * reorder them.
+ */
+function orderAfter(newest: Map<string, Micros>, messages: readonly PendingMessage[], now: Micros): NewMessage[] {
   return messages.map(message => {
     const { key, createdAt: added } = message;
     const createdAt = key === null ? added : Math.max(added, (newest.get(key) ?? -1) + 1);
@@ -103,7 +109,7 @@ async function orderAfterStored(
  * Where an insert locks the message that it repeats, the relay would wait for the caller's commit, so most duplicates
  * are found by a read beforehand. The others may be newer than the caller's snapshot, and only a locking read sees them.
  */
-async function write(session: Sending, messages: readonly NewMessage[]): Promise<number> {
+async function write(session: Sending, messages: readonly NewMessage[], firstTry?: InsertMessages): Promise<number> {
   const { tables, write, dialect } = session;
   let missing = dialect.locksDuplicates ? await withoutStored(session, messages) : messages;
   let inserted = 0;
@@ -113,9 +119,11 @@ async function write(session: Sending, messages: readonly NewMessage[]): Promise
       throw new MessageRefusedError(missing[0]!.id, 'outbox');
     }
 
-    const written = new Set((await write(insertOutboxMessages(tables, missing))).map(({ id }) => id));
+    const rows = await (tries === 0 && firstTry ? firstTry(missing) : write(insertOutboxMessages(tables, missing)));
+    const written = new Set(rows.map(({ id }) => id));
     inserted += written.size;
     const skipped = missing.filter(({ id }) => !written.has(id));
+    if (skipped.length === 0) break;
     // A message that conflicted but no longer exists was pruned in between, so insert it again.
     missing = await withoutStored(session, skipped, dialect.locksDuplicates && dialect.rowLock);
   }
@@ -126,7 +134,7 @@ async function write(session: Sending, messages: readonly NewMessage[]): Promise
 /** @throws MessageContractError if an id is stored with a different message */
 async function withoutStored({ tables, write }: Sending, messages: readonly NewMessage[], lock?: Raw) {
   const ids = messages.map(({ id }) => id);
-  const rows = ids.length === 0 ? [] : await write(readOutboxMessages(tables, ids, lock));
+  const rows = await write(readOutboxMessages(tables, ids, lock));
   const stored = new Map(rows.map(row => [row.id, row]));
   messages.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
 

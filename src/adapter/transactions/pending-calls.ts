@@ -6,7 +6,7 @@ import { recordOf, type DriverTransaction, type TransactionRecord } from './tran
  * Runs the library's calls on one transaction one at a time, in call order. A `jobs.stage()` call may take several
  * statements, and deletes its inserts if it fails. A second call in between could return one of those jobs.
  */
-export function serialize<T>(transaction: DriverTransaction, work: () => Promise<T>): Promise<T> {
+export function serialize<T>(transaction: DriverTransaction, work: () => T | Promise<T>): Promise<T> {
   const { shared } = recordOf(transaction);
   const result = (shared.lastCall ?? Promise.resolve()).then(work, work);
   shared.lastCall = result;
@@ -15,8 +15,8 @@ export function serialize<T>(transaction: DriverTransaction, work: () => Promise
 }
 
 /** Resolves when all calls queued on the transaction have settled. */
-export async function pendingCalls(transaction: DriverTransaction): Promise<void> {
-  await recordOf(transaction).shared.lastCall?.catch(() => {});
+export function pendingCalls(transaction: DriverTransaction): Promise<unknown> | undefined {
+  return recordOf(transaction).shared.lastCall?.catch(() => {});
 }
 
 /**
@@ -140,17 +140,18 @@ export function recordOutcome(
   write: () => Promise<void>,
 ): Promise<void> {
   const record = recordOf(transaction);
+  record.hasOutcome = true;
+
   return record.parent === undefined ? startSavepointLog(record).expectDuring(record, subject, write) : write();
 }
 
 /** @throws SavepointConflictError if the transaction would commit without a call's write, or with a rolled-back one */
-export async function assertNoSavepointConflict(transaction: DriverTransaction): Promise<void> {
+export function assertNoSavepointConflict(transaction: DriverTransaction): Promise<void> | undefined {
   const record = recordOf(transaction);
   const log = record.shared.savepointLog;
-  if (log !== undefined) {
-    // Queued, because a rollback may be in flight.
-    await serialize(transaction, async () => log.assertNoConflict(record));
-  }
+
+  // Queued, because a rollback may be in flight.
+  return log && serialize(transaction, () => log.assertNoConflict(record));
 }
 
 /** With Kysely the log starts at the first savepoint. MikroORM 6 emits no event for that, so it starts at the first write. */

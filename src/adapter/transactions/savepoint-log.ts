@@ -96,9 +96,13 @@ export class SavepointLog {
     return call;
   }
 
-  expectDuring(transaction: Scope, subject: string, write: () => Promise<void>): Promise<void> {
+  async expectDuring(transaction: Scope, subject: string, write: () => Promise<void>): Promise<void> {
     this.#ongoing = this.expect(transaction, subject);
-    return write().finally(() => (this.#ongoing = undefined));
+    try {
+      await write();
+    } finally {
+      this.#ongoing = undefined;
+    }
   }
 
   assertNoConflict(within: Scope): void {

@@ -37,6 +37,8 @@ export class TransactionRecord {
   hasBegunRollback = false;
   /** The driver has begun to commit or release it. Used only with `refusesLateStatements`. */
   hasBegunCommit = false;
+  /** The library has begun to write the outcome of a job, step or unit of work, so the commit is next. */
+  hasOutcome = false;
   /** `interceptCommands` has replaced its methods. */
   isIntercepted = false;
   /** The library refuses statements after its end, because this version of Kysely would send them. */

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import crypto from 'node:crypto';
 
 const nul = '\u0000';
 
@@ -64,5 +64,6 @@ function boundary(text: string, index: number): number {
 
 /** Returns the SHA-256 of the string's UTF-8 bytes, in lower-case hex. */
 export function sha256(text: string): string {
-  return createHash('sha256').update(text, 'utf8').digest('hex');
+  // `hash()` creates no stream object, but Node 21 lacks it before 21.7.
+  return crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text, 'utf8').digest('hex');
 }

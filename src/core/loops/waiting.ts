@@ -24,6 +24,12 @@ export function sleep(ms: number | null, signal: AbortSignal, onWake?: (wake: ()
   });
 }
 
+/** Schedules `onTimeout` after `ms`, and returns a function that cancels it. */
+export function setNodeTimer(ms: number, onTimeout: () => void): () => void {
+  const timer = setTimeout(onTimeout, Math.min(ms, longestTimerMs));
+  return () => clearTimeout(timer);
+}
+
 /** Returns whether the promise settles within `ms`. Leaves no timer behind. */
 export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
   return new Promise(resolve => {

@@ -76,10 +76,15 @@ export const mysqlSyntax: Syntax = {
     },
 
   update:
-    ({ table, alias = '', key, set, chosen, where, returning }) =>
+    ({ table, alias = '', key, set, chosen, where, returning, isOnlyCounted }) =>
     async run => {
       const target = sql`${table} ${new Raw(alias)}`;
       const isMatch = chosen === undefined ? where : sql`${hasKeyOf(key, await run(chosen))} and (${where})`;
+      if (isOnlyCounted) {
+        const [result] = await run(counted(sql`update ${target} ${byPrimaryKey} set ${setList(set)} where ${isMatch}`));
+        return Array.from({ length: result!.affected_rows }, () => ({}) as never);
+      }
+
       const rows = await run(
         sql<never>`select ${names(key)} from ${target} ${byPrimaryKey} where ${isMatch} for update`,
       );

@@ -1,16 +1,57 @@
+import type { Micros } from '../../../core/basics/clock.ts';
 import { hasState } from '../conditions.ts';
+import { completeReceipt, type NewReceiptRow, type Receipt } from '../inbox.ts';
 import {
   abandonedError,
   claimedColumns,
+  newMessageRows,
   outcomeAssignments,
   type ClaimedMessageRow,
   type MessageClaim,
   type MessageIdRow,
   type MessageOutcomeRow,
   type NewestMessageRow,
+  type NewMessage,
 } from '../outbox.ts';
-import { prepared, Raw, sql, values, type Statement } from '../statement.ts';
+import { prepared, preparedOnce, Raw, sql, values, type Statement } from '../statement.ts';
+import { names } from '../syntax.ts';
+import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
+
+/**
+ * The lock timeout ends with the statement's transaction. The order keeps two groups with the same messages from
+ * deadlocking.
+ */
+export function insertReceipts(t: Tables, rows: readonly NewReceiptRow[]) {
+  return preparedOnce(t, 'insertReceipts', { json: JSON.stringify(rows) }, ({ json }) => sql`
+    ${insertFromJson(t.inbox, rows[0]!, json)}
+    where set_config('lock_timeout', '50ms', true) is not null
+    order by message_id, consumer
+    on conflict do nothing
+    returning ${columnsOf('inbox', ['token'])}
+  `); // prettier-ignore
+}
+
+/** The union reads `inserted` first, so the receipt isn't locked while the insert waits for a duplicate. */
+export function insertAndComplete(t: Tables, messages: readonly NewMessage[], receipt: Receipt, now: Micros) {
+  const rows = newMessageRows(messages);
+  const { messageId, consumer, token } = receipt;
+  const given = { json: JSON.stringify(rows), messageId, consumer, token, now };
+  const variant = 'ordering_key' in rows[0]! ? 'insertAndComplete with keys' : 'insertAndComplete';
+
+  // The cast is safe, because `standardSyntax` builds no scripts.
+  return preparedOnce(t, variant, given, ({ json, now, ...leased }) => sql<{ id: string | null }>`
+    with inserted as (${insertFromJson(t.outbox, rows[0]!, json)} on conflict do nothing returning id),
+      completed as (${completeReceipt(t, leased, now) as Statement})
+    select id from inserted union all select null from completed
+  `); // prettier-ignore
+}
+
+/** Has the same text for any number of rows, so it is prepared once. */
+function insertFromJson(table: Raw, anyRow: object, json: Statement): Statement {
+  const columns = names(Object.keys(anyRow));
+  return sql`insert into ${table} (${columns}) select ${columns} from json_populate_recordset(null::${table}, ${json}::json)`;
+}
 
 /**
  * Claims outbox messages for a relay (`jobs.relay()`, which sends them). Uses SKIP LOCKED, so concurrent relays neither

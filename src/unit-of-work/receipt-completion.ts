@@ -1,0 +1,70 @@
+import { isPreparedStatementRejected } from '../adapter/sql/database-errors.ts';
+import { completeReceipt, type Receipt } from '../adapter/sql/inbox.ts';
+import { insertOutboxMessages, type MessageIdRow, type NewMessage } from '../adapter/sql/outbox.ts';
+import type { Session } from '../adapter/sql/session.ts';
+import { prepared, type Command } from '../adapter/sql/statement.ts';
+import type { UnitOfWorkDependencies } from './dependencies.ts';
+import { MessageLostError } from './errors.ts';
+import type { ReceiptKeeper } from './receipt-keeper.ts';
+
+type Dependencies = Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'clock'>;
+
+/**
+ * Marks a message as processed, as the last write of its transaction. Both methods throw a `MessageLostError` if the lease
+ * was lost, and the transaction must then roll back.
+ */
+export class ReceiptCompletion {
+  isWritten = false;
+  /** The connection had lost the prepared statement. The message isn't to blame, and its retry uses plain SQL. */
+  isStatementRejected = false;
+  readonly #dependencies: Dependencies;
+  readonly #receipt: Receipt;
+  readonly #keeper: ReceiptKeeper;
+
+  constructor(dependencies: Dependencies, receipt: Receipt, keeper: ReceiptKeeper) {
+    this.#dependencies = dependencies;
+    this.#receipt = receipt;
+    this.#keeper = keeper;
+  }
+
+  async write(transaction: Session): Promise<void> {
+    this.#keeper.stop();
+    const update = completeReceipt(transaction.tables, this.#receipt, this.#dependencies.clock.now());
+    const rows = await this.#send(transaction, prepared(update));
+    this.#end(rows.length);
+  }
+
+  /**
+   * Inserts outbox messages, and completes the receipt in the same statement if the database can. The
+   * lease is renewed meanwhile, because the insert may wait for a transaction that has added the same message.
+   */
+  async writeWith(transaction: Session, messages: readonly NewMessage[]): Promise<MessageIdRow[]> {
+    const { dialect, clock } = this.#dependencies;
+    if (dialect.insertAndComplete === undefined) {
+      const insert = insertOutboxMessages(transaction.tables, messages);
+      return this.#send(transaction, messages.length === 1 ? prepared(insert) : insert);
+    }
+
+    const both = dialect.insertAndComplete(transaction.tables, messages, this.#receipt, clock.now());
+    const rows = await this.#send(transaction, both);
+    const inserted = rows.filter((row): row is MessageIdRow => row.id !== null);
+    this.#end(rows.length - inserted.length);
+
+    return inserted;
+  }
+
+  #send<R>({ write }: Session, command: Command<R>): Promise<R[]> {
+    return write(command).catch((error: unknown) => {
+      this.isStatementRejected = isPreparedStatementRejected(error);
+      throw error;
+    });
+  }
+
+  #end(updatedRows: number): void {
+    this.#keeper.stop();
+    if (updatedRows === 0) {
+      throw new MessageLostError(this.#receipt.messageId, this.#receipt.consumer);
+    }
+    this.isWritten = true;
+  }
+}

@@ -1,0 +1,56 @@
+import { isRejectedByDatabase } from '../adapter/sql/database-errors.ts';
+import { insertReceipt, type NewReceiptRow } from '../adapter/sql/inbox.ts';
+import type { MessageStatements } from '../adapter/sql/outbox.ts';
+import type { Session } from '../adapter/sql/session.ts';
+import { nextTurn, settlesWithin } from '../core/loops/waiting.ts';
+
+type InsertReceipts = NonNullable<MessageStatements['insertReceipts']>;
+
+/** The tokens of the inserted receipts. Null if nothing was written, and each caller must insert its own. */
+type Inserted = ReadonlySet<string | null> | null;
+
+/** The longest that a group waits for the previous one. Over a slow network, a longer wait would add a round trip. */
+const patienceMs = 1;
+
+/**
+ * Inserts the receipts of concurrent calls with one statement and one commit. Only calls with a permit of the
+ * `ConnectionBudget` join, which bounds a group's size, and leaves no message leased that isn't about to run.
+ */
+export class ReceiptGroups {
+  readonly #session: Session;
+  readonly #insertReceipts: InsertReceipts;
+  #rows: NewReceiptRow[] = [];
+  #next: Promise<Inserted> | undefined;
+  #inFlight: Promise<unknown> | undefined;
+
+  constructor(session: Session, insertReceipts: InsertReceipts) {
+    this.#session = session;
+    this.#insertReceipts = insertReceipts;
+  }
+
+  join(row: NewReceiptRow): Promise<Inserted> {
+    this.#rows.push(row);
+    return (this.#next ??= this.#insertNext());
+  }
+
+  async #insertNext(): Promise<Inserted> {
+    if (this.#inFlight !== undefined) await settlesWithin(this.#inFlight, patienceMs);
+    await nextTurn();
+    const rows = this.#rows;
+    this.#rows = [];
+    this.#next = undefined;
+
+    const { tables, write } = this.#session;
+    const sent = write(rows.length === 1 ? insertReceipt(tables, rows[0]!) : this.#insertReceipts(tables, rows));
+    this.#inFlight = sent;
+    try {
+      return new Set((await sent).map(({ token }) => token));
+    } catch (error) {
+      // One refused or locked receipt fails the statement. After any other error, it may have committed.
+      if (rows.length > 1 && isRejectedByDatabase(error)) return null;
+      throw error;
+    } finally {
+      if (this.#inFlight === sent) this.#inFlight = undefined;
+    }
+  }
+}

@@ -1,0 +1,230 @@
+import { afterEach, describe, expect, test } from '@jest/globals';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { MessageContractError } from '../../src/core/messages/message.ts';
+import { Jobs } from '../../src/jobs.ts';
+import type { Unit } from '../../src/unit-of-work/unit.ts';
+import { untilBlocked } from '../support/lock-waits.ts';
+import { dropOrm, forEachDriver, isMikroOrm70, isMysql, mikroOrmMajor } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+import {
+  aMessage,
+  createWorld,
+  inMs,
+  Payment,
+  receiptOf,
+  stored,
+  type Em,
+  type World,
+  type WorldOptions,
+} from './world.ts';
+
+forEachDriver(driver => {
+  let world: World;
+  let jobs: Jobs<Em>;
+
+  afterEach(() => dropOrm(world.orm));
+
+  /** Unlike `world.unitOfWork`, `jobs` prepares its statements. */
+  async function open(options?: WorldOptions) {
+    world = await createWorld(driver, options);
+    const logger = { info() {}, warn() {}, error() {} };
+    jobs = new Jobs<Em>({ orm: world.orm, logger, notifications: false, unitOfWork: { busyWait: 0 } });
+    await consume('first');
+    world.queries.length = 0;
+  }
+
+  const pay = (id: string) => async (unit: Unit<Em>) => {
+    unit.em.persist(new Payment(id));
+    unit.outbox.add(aMessage({ id: `${id}:out` }));
+  };
+  const consume = async (id: string, work = pay(id)) =>
+    (await jobs.unitOfWork.consume(aMessage({ id }), 'billing', work)).outcome;
+  const consumeAll = (...ids: string[]) => Promise.all(ids.map(id => consume(id)));
+  const execute = (sql: string) => world.orm.em.fork({ disableContextResolution: true }).execute(sql);
+  const sent = (pattern: RegExp) => world.queries.filter(query => pattern.test(query));
+  const receiptInserts = () => sent(/insert into \S*durable_inbox_message/).length;
+
+  async function openTransaction() {
+    const em = world.orm.em.fork();
+    await em.begin();
+    return em;
+  }
+
+  test('a message with an outgoing one takes few statements', async () => {
+    await open();
+
+    expect(await consume('a')).toBe('processed');
+
+    expect(sent(/durable_inbox_message/)).toHaveLength(2);
+    expect(sent(/durable_(in|out)box_message/)).toHaveLength(driver === 'postgresql' ? 2 : isMysql(driver) ? 4 : 3);
+    expect(sent(/autocommit = 0/)).toEqual([]);
+  });
+
+  test('concurrent deliveries each get the answer for their own receipt', async () => {
+    await open();
+    const odd = `'"\\?$1{😀}`;
+    const changed = jobs.unitOfWork.consume(aMessage({ id: 'first', content: '{}' }), 'billing', pay('changed'));
+    const [outcomes] = await Promise.all([
+      consumeAll(odd, 'first', 'twice', 'twice'),
+      expect(changed).rejects.toThrow(MessageContractError),
+    ]);
+
+    expect(outcomes.slice(0, 2)).toEqual(['processed', 'already_processed']);
+    expect(outcomes.slice(2).sort()).toEqual([expect.stringMatching(/busy|already_processed/), 'processed']);
+    expect((await stored(world)).payments.sort()).toEqual([odd, 'first', 'twice']);
+  });
+
+  describe('the completion of a receipt', () => {
+    test.each([1, 4, 101])('commits with %d outgoing messages, in the order of their key', async count => {
+      await open();
+      const ids = Array.from({ length: count }, (_, index) => `out-${900 - index}`);
+
+      await consume('a', async ({ outbox }) => ids.forEach(id => outbox.add(aMessage({ id }), { key: 'k' })));
+
+      expect((await stored(world)).outbox).toEqual(['first:out', ...ids]);
+      expect(await receiptOf(world, 'a')).toMatchObject({ state: 'processed' });
+    });
+
+    test.each([
+      ['the same', aMessage().content, 'processed'],
+      ['other', '{}', 'failed'],
+    ])('follows the check of an outgoing message that is stored with %s content', async (_, content, state) => {
+      await open();
+
+      expect(await consume('a', async ({ outbox }) => outbox.add(aMessage({ id: 'first:out', content })))).toBe(state);
+      expect(await receiptOf(world, 'a')).toMatchObject({ state });
+    });
+
+    test('rolls the outgoing messages back if the lease has expired', async () => {
+      await open();
+
+      const outcome = await consume('a', async unit => {
+        await pay('a')(unit);
+        await unit.em.execute("update durable_inbox_message set lease_until = 1 where message_id = 'a'");
+      });
+
+      expect(outcome).toBe('lost');
+      expect(await stored(world)).toMatchObject({ payments: ['first'], outbox: ['first:out'] });
+    });
+  });
+
+  if (driver !== 'postgresql') return;
+
+  test('the lease is renewed while an outgoing message waits for another transaction', async () => {
+    await open();
+    const other = await openTransaction();
+    await jobs.outbox.add(other, aMessage({ id: 'a:out' }));
+    const consumed = world.unitOfWork.consume(aMessage(), 'billing', pay('a'));
+
+    try {
+      await untilBlocked(world.orm);
+      expect(world.time.timers).toEqual([20_000]);
+      world.time.advance(20_000);
+      await until(async () => (await receiptOf(world)).leaseUntil === inMs(world.time, 60_000));
+    } finally {
+      await other.rollback();
+    }
+
+    expect((await consumed).outcome).toBe('processed');
+    expect((await stored(world)).outbox).toContain('a:out');
+  });
+
+  test.each([0, 1])('a message with %d outgoing ones is not blamed for a lost prepared statement', async count => {
+    await open({ pool: { min: 1, max: 1 } });
+    const logger = { info() {}, warn() {}, error() {} };
+    jobs = new Jobs<Em>({ orm: world.orm, logger, unitOfWork: { maxFailures: 0, busyWait: '1m' } });
+    await consume('plain', async () => {});
+
+    const outcome = await consume('a', async unit => {
+      await unit.em.execute('deallocate all');
+      if (count > 0) await pay('a')(unit);
+    });
+
+    expect(outcome).toBe('processed');
+    expect(await receiptOf(world, 'a')).toMatchObject({ failureCount: 0 });
+  });
+
+  describe('a group of receipts', () => {
+    test('is one statement, which commits before any callback and leaves no lock timeout', async () => {
+      await open();
+      const seen: unknown[] = [];
+      const look = async ({ em }: Unit<Em>) => {
+        const query = "select count(*)::int as n, current_setting('lock_timeout') as ms from durable_inbox_message";
+        seen.push(...(await em.execute(query)));
+      };
+
+      await Promise.all(['a', 'b', 'c'].map(id => consume(id, look)));
+
+      expect(receiptInserts()).toBe(1);
+      expect(seen).toEqual(Array(3).fill({ n: 4, ms: '0' }));
+    });
+
+    test('is handled although the database refuses one', async () => {
+      await open();
+      await execute("alter table durable_inbox_message add constraint no_b check (message_id <> 'b')");
+
+      const [outcomes] = await Promise.all([consumeAll('a', 'c'), expect(consume('b')).rejects.toThrow('no_b')]);
+
+      expect(outcomes).toEqual(['processed', 'processed']);
+    });
+
+    test.each([
+      ['updated', 'first', 'update durable_inbox_message set failure_count = 1', 'already_processed'],
+      ['deleted', 'first', 'delete from durable_inbox_message', 'already_processed'],
+      ['inserted', 'new', "update durable_inbox_message set message_id = 'new'", 'processed'],
+    ])('is handled while an open transaction has %s one', async (_, id, sql, outcome) => {
+      await open();
+      const other = await openTransaction();
+      await other.execute(sql);
+      const locked = consume(id);
+
+      try {
+        expect(await consumeAll('a', 'z')).toEqual(['processed', 'processed']);
+        await untilBlocked(world.orm);
+      } finally {
+        await other.rollback();
+      }
+
+      expect(await locked).toBe(outcome);
+    });
+
+    test('whose connection is lost runs no callback, and is handled when it is redelivered', async () => {
+      await open();
+      const other = await openTransaction();
+      await other.execute('lock table durable_inbox_message');
+      const settled = Promise.allSettled([consume('a'), consume('b')]);
+      await untilBlocked(world.orm);
+      const [killed] = await other.execute(
+        'select pid, pg_terminate_backend(pid) from pg_stat_activity where pg_backend_pid() = any(pg_blocking_pids(pid))',
+      );
+
+      expect((await settled).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
+      // Until its socket closes, the pool would hand the connection out again.
+      await until(async () => !(await other.execute(`select pg_cancel_backend(${killed!.pid}) as lives`))[0]!.lives);
+      await other.rollback();
+      expect(await consumeAll('a', 'b')).toEqual(['processed', 'processed']);
+    });
+
+    test('goes to the schema of the ORM', async () => {
+      await open({ schema: 'billing' });
+
+      expect(await consumeAll('a', 'b')).toEqual(['processed', 'processed']);
+      expect(sent(/insert into "billing"."durable_inbox_message"/)).toHaveLength(1);
+    });
+
+    if (mikroOrmMajor === 7 && !isMikroOrm70) {
+      test('is not formed if a hook gives each connection the tenant of its caller', async () => {
+        const tenant = new AsyncLocalStorage<string>();
+        await open({
+          onReserveConnection: async (connection: any) =>
+            connection.executeQuery({ sql: `set app.tenant = '${tenant.getStore()}'`, parameters: [] }),
+        });
+        await execute("alter table durable_inbox_message add tenant text default current_setting('app.tenant')");
+
+        await Promise.all(['a', 'b'].map(id => tenant.run(id, () => consume(id))));
+
+        expect(await execute('select tenant from durable_inbox_message where tenant = message_id')).toHaveLength(2);
+      });
+    }
+  });
+});
