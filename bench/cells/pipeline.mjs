@@ -15,21 +15,21 @@ export const pipelineCells = {
   pipeline: {
     title: 'Consume a message and run its job',
     description:
-      'Eight callers consume 6,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](#the-message-pipeline).',
+      'Eight callers consume 8,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](#the-message-pipeline).',
     shape: pipelineShape,
     repeats: 5,
     variants,
-    run: rig => consumeAndRun(rig, 4000, 6000),
+    run: rig => consumeAndRun(rig, 4000, 8000),
   },
 
   'pipeline-2ms': {
     title: 'Consume a message and run its job at 2 ms',
     description:
-      "The same with a round trip of 2 ms to the database, and 1,200 messages after a warm-up of 1,000. In so short a run, Node's CPU time includes compilation.",
+      "The same with a round trip of 2 ms to the database, and 1,500 messages after a warm-up of 2,000. In so short a run, Node's CPU time includes compilation.",
     shape: { ...pipelineShape, rttMs: 2 },
     repeats: 5,
     variants,
-    run: rig => consumeAndRun(rig, 1000, 1200),
+    run: rig => consumeAndRun(rig, 2000, 1500),
   },
 
   'broker-to-effect': {
