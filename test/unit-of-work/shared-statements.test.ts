@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { RawConnection } from '../../src/adapter/drivers/kysely.ts';
 import { MessageContractError } from '../../src/core/messages/message.ts';
 import { Jobs } from '../../src/jobs.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
@@ -216,8 +217,11 @@ forEachDriver(driver => {
       test('is not formed if a hook gives each connection the tenant of its caller', async () => {
         const tenant = new AsyncLocalStorage<string>();
         await open({
-          onReserveConnection: async (connection: any) =>
-            connection.executeQuery({ sql: `set app.tenant = '${tenant.getStore()}'`, parameters: [] }),
+          onReserveConnection: async connection =>
+            void (await (connection as RawConnection).executeQuery({
+              sql: `set app.tenant = '${tenant.getStore()}'`,
+              parameters: [],
+            })),
         });
         await execute("alter table durable_inbox_message add tenant text default current_setting('app.tenant')");
 

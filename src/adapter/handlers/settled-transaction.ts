@@ -1,7 +1,6 @@
 import { TransactionContext, type EntityManager, type EventSubscriber, type TransactionOptions } from '@mikro-orm/core';
 import { TransactionControlError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Kysely } from '../drivers/kysely.ts';
 import { canCancel, handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
 import { sendWithOneListener } from '../patches/cancellable-statements.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
@@ -59,7 +58,7 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       followRemovals(em, transaction);
       transaction.getEventManager().registerSubscriber(rawValues);
       const isOnPg = await handleCancelClientErrors(transaction);
-      if (isOnPg && isCancellable) sendWithOneListener(transaction.getTransactionContext<Kysely>()!);
+      if (isOnPg && isCancellable) sendWithOneListener(transaction);
       if (lock !== undefined) await lock(transaction, signal);
     },
     work: () => work(transaction),

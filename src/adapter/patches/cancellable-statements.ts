@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { Kysely, KyselyExecutor, KyselyQuery, RawConnection } from '../drivers/kysely.ts';
 import { recordOf } from '../transactions/transaction-record.ts';
 
@@ -12,7 +13,8 @@ interface AbortOptions {
  *
  * Savepoints, streams, plugins and statements after the outcome or a rollback stay with Kysely, which may refuse them.
  */
-export function sendWithOneListener(transaction: Kysely): void {
+export function sendWithOneListener(em: EntityManager): void {
+  const transaction = em.getTransactionContext<Kysely>()!;
   const record = recordOf(transaction);
   const executor = transaction.getExecutor();
   if (record.isSavepoint || record.refusesLateStatements || executor.plugins?.length !== 0) {

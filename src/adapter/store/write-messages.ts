@@ -43,7 +43,8 @@ export async function writeMessages(
   insertLast?: InsertMessages,
 ): Promise<number> {
   const keys = messages.flatMap(({ key }) => key ?? []);
-  const placed = orderAfter(keys.length === 0 ? new Map() : await newestOf(session, [...new Set(keys)]), messages, now);
+  const newest = keys.length === 0 ? new Map<string, Micros>() : await newestOf(session, [...new Set(keys)]);
+  const placed = orderAfter(newest, messages, now);
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
