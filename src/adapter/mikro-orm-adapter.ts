@@ -14,7 +14,7 @@ import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections, preparedStatementsOf } from './connection/own-connections.ts';
 import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
-import { hasSessionContext } from './drivers/mikro-orm.ts';
+import { hasReserveHook } from './drivers/mikro-orm.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './environments/handler-environment.ts';
@@ -264,7 +264,7 @@ export class MikroOrmAdapter<Em extends EntityManager> {
           : insert;
       },
       // Each submit must acquire its own connection to get its caller's session variables.
-      canBatch: !hasSessionContext(em),
+      canBatch: !hasReserveHook(em),
     });
   }
 }

@@ -54,7 +54,7 @@ export class Inbox {
 
   constructor(session: OwnSession, insertReceipts: MessageStatements['insertReceipts'], clock: Clock, leaseMs: number) {
     this.#session = session;
-    this.#groups = insertReceipts && session.canBatch ? new ReceiptGroups(session, insertReceipts) : undefined;
+    this.#groups = insertReceipts && new ReceiptGroups(session, insertReceipts);
     this.#clock = clock;
     this.#leaseMs = leaseMs;
   }

@@ -1,8 +1,8 @@
+import type { OwnSession } from '../adapter/connection/sessions.ts';
 import { isRejectedByDatabase } from '../adapter/sql/database-errors.ts';
 import { insertReceipt, type NewReceiptRow } from '../adapter/sql/inbox.ts';
 import type { MessageStatements } from '../adapter/sql/outbox.ts';
-import type { Session } from '../adapter/sql/session.ts';
-import { nextTurn, settlesWithin } from '../core/loops/waiting.ts';
+import { nextTurn, realDelay } from '../core/loops/waiting.ts';
 
 type InsertReceipts = NonNullable<MessageStatements['insertReceipts']>;
 
@@ -17,13 +17,13 @@ const patienceMs = 1;
  * `ConnectionBudget` join, which bounds a group's size, and leaves no message leased that isn't about to run.
  */
 export class ReceiptGroups {
-  readonly #session: Session;
+  readonly #session: OwnSession;
   readonly #insertReceipts: InsertReceipts;
   #rows: NewReceiptRow[] = [];
   #next: Promise<Inserted> | undefined;
   #inFlight: Promise<unknown> | undefined;
 
-  constructor(session: Session, insertReceipts: InsertReceipts) {
+  constructor(session: OwnSession, insertReceipts: InsertReceipts) {
     this.#session = session;
     this.#insertReceipts = insertReceipts;
   }
@@ -34,17 +34,21 @@ export class ReceiptGroups {
   }
 
   async #insertNext(): Promise<Inserted> {
-    if (this.#inFlight !== undefined) await settlesWithin(this.#inFlight, patienceMs);
+    if (this.#inFlight !== undefined) await Promise.race([this.#inFlight, realDelay(patienceMs)]).catch(() => {});
     await nextTurn();
     const rows = this.#rows;
     this.#rows = [];
     this.#next = undefined;
+    if (rows.length > 1 && !(await this.#session.canShareStatements())) {
+      return null;
+    }
 
     const { tables, write } = this.#session;
     const sent = write(rows.length === 1 ? insertReceipt(tables, rows[0]!) : this.#insertReceipts(tables, rows));
     this.#inFlight = sent;
     try {
-      return new Set((await sent).map(({ token }) => token));
+      const inserted = await sent;
+      return rows.length > 1 && inserted.length === 0 ? null : new Set(inserted.map(({ token }) => token));
     } catch (error) {
       // One refused or locked receipt fails the statement. After any other error, it may have committed.
       if (rows.length > 1 && isRejectedByDatabase(error)) return null;

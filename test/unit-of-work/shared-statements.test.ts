@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { RawConnection } from '../../src/adapter/drivers/kysely.ts';
+import { knexClientOf } from '../../src/adapter/drivers/mikro-orm.ts';
+import { driverPoolOf } from '../../src/adapter/patches/native-client.ts';
 import { MessageContractError } from '../../src/core/messages/message.ts';
 import { Jobs } from '../../src/jobs.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
@@ -13,6 +15,7 @@ import {
   inMs,
   Payment,
   receiptOf,
+  sendReceipt,
   stored,
   type Em,
   type World,
@@ -110,6 +113,32 @@ forEachDriver(driver => {
   });
 
   if (driver !== 'postgresql') return;
+
+  test("an outgoing message has the same columns as without a receipt, and the defaults of the application's", async () => {
+    await open();
+    await execute('create domain tenant as text not null');
+    await execute("alter table durable_outbox_message add tenant tenant default 'shop'");
+    const options = {
+      destination: 'd',
+      key: 'k',
+      correlationId: '1',
+      traceParent: 'p',
+      traceState: 's',
+      sendBefore: new Date(4e12),
+    };
+    const add = async ({ outbox }: Unit<Em>) => outbox.add(aMessage({ content: '\0\\u0000"?😀' }), options);
+    const take = () =>
+      execute(
+        `delete from durable_outbox_message m where id = 'm-1' returning to_jsonb(m) - 'created_at' - 'next_send_at' as row`,
+      );
+
+    await jobs.unitOfWork.execute(add);
+    const expected = await take();
+    await consume('a', add);
+
+    expect(expected).toHaveLength(1);
+    expect(await take()).toEqual(expected);
+  });
 
   test('the lease is renewed while an outgoing message waits for another transaction', async () => {
     await open();
@@ -213,8 +242,43 @@ forEachDriver(driver => {
       expect(sent(/insert into "billing"."durable_inbox_message"/)).toHaveLength(1);
     });
 
+    test('is formed beside an executor, which wraps the checkout', async () => {
+      await open();
+      const executor = jobs.executor({ handlers: [jobs.handler(sendReceipt, async () => {})] });
+      await executor.start();
+
+      await consumeAll('a', 'b').finally(() => executor.stop());
+
+      expect(receiptInserts()).toBe(1);
+    });
+
+    const ownStatements: Record<string, () => unknown> = {
+      'row-level security': () => execute('alter table durable_inbox_message enable row level security'),
+      'an `onQuery` hook': () => world.orm.config.set('onQuery', (sql: string) => `${sql} /* tenant */`),
+      '`preparedStatements: false`': () => (jobs = new Jobs<Em>({ orm: world.orm, preparedStatements: false })),
+      "the application's wrapper of the checkout": async () => {
+        const [pool, method] = [
+          knexClientOf(world.orm.em) ?? (await driverPoolOf(world.orm.em))!,
+          mikroOrmMajor === 6 ? 'acquireConnection' : 'connect',
+        ];
+        Reflect.set(pool, method, Reflect.get(pool, method).bind(pool));
+        const executor = jobs.executor({ handlers: [jobs.handler(sendReceipt, async () => {})] });
+        await executor.start();
+        await executor.stop();
+      },
+    };
+
+    test.each(Object.keys(ownStatements))('is inserted by each caller with %s', async name => {
+      await open();
+      await execute('alter table durable_inbox_message add inserted_by bigint default txid_current()');
+      await ownStatements[name]!();
+
+      expect(await consumeAll('a', 'b')).toEqual(['processed', 'processed']);
+      expect(await execute('select distinct inserted_by from durable_inbox_message')).toHaveLength(3);
+    });
+
     if (mikroOrmMajor === 7 && !isMikroOrm70) {
-      test('is not formed if a hook gives each connection the tenant of its caller', async () => {
+      test('or of submitted jobs is not formed if a hook gives each connection the tenant of its caller', async () => {
         const tenant = new AsyncLocalStorage<string>();
         await open({
           onReserveConnection: async connection =>
@@ -228,6 +292,15 @@ forEachDriver(driver => {
         await Promise.all(['a', 'b'].map(id => tenant.run(id, () => consume(id))));
 
         expect(await execute('select tenant from durable_inbox_message where tenant = message_id')).toHaveLength(2);
+
+        await execute("alter table durable_job add tenant text default current_setting('app.tenant')");
+        await Promise.all(
+          ['a', 'b'].map(scope =>
+            tenant.run(scope, () => jobs.submit(sendReceipt.create({ payment: 'p' }, { scope }))),
+          ),
+        );
+
+        expect(await execute('select tenant from durable_job where tenant = scope')).toHaveLength(2);
       });
     }
   });

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Kysely, RawConnection } from '../drivers/kysely.ts';
 import {
-  hasSessionContext,
+  hasReserveHook,
   knexClientOf,
   kyselyConnectionOf,
   ormClientOf,
@@ -350,9 +350,9 @@ async function directPoolOf(em: EntityManager, connection: OrmConnection): Promi
   }
 
   const config = em.config.getAll() as ConnectionOptions;
-  const hasHooks = [config, connection.options].some(each => each.onCreateConnection ?? each.onReserveConnection);
+  const hasCreateHook = [config, connection.options].some(each => each.onCreateConnection);
   const pool = (await nativeClientOf(em)) as PgPool | undefined;
-  if (pool === undefined || hasHooks || hasSessionContext(em)) {
+  if (pool === undefined || hasCreateHook || hasReserveHook(em)) {
     return null;
   }
 

@@ -105,14 +105,10 @@ export function hasPlainOptions(em: EntityManager): boolean {
   return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
 }
 
-/** Whether connections take on the session variables and role of the caller that acquires them (MikroORM 7.2). */
-export function hasSessionContext(em: EntityManager): boolean {
-  return (em.config.getAll() as { readonly sessionContext?: unknown }).sessionContext === 'connection';
-}
+/** Whether each checkout calls `onReserveConnection`, or takes on its caller's session variables and role (MikroORM 7.2). */
+export function hasReserveHook(em: EntityManager): boolean {
+  const config = em.config.getAll() as ConnectionOptions & { readonly sessionContext?: unknown };
+  const hook = ormConnectionOf(em).options.onReserveConnection ?? config.onReserveConnection;
 
-/** Whether a connection's settings, such as a tenant for row-level security, may depend on who acquires it. */
-export function hasConnectionsPerCaller(em: EntityManager): boolean {
-  const { onReserveConnection = ormConnectionOf(em).options.onReserveConnection } =
-    em.config.getAll() as ConnectionOptions;
-  return hasSessionContext(em) || onReserveConnection !== undefined || !hasPlainOptions(em);
+  return Boolean(hook) || config.sessionContext === 'connection';
 }

@@ -6,6 +6,7 @@ import { knexClientOf } from '../drivers/mikro-orm.ts';
 import { isThreadClient, isThreadPool, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
 import { isPgPool, type PgClient } from '../drivers/pg.ts';
 import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { setCheckout } from './checkout-wrappers.ts';
 import { clientPoolOf } from './client-pool.ts';
 import { busyMsOf, killQueries } from './mysql-clients.ts';
 import { driverPoolOf } from './native-client.ts';
@@ -157,15 +158,15 @@ export class AbandonableStatements {
     } else if (isTarnPool<PooledClient>(pool)) {
       const acquire = pool.acquire.bind(pool);
       pool.on('release', client => AbandonableStatements.#giveBack(client));
-      pool.acquire = () => {
+      setCheckout(pool, 'acquire', () => {
         const pending = acquire();
         void track(pending.promise);
         return pending;
-      };
+      });
     } else if (isPgPool(pool)) {
       const connect = pool.connect.bind(pool);
       pool.on('release', (_, client) => AbandonableStatements.#giveBack(client));
-      pool.connect = (...args) => track(connect(...args));
+      setCheckout(pool, 'connect', (...args) => track(connect(...args)));
     }
   }
 

@@ -1,4 +1,5 @@
 import { hasPriority } from '../../core/loops/connection-priority.ts';
+import { setCheckout } from './checkout-wrappers.ts';
 
 /** How long a request with priority keeps its place. A pool without a backlog therefore keeps its order. */
 const patienceMs = 250;
@@ -37,7 +38,7 @@ export function servePriorityFirst(client: object): void {
   }
 
   const checkOut = pool[method].bind(pool);
-  pool[method] = (...args) => {
+  setCheckout(pool, method, (...args) => {
     const ahead = pool[queueName].length;
     const result = checkOut(...args);
 
@@ -47,7 +48,7 @@ export function servePriorityFirst(client: object): void {
       else setTimeout(() => moveToFront(pool[queueName], request), patienceMs).unref();
     }
     return result;
-  };
+  });
 }
 
 /** Whether `servePriorityFirst` finds its target. */

@@ -19,7 +19,8 @@ export interface MessageStatements {
   readonly maxDocumentBytes?: number;
   /**
    * Inserts the receipts of several calls, skips those that exist, and returns the tokens of the others. It fails instead
-   * of waiting long for a lock. Missing if the database can't bound that wait, or runs one callback at a time.
+   * of waiting long for a lock, and inserts nothing into a table with row-level security, whose rows belong to their
+   * callers. Missing if the database can't bound that wait, or runs one callback at a time.
    */
   readonly insertReceipts?: (tables: Tables, rows: readonly NewReceiptRow[]) => Statement<TableRow<'inbox', 'token'>>;
   /** `insertOutboxMessages` and then `completeReceipt` as one statement. The receipt's row has a null `id`. */

@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout as delay } from 'node:timers/promises';
 import { msBetween, uptime, type Micros } from '../basics/clock.ts';
 import { longestTimerMs } from '../basics/duration.ts';
 
@@ -81,6 +81,9 @@ const nextTick = process.nextTick.bind(process);
 
 /** Resolves in the next turn of the event loop. */
 export const nextTurn = setImmediate;
+
+/** Resolves after `ms`, also under fake timers. */
+export const realDelay = delay;
 
 /** Resolves once the pending microtasks have run. */
 export async function flushMicrotasks(): Promise<void> {

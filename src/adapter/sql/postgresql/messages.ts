@@ -26,6 +26,7 @@ export function insertReceipts(t: Tables, rows: readonly NewReceiptRow[]) {
   return preparedOnce(t, 'insertReceipts', { json: JSON.stringify(rows) }, ({ json }) => sql`
     ${insertFromJson(t.inbox, rows[0]!, json)}
     where set_config('lock_timeout', '50ms', true) is not null
+      and not (select relrowsecurity from pg_class where oid = to_regclass(${t.inbox.sql}))
     order by message_id, consumer
     on conflict do nothing
     returning ${columnsOf('inbox', ['token'])}
@@ -41,16 +42,22 @@ export function insertAndComplete(t: Tables, messages: readonly NewMessage[], re
 
   // The cast is safe, because `standardSyntax` builds no scripts.
   return preparedOnce(t, variant, given, ({ json, now, ...leased }) => sql<{ id: string | null }>`
-    with inserted as (${insertFromJson(t.outbox, rows[0]!, json)} on conflict do nothing returning id),
+    with inserted as (${insertFromJson(t.outbox, rows[0]!, json, 'send_deadline')} on conflict do nothing returning id),
       completed as (${completeReceipt(t, leased, now) as Statement})
     select id from inserted union all select null from completed
   `); // prettier-ignore
 }
 
 /** Has the same text for any number of rows, so it is prepared once. */
-function insertFromJson(table: Raw, anyRow: object, json: Statement): Statement {
-  const columns = names(Object.keys(anyRow));
-  return sql`insert into ${table} (${columns}) select ${columns} from json_populate_recordset(null::${table}, ${json}::json)`;
+function insertFromJson<R extends object>(table: Raw, anyRow: R, json: Statement, nullableNumber?: keyof R): Statement {
+  const typed = Object.entries(anyRow).map(([column, value]) => {
+    return `${column} ${typeof value === 'number' || column === nullableNumber ? 'bigint' : 'text'}`;
+  });
+
+  return sql`
+    insert into ${table} (${names(Object.keys(anyRow))})
+    select * from json_to_recordset(${json}::json) as given(${names(typed)})
+  `;
 }
 
 /**
