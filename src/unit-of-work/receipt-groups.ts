@@ -48,6 +48,7 @@ export class ReceiptGroups {
     this.#inFlight = sent;
     try {
       const inserted = await sent;
+      // An empty result doesn't prove that all were duplicates: row-level security also makes a group insert nothing.
       return rows.length > 1 && inserted.length === 0 ? null : new Set(inserted.map(({ token }) => token));
     } catch (error) {
       // One refused or locked receipt fails the statement. After any other error, it may have committed.

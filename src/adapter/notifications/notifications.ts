@@ -50,7 +50,7 @@ export function createHintChannel(
     connect: stopped => connectListener(em, notifications.connectionString, stopped),
     sender,
     onHint: hint => hints.deliver(hint),
-    // The lookup belongs to no request.
+    // The table lookup serves all requests, so it must not inherit the committing code's context.
     table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
     logger,
   });

@@ -19,7 +19,7 @@ const ends = consistingOf(/commit|end|rollback/);
 
 const watched = new WeakSet<object>();
 /** The keys of pools that are watched. Every transaction asks, so the answer must need no promise. */
-const finished = new WeakSet<object>();
+const watchedKeys = new WeakSet<object>();
 
 /**
  * Releases connections that would otherwise leak. Once the whole pool has leaked, every query waits forever.
@@ -42,7 +42,7 @@ const finished = new WeakSet<object>();
  */
 export function freeLostConnections(em: EntityManager, transaction?: object): Promise<void> | undefined {
   const key = poolKeyOf(em);
-  return key !== undefined && finished.has(key) ? undefined : watchPool(em, transaction, key);
+  return key !== undefined && watchedKeys.has(key) ? undefined : watchPool(em, transaction, key);
 }
 
 async function watchPool(em: EntityManager, transaction: object | undefined, key: object | undefined): Promise<void> {
@@ -55,7 +55,7 @@ async function watchPool(em: EntityManager, transaction: object | undefined, key
     const leaks = connection.getClient !== undefined && (await kyselyStatusOf(connection.getClient())) !== 'fixed';
     watchNativeClient(em, client, leaks);
   } else if (key !== undefined) {
-    finished.add(key);
+    watchedKeys.add(key);
   }
 }
 
