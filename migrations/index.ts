@@ -9,6 +9,7 @@ import { Migration20261130000006_durable_results_dedupe } from './migration-0007
 import { Migration20261130000007_durable_limits } from './migration-0008-durable-limits.ts';
 import { Migration20261130000008_durable_steps } from './migration-0009-durable-steps.ts';
 import { Migration20261130000009_durable_mysql } from './migration-0010-durable-mysql.ts';
+import { Migration20261130000010_durable_subjects_logs } from './migration-0011-durable-subjects-logs.ts';
 
 export { lockJobTables } from './lock-job-tables.ts';
 export {
@@ -22,6 +23,7 @@ export {
   Migration20261130000007_durable_limits,
   Migration20261130000008_durable_steps,
   Migration20261130000009_durable_mysql,
+  Migration20261130000010_durable_subjects_logs,
 };
 
 /**
@@ -42,4 +44,5 @@ export const jobMigrations: MigrationObject[] = [
   { name: 'Migration20261130000007_durable_limits', class: Migration20261130000007_durable_limits },
   { name: 'Migration20261130000008_durable_steps', class: Migration20261130000008_durable_steps },
   { name: 'Migration20261130000009_durable_mysql', class: Migration20261130000009_durable_mysql },
+  { name: 'Migration20261130000010_durable_subjects_logs', class: Migration20261130000010_durable_subjects_logs },
 ];

@@ -135,6 +135,10 @@ class DurableJob {
   limitKey!: string | null;
   /** The `limitKey` that an `onFailure` job gets. */
   failureLimitKey!: string | null;
+  /** What the job is about, such as `order:42`. Indexed, and not part of the job's identity. */
+  subject!: string | null;
+  /** If an operator ran a job again to create this one, the id of the original, which is in the same scope. */
+  copyOf!: string | null;
 }
 
 export { DurableJob as Job };
@@ -198,6 +202,8 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
     failure: column.text().fieldName('failure').nullable(),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
     failureLimitKey: column.string().fieldName('failure_limit_key').length(128).nullable(),
+    subject: column.string().fieldName('subject').length(255).nullable(),
+    copyOf: column.string().fieldName('copy_of').length(128).nullable(),
   },
   checks: checksOnSqlite([
     check('durable_job_state_check', isOneOf => isOneOf('state', jobStates)),
@@ -251,6 +257,8 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
       'durable_job_dedupe',
       `(dedupe_hash) where dedupe_hash is not null and unique_hash is null and finished_at is null`,
     ),
+    // Filters and `cancelBySubject()`: a subject's jobs, in one scope or in all.
+    createIndex('durable_job_subject', '(subject, scope_hash) where subject is not null'),
     // Pruning and dead letters: finished jobs by state and time.
     createIndex('durable_job_finished', '(state, finished_at) where finished_at is not null'),
     // Listing, newest first. Including the primary key would make this the largest index, so queries sort the ties.

@@ -80,6 +80,8 @@ class DurableRecurringJob {
   limitKey!: string | null;
   /** The `limitKey` that an `onFailure` job gets. */
   failureLimitKey!: string | null;
+  /** The subject of its jobs. */
+  subject!: string | null;
 }
 
 export { DurableRecurringJob as RecurringJob };
@@ -120,6 +122,7 @@ export const recurringJobSchema: EntitySchema<DurableRecurringJob> = defineEntit
     updatedAt: column.bigint().fieldName('updated_at'),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
     failureLimitKey: column.string().fieldName('failure_limit_key').length(128).nullable(),
+    subject: column.string().fieldName('subject').length(255).nullable(),
   },
   checks: [
     check('durable_recurring_job_interrupt_check', isOneOf => isOneOf('on_interrupt', ['hold', 'requeue'])),

@@ -81,6 +81,8 @@ export const jobColumns = {
   failure: { name: 'failure', type: 'text', lists: [] },
   limitKey: { name: 'limit_key', type: 'varchar', lists: ['insert', 'snapshot'] },
   failureLimitKey: { name: 'failure_limit_key', type: 'varchar', lists: ['insert'] },
+  subject: { name: 'subject', type: 'varchar', lists: [] },
+  copyOf: { name: 'copy_of', type: 'varchar', lists: [] },
 } as const satisfies { [F in JobField]: JobColumn & { name: SnakeCase<F> } };
 
 type FieldIn<List> = { [F in JobField]: List extends (typeof jobColumns)[F]['lists'][number] ? F : never }[JobField];

@@ -40,6 +40,8 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   readonly dedupe?: Dedupe;
   /** The key whose limits apply to the job. Absent unless its definition's `limit` gave it one. */
   readonly limitKey?: string;
+  /** What the job is about, such as `order:42`. Absent unless it has a subject. */
+  readonly subject?: string;
   /** Whether an operator has replaced the submitted payload. */
   readonly isRepaired: boolean;
   /** The `actor` of the last operator action; null if there was none, or it had no `actor`. */
