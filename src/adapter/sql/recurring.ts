@@ -58,6 +58,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
     overlap: job.overlap,
     limit_key: template.limitKey ?? null,
     failure_limit_key: template.failureLimitKey ?? null,
+    subject: null,
     updated_at: now,
   } as const;
   const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
