@@ -62,6 +62,8 @@ export type {
   RetryOptions,
   SingleJobs,
 } from './control/jobs/job-control.ts';
+export type { RunAgainOptions } from './control/jobs/run-again.ts';
+export type { RunAgainResult } from './core/contracts/copies.ts';
 export type { DeadLetterGroup, DeadLetterGroups } from './control/dead-letter-groups.ts';
 export type { DeadLetterFilter, DeadLetters, ScopedDeadLetterFilter } from './control/dead-letters.ts';
 export type { Retention } from './core/attempts/executor-options.ts';

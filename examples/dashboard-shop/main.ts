@@ -24,7 +24,13 @@ const server = http.createServer((request, response) => {
   const path = request.url?.split('?')[0];
   if (path === '/jobs') {
     // Authenticate the user here in a real application. This demo only listens on localhost.
-    void dashboard.node(request, response, { actor: 'you', may: 'act', maySignal: true, scopes: 'all' });
+    void dashboard.node(request, response, {
+      actor: 'you',
+      may: 'act',
+      maySignal: true,
+      mayRunAgain: true,
+      scopes: 'all',
+    });
     return;
   }
 

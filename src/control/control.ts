@@ -18,6 +18,9 @@ import {
 import type { JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { waitForEnd, waitForResult } from './jobs/wait.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
+import type { RunAgainResult } from '../core/contracts/copies.ts';
+import { emitStaged } from '../core/events/event-stream.ts';
+import { checkedCopyRequest, type RunAgainOptions } from './jobs/run-again.ts';
 import type { WithStores } from './with-stores.ts';
 import { workflowControlOf, type WorkflowControl } from './workflows.ts';
 
@@ -28,6 +31,15 @@ export interface JobsById extends WorkflowControl, SingleJobs {
    * aren't waiting or don't exist.
    */
   whyWaiting(id: string): Promise<WhyWaiting>;
+
+  /**
+   * Enqueues a copy of a finished job, with a new id and due now. The job's effects repeat, including all its steps.
+   * The original is unchanged. For a job that didn't succeed, `retry` or `resurrect` is usually right.
+   *
+   * @throws InvalidOptionError for an invalid option, or if `copyId` belongs to a job that isn't a copy of this one
+   * @throws PayloadInvalidError if a manual edit made the job's row unreadable
+   */
+  runAgain(id: string, options?: RunAgainOptions): Promise<RunAgainResult>;
 
   /**
    * Returns the job's dependency graph: its direct and indirect parents and children. Empty if there is no such job.
@@ -127,6 +139,12 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
     whyWaiting: (id: string) => {
       return withStores('whyWaiting()', async stores => {
         return whyWaiting(stores, { scope: control.scope, id: asOption('id', id, checkedId) }, clock);
+      });
+    },
+    runAgain: (id: string, options: RunAgainOptions = {}) => {
+      return withStores('runAgain()', async ({ jobs, events }) => {
+        const key = { scope: control.scope, id: asOption('id', id, checkedId) };
+        return jobs.runAgain(key, checkedCopyRequest(options, clock.now()), copy => emitStaged(events, [copy]));
       });
     },
     cancelAll: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }) => {

@@ -7,6 +7,7 @@ import type { StoredResult } from '../core/job/result.ts';
 import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
+import { copyJob } from './operations/copy.ts';
 import { submitJobs } from './operations/insert.ts';
 import { snapshotOf } from './tables/rows.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
@@ -60,6 +61,15 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
 
   async resurrectAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]> {
     return requeueAll(keys, key => this.resurrect(key, how));
+  }
+
+  async runAgain(...[key, request, onCopied]: Parameters<Store['runAgain']>): ReturnType<Store['runAgain']> {
+    const result = this.#database.atomically(() => copyJob(this.#database, key, request, this.#creationClock));
+    if (result.answer === 'queued') {
+      onCopied(result.copy);
+    }
+
+    return result;
   }
 
   async searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {

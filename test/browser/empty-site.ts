@@ -26,7 +26,13 @@ export async function openEmptySite(test: TestContext): Promise<{ address: strin
 
   const dashboard = createDashboard({ jobs, definitions: [note] });
   const server = http.createServer((request, response) => {
-    void dashboard.node(request, response, { actor: 'ann', may: 'act', maySignal: true, scopes: 'all' });
+    void dashboard.node(request, response, {
+      actor: 'ann',
+      may: 'act',
+      maySignal: true,
+      mayRunAgain: true,
+      scopes: 'all',
+    });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   test.after(async () => {

@@ -25,7 +25,13 @@ if (values.today !== undefined) {
 
 const dashboard = createDashboard({ jobs, clock, definitions, title: 'Shop · production' });
 const server = http.createServer((request, response) => {
-  void dashboard.node(request, response, { actor: 'ann@example.org', may: 'act', maySignal: true, scopes: 'all' });
+  void dashboard.node(request, response, {
+    actor: 'ann@example.org',
+    may: 'act',
+    maySignal: true,
+    mayRunAgain: true,
+    scopes: 'all',
+  });
 });
 server.listen(0, '127.0.0.1', () => {
   console.log(`http://localhost:${(server.address() as { port: number }).port}/admin/jobs`);

@@ -37,9 +37,12 @@ const addresses: Readonly<Record<PageName, Fields>> = {
 };
 
 /** The permission that each action needs. It duplicates the rules, so that changing them fails this test. */
-const needs: Readonly<Record<ActionName, { readonly permission: Permission | 'signal'; readonly form?: Fields }>> = {
+const needs: Readonly<
+  Record<ActionName, { readonly permission: Permission | 'signal' | 'runAgain'; readonly form?: Fields }>
+> = {
   retry: { permission: 'retry' },
   'run-now': { permission: 'retry' },
+  'run-again': { permission: 'runAgain', form: { copy: 'copy-1', force: 'yes' } },
   cancel: { permission: 'cancel' },
   'cancel-workflow': { permission: 'cancel' },
   signal: { permission: 'signal' },
@@ -108,7 +111,9 @@ describe.each(actionNames)('the action %s', action => {
     expect(
       await statusFor({
         actor: 'ann',
-        ...(permission === 'signal' ? { may: 'read', maySignal: true } : { may: [permission] }),
+        may: permissions.filter(each => each === permission),
+        maySignal: permission === 'signal',
+        mayRunAgain: permission === 'runAgain',
         scopes: scopeAccess === 'all' ? 'all' : ['acme'],
       }),
     ).toBe(303);
@@ -118,7 +123,7 @@ describe.each(actionNames)('the action %s', action => {
     await failJob(on, aSubmission({ scope: 'acme', id: 'order-1' }));
     const before = await rowsOf();
 
-    expect(await statusFor({ actor: 'eve', may: 'act', maySignal: true, scopes: ['globex'] })).toBe(
+    expect(await statusFor({ actor: 'eve', may: 'act', maySignal: true, mayRunAgain: true, scopes: ['globex'] })).toBe(
       scopeAccess === 'all' ? 403 : 404,
     );
     expect(await rowsOf()).toEqual(before);

@@ -36,7 +36,7 @@ import type {
 } from '../../core/contracts/job-store.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import type { StoreHint } from '../../core/contracts/claims.ts';
-import type { CrashAnswer, MergedPage } from '../../core/contracts/store.ts';
+import type { CrashAnswer, MergedPage, Store } from '../../core/contracts/store.ts';
 import { createdOf, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { jobNotificationsOnly, subscriberHint, type Hints } from '../../core/stores/notification-channel.ts';
@@ -54,7 +54,8 @@ import { FinishedJobs, pruneLimitKeys, pruneOrphanedSteps } from './retention.ts
 import { MikroOrmJobQueries } from './job-queries.ts';
 import { AttemptWriter } from './attempts.ts';
 import { MikroOrmStepStore } from './step-store.ts';
-import type { StoreDeps } from './store-deps.ts';
+import { copyJob } from './copies.ts';
+import { postCommitWorkOf, type StoreDeps } from './store-deps.ts';
 import { insertOrGet } from './inserts.ts';
 import { submitSimilar } from './submits.ts';
 import { FailureJobs } from './transitions.ts';
@@ -258,6 +259,16 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
 
   async runNow(key: JobKey, how: DoneBy = {}): Promise<RunNowAnswer> {
     return this.#actions.apply(key, runNow(how));
+  }
+
+  async runAgain(...[key, request, onCopied]: Parameters<Store['runAgain']>): ReturnType<Store['runAgain']> {
+    const result = await copyJob(this.#deps, key, request);
+    if (result.answer === 'queued') {
+      onCopied(result.copy);
+      await this.#continuations.afterCommit(postCommitWorkOf([result.copy]));
+    }
+
+    return result;
   }
 
   async prune(policy: PrunePolicy): Promise<PruneAnswer> {

@@ -14,6 +14,7 @@ export const dashboard: Command = {
   options: {
     act: { summary: 'Allows changes on a shared database.' },
     signals: { summary: 'Also allows sending signals, if changes are allowed.' },
+    'run-again': { summary: 'Also allows running finished jobs again, if changes are allowed.' },
     port: { value: 'N', summary: `The port to listen on. Default: ${defaultPort}, or the next free port.` },
   },
   examples: ['dashboard', 'dashboard --act --database shop'],
@@ -32,6 +33,7 @@ export const dashboard: Command = {
       actor: terminal.actor,
       may: mayAct ? 'act' : 'read',
       maySignal: mayAct && values.has('signals'),
+      mayRunAgain: mayAct && values.has('run-again'),
       scopes: 'all',
     } as const;
     const path = `/${randomBytes(18).toString('base64url')}/`;

@@ -8,6 +8,7 @@ import { limitCommands } from './limits.ts';
 import { messageCommands, messages } from './messages.ts';
 import { queueCommands } from './queues.ts';
 import { recurringCommands } from './recurring.ts';
+import { runAgain } from './run-again.ts';
 import { show } from './show.ts';
 import { status } from './status.ts';
 import { tail } from './tail.ts';
@@ -21,6 +22,7 @@ export const commands: readonly Command[] = [
   show,
   ...changes.map(commandFor),
   reschedule,
+  runAgain,
   ...workflowCommands,
   ...queueCommands,
   ...limitCommands,

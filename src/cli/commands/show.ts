@@ -228,6 +228,7 @@ function printMetadata({ stdout }: Invocation, job: JobDetails): void {
     ...(uniqueKey !== null && { 'unique key': uniqueKey }),
     ...(dedupe !== undefined && { 'dedupe key': `${dedupe.key} (while ${dedupe.while})` }),
     ...(limitKey !== undefined && { 'limit key': shellQuote(limitKey) }),
+    ...(job.copyOf !== undefined && { 'copy of': job.copyOf }),
     ...(recurringId !== null && { 'recurring job': recurringId }),
     ...(resultRef !== null && { result: resultRef }),
   });

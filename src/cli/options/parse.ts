@@ -88,7 +88,8 @@ function checkOption(
 
 /** Maps the command names of other tools to ours, for "Did you mean" suggestions. */
 const commandSuggestions: Readonly<Record<string, string>> = {
-  'run-again': 'retry',
+  copy: 'run-again',
+  clone: 'run-again',
   rerun: 'retry',
   requeue: 'retry',
   restart: 'retry',

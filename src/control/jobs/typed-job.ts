@@ -51,4 +51,5 @@ const detailFields: Readonly<Record<Exclude<keyof JobDetails, keyof JobSnapshot>
   executorId: true,
   keep: true,
   failure: true,
+  copyOf: true,
 };

@@ -12,6 +12,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   repair: true,
   reschedule: true,
   runNow: true,
+  runAgain: true,
   signal: true,
   steps: true,
   timeline: true,

@@ -7,6 +7,7 @@ export const auditActions = [
   'resurrect',
   'mark_succeeded',
   'run_now',
+  'run_again',
   'repair',
   'signal',
   'purge',

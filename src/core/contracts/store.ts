@@ -8,6 +8,7 @@ import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
 import type { RescheduleAnswer } from './operator-actions.ts';
 import type { JobFilter, JobQueries, ListedJob, ListPosition, StateCountFilter, StateCounts } from './job-queries.ts';
+import type { CopyRequest, RunAgainResult } from './copies.ts';
 import type { DueKey } from './limits.ts';
 import type { RecurringJob, RecurringStore } from './recurring-store.ts';
 import type { StoresSteps } from './step-store.ts';
@@ -28,6 +29,8 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
   sampleDueJobs?(dueBefore: Micros, late?: AbortSignal): Promise<DueKey[]>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
+  /** Enqueues a copy of a finished job. @param onCopied called after the commit, before a local executor can start the copy */
+  runAgain(key: JobKey, request: CopyRequest, onCopied: (copy: JobSnapshot) => void): Promise<RunAgainResult>;
   /** The job that holds a `dedupe` key and those that await it, oldest first. */
   listByKey(key: DedupeKey): Promise<JobSnapshot[]>;
 }

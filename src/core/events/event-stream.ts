@@ -103,7 +103,7 @@ function isThenable(value: unknown): value is PromiseLike<unknown> {
 export type EventEmitter = Pick<EventStream, 'isHeard' | 'emit'>;
 
 /** Emits `job_staged` for each new job. Call it after the commit. */
-export function emitStaged(events: EventStream, jobs: readonly JobSnapshot[]): void {
+export function emitStaged(events: EventEmitter, jobs: readonly JobSnapshot[]): void {
   if (events.isHeard) {
     for (const { scope, id, name, version, queue, state } of jobs) {
       events.emit({ event: 'job_staged', scope, id, name, version, queue, state });

@@ -120,6 +120,8 @@ export interface JobDetails extends JobSnapshot {
   readonly keep?: Keep;
   /** For a failure job (`onFailure`): the job that failed, and why. Absent for other jobs. */
   readonly failure?: JobFailure;
+  /** For a job that `runAgain()` created: the id of the original, which may since have been deleted. */
+  readonly copyOf?: string;
 }
 
 /** The dependency graph of a job: its direct and indirect parents and children. */

@@ -6,12 +6,15 @@ export interface DashboardAccess {
   /** The user's name, up to 255 characters. It is recorded in the audit log with every change. */
   readonly actor: string;
   /**
-   * `'read'` is read-only, `'act'` allows every action but signals, and an array allows reading plus the listed actions. `repair`
-   * covers editing a job's payload, queue and priority; `retry` also covers "Run now", and `queues` limit keys.
+   * `'read'` is read-only, `'act'` allows every action but signals and "Run again", and an array allows reading plus
+   * the listed actions. `repair` covers editing a job's payload, queue and priority; `retry` also covers
+   * "Run now", and `queues` limit keys.
    */
   readonly may: 'read' | 'act' | readonly Permission[];
   /** Whether the user may send signals. No value of `may` grants that, because a signal can be an approval. @default false */
   readonly maySignal?: boolean;
+  /** Whether the user may run finished jobs again. No value of `may` grants that, because their effects repeat. @default false */
+  readonly mayRunAgain?: boolean;
   /**
    * The scopes (such as tenants) whose jobs the user can access. Queues, limit keys, executors and messages have no
    * scope, so they require `'all'`.
@@ -26,14 +29,18 @@ export class Access {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
   readonly formFields: ReadonlyArray<readonly [string, string]>;
-  readonly #permissions: ReadonlyArray<Permission | 'signal'>;
+  readonly #permissions: ReadonlyArray<Permission | OptIn>;
 
-  constructor({ actor, may, maySignal, scopes, formFields = {} }: DashboardAccess) {
+  constructor({ actor, may, maySignal, mayRunAgain, scopes, formFields = {} }: DashboardAccess) {
     this.actor = actor;
     this.scopes = scopes;
     this.formFields = Object.entries(formFields);
     const granted = may === 'act' ? permissions : may === 'read' ? [] : may;
-    this.#permissions = maySignal ? [...granted, 'signal'] : granted;
+    this.#permissions = [
+      ...granted,
+      ...(maySignal ? ['signal' as const] : []),
+      ...(mayRunAgain ? ['runAgain' as const] : []),
+    ];
   }
 
   mayOpen(page: PageName): boolean {
@@ -73,8 +80,10 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   }
   checkActor(access.actor);
   checkMay(access.may);
-  if (access.maySignal !== undefined && typeof access.maySignal !== 'boolean') {
-    throw new InvalidOptionError('access.maySignal', 'be true or false', access.maySignal);
+  for (const field of ['maySignal', 'mayRunAgain'] as const) {
+    if (access[field] !== undefined && typeof access[field] !== 'boolean') {
+      throw new InvalidOptionError(`access.${field}`, 'be true or false', access[field]);
+    }
   }
   checkScopes(access.scopes);
   checkFormFields(access.formFields);
@@ -82,7 +91,7 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access);
 }
 
-const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields', 'maySignal'] satisfies Array<
+const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields', 'maySignal', 'mayRunAgain'] satisfies Array<
   keyof DashboardAccess
 >;
 
@@ -142,6 +151,7 @@ export const pageRules = {
 export const actionRules = {
   retry: { permission: 'retry', scopeAccess: 'scopes' },
   'run-now': { permission: 'retry', scopeAccess: 'scopes' },
+  'run-again': { permission: 'runAgain', scopeAccess: 'scopes' },
   cancel: { permission: 'cancel', scopeAccess: 'scopes' },
   'cancel-workflow': { permission: 'cancel', scopeAccess: 'scopes' },
   signal: { permission: 'signal', scopeAccess: 'scopes' },
@@ -165,9 +175,11 @@ export const actionRules = {
   'pause-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'resume-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
 } as const satisfies Readonly<
-  Record<string, { readonly permission: Permission | 'signal'; readonly scopeAccess: ScopeAccess }>
+  Record<string, { readonly permission: Permission | OptIn; readonly scopeAccess: ScopeAccess }>
 >;
 
+/** The permissions that have their own field in `DashboardAccess`. */
+type OptIn = 'signal' | 'runAgain';
 type ScopeAccess = 'scopes' | 'all';
 export type PageName = keyof typeof pageRules;
 export type ActionName = keyof typeof actionRules;

@@ -152,6 +152,7 @@ export const jobAuditActions: readonly AuditAction[] = [
   'resurrect',
   'mark_succeeded',
   'run_now',
+  'run_again',
   'repair',
   'signal',
 ];

@@ -7,11 +7,13 @@ import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
 import { pauseRecurring, resumeRecurring, runRecurring } from './recurring.ts';
 import { repair } from './repair.ts';
 import { cancel, markSucceeded, purge, retry, runNow } from './job.ts';
+import { runAgain } from './run-again.ts';
 import { cancelWorkflow, signal } from './workflow.ts';
 
 export const actions: Readonly<Record<ActionName, Action>> = {
   retry,
   'run-now': runNow,
+  'run-again': runAgain,
   cancel,
   'cancel-workflow': cancelWorkflow,
   signal,

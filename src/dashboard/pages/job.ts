@@ -5,6 +5,7 @@ import { areSlowToCount, heldMemberOf, jobKeyFromUrl, stepsOf, suspensionNote } 
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
+import { copyLinks } from '../components/job/copies.ts';
 import { jobButtons, unavailableActions } from '../components/job/job-buttons.ts';
 import {
   attemptsCard,
@@ -46,7 +47,9 @@ export const jobPage: Page = {
       within: 'jobs',
       above: breadcrumbs(job),
       refresh: areSlowToCount(allSteps) ? 30 : state === 'running' ? 2 : 5,
-      tools: html`<div class="row" data-live="buttons">${jobButtons(context, job, { family, steps, why })}</div>`,
+      tools: html`<div class="row" data-live="buttons">
+        ${jobButtons(context, job, { family, steps, why, audit })}
+      </div>`,
       body: html`<div class="sides">
         <div class="stack">
           <section class="card" data-live="state" aria-label="State">
@@ -54,7 +57,7 @@ export const jobPage: Page = {
             <p>${waitExplanation(why, steps, now) ?? stateExplanation(why, job, family, context, redactText)}</p>
             ${stepAdvice(job, steps)} ${held && heldMemberExplanation(job.scope, held)}
             ${note && html`<p>${renderRedacted(note)}</p>`} ${state === 'running' && progressOf(job, options)}
-            ${state === 'interrupted' && completionPrompt(access)}
+            ${state === 'interrupted' && completionPrompt(access)} ${copyLinks(job, audit)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
           <div data-live="result">${result !== null && resultCard(result)}</div>

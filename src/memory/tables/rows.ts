@@ -55,6 +55,8 @@ export interface StoredJob extends JobKey, StoredOptions, LimitKeys {
   readonly lastError: string | null;
   /** Set for a failure job (`onFailure`). */
   readonly failure?: JobFailure;
+  /** The id of the job that `runAgain()` copied. */
+  readonly copyOf?: string;
   readonly uniqueKey: string | null;
   readonly dedupe?: Dedupe;
   /**
@@ -299,6 +301,7 @@ export function detailsOf(job: StoredJob): JobDetails {
     retryUntil: dateOrNull(job.retryUntil),
     executorId: job.executorId,
     ...((job.keep === 'job' || job.keep === 'nothing') && { keep: job.keep }),
+    ...(job.copyOf !== undefined && { copyOf: job.copyOf }),
     ...(job.failure !== undefined && { failure: job.failure }),
   });
 }

@@ -212,7 +212,7 @@ export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }
 
 const detailColumns = columnsOf('job', [
   'payload', 'payload_override', 'result', 'trace_parent', 'trace_state', 'timeout_ms', 'retry_until', 'executor_id',
-  'keep', 'failure',
+  'keep', 'failure', 'copy_of', 'retry_policy',
 ]); // prettier-ignore
 
 export function readDetails(t: Tables, [scopeHash, id]: RowKey) {
@@ -239,6 +239,7 @@ export function toDetails(row: SnapshotRow & Selected<typeof detailColumns>): Jo
     executorId: row.state === 'running' ? row.executor_id : null,
     ...(row.keep !== null && { keep: row.keep }),
     ...(failure !== null && { failure }),
+    ...(row.copy_of !== null && { copyOf: row.copy_of }),
   });
 }
 

@@ -1,4 +1,4 @@
-import type { JobDetails, JobFamily, JobState, TimelineEntry, WhyWaiting } from '../../../index.ts';
+import type { AuditEntry, JobDetails, JobFamily, JobState, TimelineEntry, WhyWaiting } from '../../../index.ts';
 import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
@@ -6,16 +6,22 @@ import type { Context } from '../../pages/page.ts';
 import { awaitedStep, deadParents, pendingMembers } from '../../queries/job.ts';
 import { dropdown, numberText } from '../elements.ts';
 import { actionButton, actionForm, field } from '../form.ts';
+import { runAgainForm } from './copies.ts';
 import type { StepList } from './steps-card.ts';
 
 interface JobFacts {
+  readonly audit: readonly AuditEntry[];
   readonly family: JobFamily;
   readonly steps: StepList;
   readonly why: WhyWaiting | null;
 }
 
 /** The action buttons that the job's state and the user's permissions allow. */
-export function jobButtons({ access, now }: Context, job: JobDetails, { family, steps, why }: JobFacts): Content {
+export function jobButtons(
+  { access, now }: Context,
+  job: JobDetails,
+  { family, steps, why, audit }: JobFacts,
+): Content {
   const { scope, id, state, nextRunAt } = job;
   const reasons = unavailableReasons(job, family);
   const isOffered = (action: keyof typeof reasons) => access.mayDo(action) && !(action in reasons);
@@ -35,6 +41,7 @@ export function jobButtons({ access, now }: Context, job: JobDetails, { family, 
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
     access.mayDo('signal') && signalButton(access, why, steps),
+    isOffered('run-again') && runAgainForm({ access, now }, job, { audit, hasSteps: steps.all.length > 0 }),
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
     isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
@@ -100,7 +107,9 @@ function markSucceededForm(access: Context['access']): Html {
       access,
       action: 'mark-succeeded',
       className: 'stack',
-      content: html`<p>Do this only if you have verified that the work was completed. The job can never run again.</p>
+      content: html`<p>
+          Do this only if you have verified that the work was completed. The job can’t be retried afterwards.
+        </p>
         <button class="button danger">Mark as succeeded</button>`,
     }),
   );
@@ -187,6 +196,7 @@ function purgeForm(access: Context['access']): Html {
 
 const labels = {
   retry: 'Retry',
+  'run-again': 'Run again',
   repair: 'Edit',
   'mark-succeeded': 'Mark as succeeded',
   cancel: 'Cancel',
@@ -198,6 +208,7 @@ type Reasons = Readonly<Partial<Record<JobAction, string>>>;
 
 const whileActive: Reasons = {
   retry: 'the job hasn’t finished',
+  'run-again': 'the job hasn’t finished',
   'mark-succeeded': 'the job hasn’t failed',
   purge: 'cancel the job first',
 };
@@ -209,11 +220,11 @@ const byState: Readonly<Record<JobState, Reasons>> = {
   queued: whileActive,
   running: { ...whileActive, repair: 'the job is running' },
   failed: whenFinished,
-  interrupted: whenFinished,
+  interrupted: { ...whenFinished, 'run-again': 'retry the job, or mark it as succeeded' },
   cancelled: { ...whenFinished, 'mark-succeeded': 'the job was cancelled' },
   succeeded: {
     ...whenFinished,
-    retry: 'the job has succeeded; enqueue a new job to repeat the work',
+    retry: 'the job has succeeded',
     repair: 'the job won’t run again',
     'mark-succeeded': 'the job has already succeeded',
   },
@@ -224,23 +235,32 @@ function unavailableReasons(job: JobDetails, family: JobFamily): Reasons {
   const { state, cancelRequestedAt } = job;
 
   return {
+    ...(job.recurringId !== null && { 'run-again': 'use “Run now” on its recurring job' }),
     ...byState[state],
-    ...(state === 'cancelled' && deadParents(job, family).length > 0 && { retry: parentFirst, repair: parentFirst }),
+    ...(state === 'cancelled' &&
+      deadParents(job, family).length > 0 && { retry: parentFirst, 'run-again': parentFirst, repair: parentFirst }),
     ...(state === 'running' && cancelRequestedAt !== null && { cancel: 'cancellation was already requested' }),
   };
 }
 
-/** Explains why actions that the user is permitted to take are unavailable for this job. */
+const runAgainPermission = html`<li>
+  <strong>Run again:</strong> you need the permission <code>mayRunAgain</code>, or <code>dashboard --run-again</code> on
+  the command line.
+</li>`;
+
+/** Explains why permitted actions are unavailable for this job, and what it takes to repeat a succeeded one. */
 export function unavailableActions(access: Access, job: JobDetails, family: JobFamily): Content {
   const reasons = unavailableReasons(job, family);
   const unavailable = (Object.keys(labels) as JobAction[]).filter(action => action in reasons && access.mayDo(action));
-  if (unavailable.length === 0) {
+  const lacksPermission = job.state === 'succeeded' && !('run-again' in reasons) && !access.mayDo('run-again');
+  if (unavailable.length === 0 && !lacksPermission) {
     return null;
   }
 
   return html`<details class="quiet unfit">
     <summary>Unavailable actions</summary>
     <ul class="bare">
+      ${lacksPermission && runAgainPermission}
       ${unavailable.map(action => html`<li><strong>${labels[action]}:</strong> ${reasons[action]}.</li>`)}
     </ul>
   </details>`;

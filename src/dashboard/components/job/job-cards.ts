@@ -18,6 +18,7 @@ import { auditPhrases } from '../audit-labels.ts';
 import { numberText, propertyList, stateBadge, table } from '../elements.ts';
 import { limitKey } from '../limit-key.ts';
 import { duration, time } from '../time.ts';
+import { linkToCopy } from './copies.ts';
 import { jobGraph } from './job-graph.ts';
 import { jobName, reasonText } from './job-summary.ts';
 
@@ -156,9 +157,10 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
     <h2>Audit log</h2>
     <ul class="bare">
       ${entries.map(
-        ({ actor, action, at, details }) =>
+        ({ actor, action, at, scope, details }) =>
           html`<li>
-            <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} <span class="quiet">${time(at)}</span>
+            <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} ${linkToCopy({ scope, details })}
+            <span class="quiet">${time(at)}</span>
             ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
             ${typeof details.signal === 'string' && html`<span class="quiet">· ${renderRedacted(details.signal)}</span>`}
             ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${renderRedacted(details.redo.map(quotedIfAmbiguous).join(', '))}</span>`}

@@ -1,0 +1,55 @@
+import { randomUUID } from 'node:crypto';
+import type { AuditEntry, JobDetails } from '../../../index.ts';
+import { html, untrustedText, type Content, type Html } from '../../html.ts';
+import { linkTo } from '../../links.ts';
+import type { Context } from '../../pages/page.ts';
+import { dropdown } from '../elements.ts';
+import { actionForm } from '../form.ts';
+import { age } from '../time.ts';
+
+/** The form carries the copy's id, so sending it twice makes one copy. */
+export function runAgainForm(
+  { access, now }: Pick<Context, 'access' | 'now'>,
+  { state }: JobDetails,
+  { audit, hasSteps }: { readonly audit: readonly AuditEntry[]; readonly hasSteps: boolean },
+): Html {
+  const last = audit.find(({ action }) => action === 'run_again');
+  const content = html`<p>
+      Enqueues a copy with the same payload and a new ID. <strong>The job’s effects repeat:</strong> an email is sent
+      again, and a card is charged again, unless the handler prevents that.
+    </p>
+    ${hasSteps && html`<p>All steps run again, and the copy needs its own signals.</p>`}
+    ${last && html`<p><strong>${untrustedText(last.actor)} already ran it again ${age(last.at, now)}.</strong></p>`}
+    ${state !== 'succeeded' && forceField}
+    <button class="button danger">Run again</button>`;
+
+  const fields = { copy: randomUUID() };
+  return dropdown(
+    'Run again…',
+    'plain',
+    actionForm({ access, action: 'run-again', className: 'stack', fields, content }),
+  );
+}
+
+const forceField = html`<p>
+    This job didn’t succeed, so a retry is usually right. If it is copied and also retried, both run.
+  </p>
+  <label class="check"><input type="checkbox" name="force" value="yes" required /> Make a copy anyway</label>`;
+
+/** Links a copy to its original, and an original to its newest copy. */
+export function copyLinks({ scope, copyOf }: JobDetails, audit: readonly AuditEntry[]): Content {
+  const newest = audit.map(linkToCopy).find(Boolean);
+
+  return [
+    copyOf !== undefined && html`<p>This job is a copy of ${jobLink(scope, copyOf)}.</p>`,
+    newest && html`<p>It was run again as ${newest}.</p>`,
+  ];
+}
+
+export function linkToCopy({ scope, details: { copyId } }: Pick<AuditEntry, 'scope' | 'details'>): Html | null {
+  return scope !== null && typeof copyId === 'string' ? jobLink(scope, copyId) : null;
+}
+
+function jobLink(scope: string, id: string): Html {
+  return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>`;
+}
