@@ -39,6 +39,7 @@ const misspelt: WrongUse[] = [
   ['jobs.executor()', 'concurency', ({ jobs }) => jobs.executor({ handlers: [handler], concurency: 5 })],
   ['scope.cancel()', 'reasons', ({ scope }) => scope.cancel('a', { reasons: 'x' })],
   ['scope.retry()', 'when', ({ scope }) => scope.retry('a', { when: new Date() })],
+  ['scope.runAgain()', 'newId', ({ scope }) => scope.runAgain('a', { newId: 'b' })],
   ['scope.markSucceeded()', 'result', ({ scope }) => scope.markSucceeded('a', { result: 'x' })],
   ['scope.wait()', 'timeOut', ({ scope }) => scope.wait('a', { timeout: '1s', timeOut: '1s' })],
   ['scope.list()', 'scope', ({ scope }) => scope.list({ scope: 'another' })],

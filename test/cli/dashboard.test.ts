@@ -58,6 +58,16 @@ test('the dashboard is served only at its secret path and under its own host nam
   });
 });
 
+test.each([
+  [['--act'], 403],
+  [['--run-again'], 403],
+  [['--act', '--run-again'], 303],
+])('with %j, "Run again" on a shared database gets the status %d', async (options, status) => {
+  await visit({ host: 'laptop' }, options, async url => {
+    expect(await request(`${url}?page=job&id=a`, form, 'action=run-again&copy=b')).toMatchObject({ status });
+  });
+});
+
 test('the dashboard changes jobs in a local database, and in a shared one only with --act', async () => {
   const pause = 'action=pause-queue&queue=mail';
   const isPaused = async () => (await on.jobs.queues.list()).some(({ isPaused }) => isPaused);

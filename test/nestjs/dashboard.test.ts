@@ -26,7 +26,7 @@ class JobsPage extends JobsDashboard {
 
   accessOf({ headers }: WithHeaders): DashboardAccess | null {
     if (headers['x-user'] === undefined) throw new ForbiddenException('sign in');
-    return { actor: headers['x-user'], may: 'act', scopes: 'all' };
+    return { actor: headers['x-user'], may: 'act', mayRunAgain: headers['x-user'] === 'bob', scopes: 'all' };
   }
 }
 Controller('admin/jobs')(JobsPage);
@@ -103,6 +103,21 @@ test('the priority of a job with a large payload is saved behind the default bod
   ]);
   expect(saved.status).toBe(303);
   expect(await app.get(Jobs).get('large')).toMatchObject({ priority: 7, isRepaired: false });
+  await app.close();
+});
+
+test('only a user with `mayRunAgain` runs a job again, and its handler gets the copy', async () => {
+  const [app, ask] = await serve(JobsPage);
+  const jobs = app.get(Jobs);
+  const { job } = await jobs.submit(charge.create({ orderId: '' }, { maxAttempts: 1 }));
+  await jobs.cancel(job.id);
+  const form = Object.entries({ action: 'run-again', copy: 'copy', force: 'yes' });
+
+  expect((await ask(`admin/jobs?page=job&id=${job.id}`, form, 'ann')).status).toBe(403);
+  expect((await ask(`admin/jobs?page=job&id=${job.id}`, form, 'bob')).status).toBe(303);
+
+  await testJobs(jobs).drain({ handlers: handlersOf(app) });
+  expect(await jobs.get('copy')).toMatchObject({ changedBy: 'bob', lastErrorMessage: 'Error: the bank is closed' });
   await app.close();
 });
 

@@ -203,6 +203,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await scope.retry('failed-3', { actor, children: true });
     await scope.resurrect('failed-4', { actor });
     await scope.markSucceeded('failed-5', { actor });
+    await scope.runAgain('failed-5', { actor });
   },
 
   async 'bulk calls'({ jobs }) {
