@@ -5,6 +5,8 @@ import { waitForWriteLock } from './wait-for-write-lock.ts';
 
 export type Dialect = 'postgresql' | 'mysql' | 'sqlite';
 
+type Statements = Partial<Record<Dialect, (schema?: string) => string[]>>;
+
 /** A migration with separate statements for each database. `schema` is set if the application's tables are in one. */
 export abstract class JobMigration extends Migration {
   constructor(...args: ConstructorParameters<typeof Migration>) {
@@ -24,7 +26,7 @@ export abstract class JobMigration extends Migration {
   }
 
   /** Adds nothing for a database that has no statements. */
-  protected addFor(statements: Partial<Record<Dialect, (schema?: string) => string[]>>): void {
+  protected addFor(statements: Statements): void {
     const dialect = this.#dialect();
     const own = statements[dialect]?.(this.#schema());
     if (own === undefined) return;
@@ -32,14 +34,32 @@ export abstract class JobMigration extends Migration {
     for (const sql of dialect === 'postgresql' ? this.#besideLiveTraffic(own) : own) this.addSql(sql);
   }
 
+  /**
+   * Like `addFor`, but keeps MySQL's statements on one connection. Without a transaction, the migrator would spread them over
+   * the pool.
+   *
+   * @internal
+   */
+  protected async alterFor(statements: Required<Statements>): Promise<void> {
+    if (this.#dialect() !== 'mysql' || this.#isTransactional()) return this.addFor(statements);
+
+    await this.driver.getConnection().transactional(async transaction => {
+      for (const sql of statements.mysql(this.#schema())) await this.driver.execute(sql, [], 'all', transaction);
+    });
+  }
+
   #besideLiveTraffic(statements: readonly string[]): string[] {
-    const { transactional, allOrNothing } = this.config.get('migrations');
-    const isTransactional = transactional !== false && this.isTransactional();
+    const { allOrNothing } = this.config.get('migrations');
+    const isTransactional = this.#isTransactional();
     const locks = lockTablesFor(statements, this.#schema(), isTransactional && allOrNothing !== false);
     const all = [...locks, ...statements.map(skipIfExists)];
 
     // Locks last until the end of the transaction. PostgreSQL runs the statements of one query in one transaction.
     return isTransactional ? all : [all.join(';\n')];
+  }
+
+  #isTransactional(): boolean {
+    return this.config.get('migrations').transactional !== false && this.isTransactional();
   }
 
   #waitForWriteLock(): Promise<void> {

@@ -5,11 +5,11 @@ import { JobMigration } from './job-migration.ts';
 
 /** Adds the columns for subjects, job logs and copies of jobs, and the index of subjects. */
 export class Migration20261130000010_durable_subjects_logs extends JobMigration {
-  override up(): void {
-    this.addFor({ postgresql: postgresql.addColumns, mysql: mysql.addColumns, sqlite: sqlite.addColumns });
+  override up(): Promise<void> {
+    return this.alterFor({ postgresql: postgresql.addColumns, mysql: mysql.addColumns, sqlite: sqlite.addColumns });
   }
 
-  override down(): void {
-    this.addFor({ postgresql: postgresql.dropColumns, mysql: mysql.dropColumns, sqlite: sqlite.dropColumns });
+  override down(): Promise<void> {
+    return this.alterFor({ postgresql: postgresql.dropColumns, mysql: mysql.dropColumns, sqlite: sqlite.dropColumns });
   }
 }

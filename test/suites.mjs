@@ -204,7 +204,9 @@ const onMysql = {
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
       'test/limits/rate.test.ts',
+      'test/migrations/upgrade.test.ts',
       'test/relay/faults.test.ts',
+      'test/released/data.test.ts',
       'test/unit-of-work/outbox.test.ts',
     ],
     mariadb: [
@@ -221,6 +223,7 @@ const onMysql = {
       'test/outages/rotated-password.test.ts',
       'test/processes/closing.test.ts',
       'test/relay/outbox-store.test.ts',
+      'test/released/data.test.ts',
       'test/steps/{blocked-members,store-contract}.test.ts',
       'test/steps/isolated/commits.test.ts',
       'test/unit-of-work/consume.test.ts',

@@ -1,32 +1,21 @@
+import { alterOnMysql, type TablePart } from '../alter-on-mysql.ts';
+
 // Frozen: a released migration is never edited. Change the tables in a later one.
 
 const binary = 'character set utf8mb4 /*!80017 collate utf8mb4_0900_bin */ /*M! collate utf8mb4_nopad_bin */';
 
-/** The index has its own statement: together with it, adding a column would rebuild the table. */
-export function addColumns(schema?: string): string[] {
-  const prefix = prefixOf(schema);
+const parts: readonly TablePart[] = [
+  { table: 'durable_job', kind: 'column', name: 'subject', definition: `varchar(255) ${binary}` },
+  { table: 'durable_job', kind: 'column', name: 'copy_of', definition: `varchar(128) ${binary}` },
+  { table: 'durable_job_attempt', kind: 'column', name: 'log', definition: `mediumtext ${binary}` },
+  { table: 'durable_recurring_job', kind: 'column', name: 'subject', definition: `varchar(255) ${binary}` },
+  { table: 'durable_job', kind: 'index', name: 'durable_job_subject', definition: '(subject, scope_hash)' },
+];
 
-  return [
-    `alter table ${prefix}durable_job add column subject varchar(255) ${binary}`,
-    `alter table ${prefix}durable_job add column copy_of varchar(128) ${binary}`,
-    `alter table ${prefix}durable_job_attempt add column log mediumtext ${binary}`,
-    `alter table ${prefix}durable_recurring_job add column subject varchar(255) ${binary}`,
-    `alter table ${prefix}durable_job add index durable_job_subject (subject, scope_hash)`,
-  ];
+export function addColumns(schema?: string): string[] {
+  return alterOnMysql('add', parts, schema);
 }
 
 export function dropColumns(schema?: string): string[] {
-  const prefix = prefixOf(schema);
-
-  return [
-    `alter table ${prefix}durable_job drop index durable_job_subject`,
-    `alter table ${prefix}durable_job drop column subject`,
-    `alter table ${prefix}durable_job drop column copy_of`,
-    `alter table ${prefix}durable_job_attempt drop column log`,
-    `alter table ${prefix}durable_recurring_job drop column subject`,
-  ];
-}
-
-function prefixOf(schema: string | undefined): string {
-  return schema ? `\`${schema.replaceAll('`', '``')}\`.` : '';
+  return alterOnMysql('drop', [...parts].reverse(), schema);
 }

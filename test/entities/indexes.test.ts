@@ -110,6 +110,12 @@ const indexes = [
     ],
   },
   {
+    name: 'durable_job_subject',
+    columns: 'subject, scope_hash',
+    predicate: 'subject is not null',
+    serves: [`select id from durable_job where subject = 'order:42'`],
+  },
+  {
     name: 'durable_job_unique',
     columns: 'unique_hash',
     predicate: 'unique_hash is not null',

@@ -11,10 +11,11 @@ const tables = {
     'initial_not_before next_run_at state attempt_count failure_count attempt_token executor_id on_interrupt timeout_ms ' +
     'retry_policy retry_until progress progress_message cancel_requested_at cancel_reason result_ref failure_reason ' +
     'last_error unique_key unique_hash recurring_id trace_parent trace_state metadata changed_by revision created_at ' +
-    'finished_at initial_queue started_at keep result dedupe_hash dedupe failure limit_key failure_limit_key',
+    'finished_at initial_queue started_at keep result dedupe_hash dedupe failure limit_key failure_limit_key ' +
+    'subject copy_of',
   durable_job_attempt:
     'scope_hash job_id ordinal token executor_id state progress progress_message failure_reason error result_ref ' +
-    'started_at ended_at limit_key',
+    'started_at ended_at limit_key log',
   durable_executor: 'id name host state lease_until started_at metadata',
   durable_job_dependency: 'scope_hash job_id parent_id',
   durable_job_step:
@@ -24,7 +25,7 @@ const tables = {
   durable_recurring_job:
     'scope_hash id scope cron time_zone name version payload queue priority max_attempts timeout_ms retry_policy ' +
     'lifetime_ms on_interrupt metadata missed missed_limit overlap next_fire_at last_fire_at paused created_at ' +
-    'updated_at limit_key failure_limit_key',
+    'updated_at limit_key failure_limit_key subject',
   durable_idempotency_claim:
     'key_hash scope key state owner_job_id owner_token claim_expires_at result_expires_at value',
   durable_inbox_message:

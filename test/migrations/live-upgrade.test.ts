@@ -140,9 +140,11 @@ describe('on postgresql', () => {
     const orm = await shipped();
     await orm.migrator.up({ to: jobMigrations[5]!.name });
     const guide = fs.readFileSync(new URL('../../docs/upgrading.md', import.meta.url), 'utf8');
-    const [, statements] = /## From 0\.2 to 1\.0.*?```sql(.*?)```/s.exec(guide)!;
+    const statements = ['## From 0.2 to 1.0', '## From 1.1']
+      .map(heading => /```sql(.*?)```/s.exec(guide.slice(guide.indexOf(heading)))![1])
+      .join('');
     const indexes = `select indexrelid, pg_get_indexdef(indexrelid) from pg_index where indrelid in ('durable_job'::regclass, 'durable_job_attempt'::regclass) order by 1`;
-    for (const sql of statements!.match(/^(alter|create) [^;]+/gm)!) await live.em.execute(sql);
+    for (const sql of statements.match(/^(alter|create) [^;]+/gm)!) await live.em.execute(sql);
     const before = await live.em.execute(indexes);
 
     await orm.migrator.up();

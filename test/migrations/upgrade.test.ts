@@ -26,38 +26,41 @@ afterEach(async () => {
 });
 
 forEachDriver(driver => {
-  // No earlier release ran on MySQL.
-  if (isMysql(driver)) return;
+  test.each(releases(driver))(
+    'a database created by %s keeps its rows and gets the later migrations',
+    async (_, release) => {
+      const before = await inUse(driver, release);
+      const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });
 
-  test.each(releases())('a database created by %s keeps its rows and gets the later migrations', async (_, release) => {
-    const before = await inUse(driver, release);
-    const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });
+      const ran = await orm.migrator.up();
 
-    const ran = await orm.migrator.up();
+      expect(ran.map(({ name }) => name)).toEqual(jobMigrations.slice(release.length).map(({ name }) => name));
+      expect(await content(orm)).toEqual(before);
+      expect(await schemaDiff(orm)).toBe('');
+      expect(await needsMigration(orm)).toBe(false);
+      const generated = await createOrm(driver, jobEntities);
+      expect(await catalogOf(orm, driver)).toEqual(await catalogOf(generated, driver));
+      await dropOrm(generated);
+    },
+  );
 
-    expect(ran.map(({ name }) => name)).toEqual(jobMigrations.slice(release.length).map(({ name }) => name));
-    expect(await content(orm)).toEqual(before);
-    expect(await schemaDiff(orm)).toBe('');
-    expect(await needsMigration(orm)).toBe(false);
-    const generated = await createOrm(driver, jobEntities);
-    expect(await catalogOf(orm, driver)).toEqual(await catalogOf(generated, driver));
-    await dropOrm(generated);
-  });
+  test.each(releases(driver))(
+    "the application's own migration upgrades a database created by %s",
+    async (_, release) => {
+      const before = await inUse(driver, release);
+      const orm = await hostOn(driver, dbNameOf(old), { path: folder });
 
-  test.each(releases())("the application's own migration upgrades a database created by %s", async (_, release) => {
-    const before = await inUse(driver, release);
-    const orm = await hostOn(driver, dbNameOf(old), { path: folder });
+      const { diff } = await createMigration(orm);
+      await run(orm, diff.up);
 
-    const { diff } = await createMigration(orm);
-    await run(orm, diff.up);
+      expect(diff.up.join('\n')).not.toMatch(/\b(drop (table|column)|insert|rename|alter column)\b/i);
+      expect(await content(orm)).toEqual(before);
+      expect(await schemaDiff(orm)).toBe('');
+      expect((await createMigration(orm)).fileName).toBe('');
+    },
+  );
 
-    expect(diff.up.join('\n')).not.toMatch(/\b(drop (table|column)|insert|rename|alter column)\b/i);
-    expect(await content(orm)).toEqual(before);
-    expect(await schemaDiff(orm)).toBe('');
-    expect((await createMigration(orm)).fileName).toBe('');
-  });
-
-  test.each(releases())('the later migrations revert to the schema of %s', async (_, release) => {
+  test.each(releases(driver))('the later migrations revert to the schema of %s', async (_, release) => {
     const before = await inUse(driver, release);
     const catalog = await catalogOf(old, driver);
     const orm = await hostOn(driver, dbNameOf(old), { migrationsList: jobMigrations });
@@ -71,10 +74,11 @@ forEachDriver(driver => {
 });
 
 /** Each schema version that a database may have: every prefix of the migrations, without the last one. */
-function releases(): [title: string, release: typeof jobMigrations][] {
+function releases(driver: Driver): [title: string, release: typeof jobMigrations][] {
   return jobMigrations
     .slice(0, -1)
-    .map(({ name }, index) => [name, jobMigrations.slice(0, index + 1)] as [string, typeof jobMigrations]);
+    .map(({ name }, index) => [name, jobMigrations.slice(0, index + 1)] as [string, typeof jobMigrations])
+    .filter(([, release]) => !isMysql(driver) || release.some(({ name }) => name.endsWith('_durable_mysql')));
 }
 
 /** Its content, after some use. */

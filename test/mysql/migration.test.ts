@@ -9,6 +9,7 @@ import { createMigration, run } from '../migrations/create-migration.ts';
 import { hostOn, hostWithFolder, hostWithList, removeFolder, temporaryFolder } from '../migrations/host.ts';
 import { createUser } from '../support/mysql.ts';
 import { createOrm, createTables, dbNameOf, drivers, dropOrm, isMysql, openOrm, type TestOrm } from '../support/orm.ts';
+import { until } from '../support/until.ts';
 
 const opened: TestOrm[] = [];
 afterEach(async () => {
@@ -81,12 +82,77 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
       await insert(orm, 'durable_job', aJob());
       const ran = await (await hostOn(driver, dbNameOf(orm), migrations)).migrator.up();
 
-      expect(ran.at(-1)!.name).toBe('Migration20261130000009_durable_mysql');
+      expect(ran.map(({ name }) => name)).toContain('Migration20261130000009_durable_mysql');
       expect(await orm.em.execute('select name from mikro_orm_migrations')).toHaveLength(jobMigrations.length);
       expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
       expect(await orm.em.execute('select id from durable_job')).toEqual([{ id: 'job-1' }]);
     },
   );
+
+  describe('an upgrade from 1.1', () => {
+    async function application(): Promise<TestOrm> {
+      const orm = await kept(hostWithList(driver));
+      await orm.migrator.up({ to: 'Migration20261130000009_durable_mysql' });
+      await insert(orm, 'durable_job', aJob());
+
+      return orm;
+    }
+
+    test.each([{}, { transactional: false }])(
+      'rebuilds no table on a busy pool, with the options %j',
+      async options => {
+        const orm = await hostOn(driver, dbNameOf(await application()), { ...options, migrationsList: jobMigrations });
+        const catalog = driver === 'mysql' ? 'innodb_tables' : 'innodb_sys_tables';
+        const tablespaces = `select name, space from information_schema.${catalog} where name like concat(database(), '/%') order by 1`;
+        const before = await orm.em.execute(tablespaces);
+        let isMigrated = false;
+        const traffic = Array.from({ length: 12 }, async () => {
+          while (!isMigrated) await orm.em.execute('select id from durable_job');
+        });
+
+        await Promise.all([orm.migrator.up().finally(() => (isMigrated = true)), ...traffic]);
+
+        expect(before.length).toBeGreaterThan(jobEntities.length);
+        expect(await orm.em.execute(tablespaces)).toEqual(before);
+        expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
+        const timeouts = await Promise.all(traffic.map(() => orm.em.execute('select @@lock_wait_timeout as seconds')));
+        expect(new Set(timeouts.map(([row]) => row!.seconds)).size).toBe(1);
+      },
+    );
+
+    test('fails instead of blocking the application behind a long transaction, and can run again', async () => {
+      const orm = await application();
+      const waiting = `select 1 from information_schema.processlist where db = database() and state like '%metadata lock'`;
+
+      await orm.em.fork().transactional(async reader => {
+        await reader.execute('select 1 from durable_job_attempt');
+        const failed = expect(orm.migrator.up()).rejects.toThrow('Lock wait timeout exceeded');
+        await until(async () => (await reader.execute(waiting)).length > 0);
+        await orm.em.getConnection().execute('delete from durable_job_attempt');
+        await failed;
+      });
+      expect(await orm.em.execute('select subject from durable_job')).toEqual([{ subject: null }]);
+      await (await hostOn(driver, dbNameOf(orm), { migrationsList: jobMigrations })).migrator.up();
+
+      expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
+    });
+
+    test("alters the tables of the configured schema, not those of the connection's database", async () => {
+      const [tenant, other] = [await application(), await application()];
+      const before = await catalogOf(other, driver);
+      const orm = await openOrm(driver, jobEntities, {
+        dbName: dbNameOf(other),
+        schema: dbNameOf(tenant),
+        extensions: [Migrator],
+        migrations: { migrationsList: jobMigrations, snapshot: false, silent: true },
+      });
+
+      await orm.migrator.up();
+
+      expect(await catalogOf(tenant, driver)).toEqual(await expectedCatalog());
+      expect(await catalogOf(other, driver)).toEqual(before);
+    });
+  });
 
   test("the application's later migrations run in the same call, and all can be reverted", async () => {
     class Own extends Migration {

@@ -20,10 +20,11 @@ describe.each(releases)('a database of %s', release => {
   const kept = (file: string) => fs.readFileSync(path.join(import.meta.dirname, release, 'data', file), 'utf8');
   const answers = kept('answers.txt').trimEnd().split('\n');
   const { scope } = valueOf(answers.find(line => line.startsWith('Job '))!) as { scope: string };
+  const before = [...kept('sqlite.sql').matchAll(/^\('(Migration\w+)'\)/gm)].map(([, name]) => name!);
+  const statementsIn = (file: string) => kept(file).split(/;\n(?:\n|$)/);
 
   forEachDriver(driver => {
-    // No recorded release ran on MySQL.
-    if (isMysql(driver)) return;
+    if (isMysql(driver) && !before.some(name => name.endsWith('_durable_mysql'))) return;
 
     let orm: TestOrm;
     let jobs: Jobs;
@@ -31,15 +32,18 @@ describe.each(releases)('a database of %s', release => {
 
     beforeAll(async () => {
       orm = await hostWithList(driver, { file: true });
-      await run(orm, kept(`${driver}.sql`).split(/;\n(?:\n|$)/));
+      if (isMysql(driver)) {
+        await orm.migrator.up({ to: before.at(-1)! });
+        await run(orm, insertsForMysql(statementsIn('sqlite.sql')));
+      } else {
+        await run(orm, statementsIn(`${driver}.sql`));
+      }
       ran = (await orm.migrator.up()).map(({ name }) => name);
       jobs = new Jobs({ orm, clock, logger: silent, notifications: false });
     });
     afterAll(() => dropOrm(orm));
 
     test('gets the later migrations, and then has the current schema', async () => {
-      const before = [...kept(`${driver}.sql`).matchAll(/^\('(Migration\w+)'\)/gm)].map(([, name]) => name);
-
       expect([...before, ...ran]).toEqual(jobMigrations.map(({ name }) => name));
       expect(await schemaDiff(orm)).toBe('');
       expect(await needsMigration(orm)).toBe(false);
@@ -113,6 +117,13 @@ describe.each(releases)('a database of %s', release => {
     });
   });
 });
+
+/** MySQL has no recording of its own. It gets the tables of the release's migrations, and the rows that SQLite has. */
+function insertsForMysql(statements: readonly string[]): string[] {
+  return statements
+    .filter(sql => sql.startsWith('insert into durable_'))
+    .map(sql => sql.replace(/\(.*?\)/, columns => columns.replaceAll(/\w+/g, '`$&`')).replaceAll('\\', '\\\\'));
+}
 
 interface Outgoing {
   readonly id: string;
