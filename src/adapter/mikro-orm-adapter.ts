@@ -4,6 +4,7 @@ import { CreationClock, type SettableClock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
+import type { PolledJobs } from '../core/contracts/polled-jobs.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
 import type { NotificationChannel } from '../core/stores/notification-channel.ts';
 import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
@@ -13,6 +14,7 @@ import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections, preparedStatementsOf } from './connection/own-connections.ts';
+import { polledJobsOf } from './connection/polled-jobs.ts';
 import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
 import { hasReserveHook } from './drivers/mikro-orm.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
@@ -108,10 +110,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     assertSameOrmCopy(em);
     warnIfOrmOutdated(em, dialect, logger);
     observeTransactions(em, dialect);
-    const session = new OwnSession(
-      new OwnConnections(em, dialect, preparedStatementsOf(em, dialect, clock, preparedStatements), logger),
-      random,
-    );
+    const prepared = preparedStatementsOf(em, dialect, clock, preparedStatements);
+    const session = new OwnSession(new OwnConnections(em, dialect, prepared, logger, preparedStatements), random);
     const { hints, remote } = createHintChannel(em, session, dialect.hasNotifications && notifications, logger);
     const parts = {
       session,
@@ -158,6 +158,10 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     const bulkSearching = withoutStatementTimeout(session, this.dialect, operation);
 
     return mikroOrmStores({ ...this.#parts, session, searching, bulkSearching });
+  }
+
+  polledJobs(): PolledJobs {
+    return polledJobsOf(this.#options.em, this.#sessionWithTimeout('watch()'), this.#options.connectionTimeoutMs);
   }
 
   /**

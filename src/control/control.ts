@@ -17,6 +17,8 @@ import {
 } from '../core/job/definition.ts';
 import type { JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { waitForEnd, waitForResult } from './jobs/wait.ts';
+import { watchJob } from './jobs/watch.ts';
+import type { JobPoll } from './jobs/job-poll.ts';
 import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { RunAgainResult } from '../core/contracts/copies.ts';
 import { emitStaged } from '../core/events/event-stream.ts';
@@ -61,11 +63,25 @@ export interface JobsById extends WorkflowControl, SingleJobs {
     options: { readonly timeout: Duration },
   ): Promise<JobResult<D>>;
   /**
-   * Waits until the job has finished. It polls, so use it in scripts and tests, not in requests.
+   * Waits until the job has finished. It polls, at intervals that grow from 20 to 500 ms.
    *
    * @throws WaitTimeoutError if the job hasn't finished within `timeout`
    */
   wait(id: string, options: { readonly timeout: Duration }): Promise<JobSnapshot>;
+
+  /**
+   * Yields the job's snapshot, then each change that it sees, and ends after a finished state. The job may run in any
+   * process. It polls every 500 ms, together with the other watched jobs, so it can miss states in between.
+   *
+   * It also ends if the job is missing or deleted, `signal` is aborted, or the ORM closes. So check the last `state`: an
+   * end alone doesn't mean success. The first read throws as `get()` does; later ones are retried for `connectionTimeout`.
+   *
+   * @throws InvalidOptionError
+   */
+  watch(
+    id: string,
+    options?: { readonly signal?: AbortSignal | undefined },
+  ): AsyncGenerator<JobSnapshot, void, undefined>;
 }
 
 /**
@@ -115,7 +131,7 @@ export interface TransactionControl extends JobControl {
   readonly recurring: RecurringWrites;
 }
 
-export function controlOf(scope: string, withStores: WithStores, clock: Clock): Control {
+export function controlOf(scope: string, withStores: WithStores, clock: Clock, poll: JobPoll): Control {
   const control = jobControlOf(scope, withStores);
   const inScope = (filter: Omit<JobFilter, 'scope'>) => {
     return { ...checkedFilter(filter, filterFieldsInScope), scope: control.scope };
@@ -168,9 +184,15 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock): 
         const [id, options] = (definition === null ? [first, ...rest] : rest) as [string, { timeout: Duration }];
         const key = { scope: control.scope, id: asOption('id', id, checkedId) };
         const { timeout } = checkKnown(options, ['timeout']);
-        return definition === null ? waitForEnd(jobs, key, timeout) : waitForResult(jobs, definition, key, timeout);
+        return definition === null
+          ? waitForEnd(jobs, poll, key, timeout)
+          : waitForResult(jobs, poll, definition, key, timeout);
       });
     }) as JobsById['wait'],
+    watch: (id: string, options = {}) => {
+      const key = { scope: control.scope, id: asOption('id', id, checkedId) };
+      return watchJob(poll, () => withStores('watch()', ({ jobs }) => jobs.get(key)), options);
+    },
     deadLetters: deadLettersOf(withStores, control.scope),
   });
 }

@@ -17,6 +17,7 @@ import { checkedLogger, consoleLogger, guardedLogger, type Logger } from '../cor
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import { knownExecutorOptions, type ExecutorOptions } from '../core/attempts/executor-options.ts';
 import { registerHandler, type AcceptedHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
+import { JobPoll, jobPoll } from '../control/jobs/job-poll.ts';
 import { WithoutScope } from '../control/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from '../control/monitoring/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -35,6 +36,7 @@ import type { RunningHost } from '../executor/executor-host.ts';
 import { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryAdminStore } from './memory-admin-store.ts';
 import { MemoryEnvironment } from './memory-environment.ts';
+import { polledJobsIn } from './memory-polled-jobs.ts';
 import { internalMemoryStores } from './memory-stores.ts';
 import { MemoryTestBench } from './memory-test-bench.ts';
 
@@ -100,6 +102,8 @@ export class MemoryJobs extends WithoutScope {
   readonly events: JobsEvents;
   /** Gives the helpers of `mikro-orm-jobs/testing` access to this instance's stores and clock. */
   readonly [testBench]: TestBench<undefined>;
+  /** @internal */
+  readonly [jobPoll]: JobPoll;
   readonly #accepted: (value: unknown) => Submission;
   readonly #withStores: WithStores;
   readonly #jobs: MemoryAdminStore;
@@ -122,6 +126,7 @@ export class MemoryJobs extends WithoutScope {
     database.onResolved = resolvedEmitter(events);
 
     this.#accepted = acceptedBy(clock, logger);
+    this[jobPoll] = new JobPoll(polledJobsIn(database), logger);
     this[testBench] = new MemoryTestBench(database, stores, environment, { clock, logger, stage });
     this.store = jobs;
     this.#jobs = jobs;
@@ -196,7 +201,7 @@ export class MemoryJobs extends WithoutScope {
 
   /** Reads and controls the jobs of one scope. Submissions without a scope are in the scope `''`. */
   scope(scope: string): Control {
-    return controlOf(scope, this.#withStores, this.#executorHost.clock);
+    return controlOf(scope, this.#withStores, this.#executorHost.clock, this[jobPoll]);
   }
 
   /** The recurring jobs of the scope `''`. For another scope use `scope(s).recurring`. */

@@ -132,7 +132,7 @@ function testFilterInWrite(current: () => Jobs | MemoryJobs): void {
 
     return {
       admin: adminOf(withStores, systemClock),
-      scoped: controlOf('', withStores, systemClock),
+      scoped: controlOf('', withStores, systemClock, {} as never),
       deadLetters: deadLettersOf(withStores),
     };
   }

@@ -33,7 +33,7 @@ function world() {
     });
   };
 
-  return { asked, entered, control: (scope: string) => controlOf(scope, withStores, systemClock) };
+  return { asked, entered, control: (scope: string) => controlOf(scope, withStores, systemClock, {} as never) };
 }
 
 test('every call addresses a job in its own scope only', async () => {
@@ -116,7 +116,7 @@ test('every call passes its name to the entry check before it reaches the store'
 
 test('a call that is not allowed in this context rejects without calling the store', async () => {
   const { asked } = world();
-  const control = controlOf('acme', () => Promise.reject(new Error('not here')), systemClock);
+  const control = controlOf('acme', () => Promise.reject(new Error('not here')), systemClock, {} as never);
 
   await expect(control.get('a')).rejects.toThrow('not here');
   expect(asked).toEqual([]);

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { jobPoll } from '../../src/control/jobs/job-poll.ts';
 import { waitForEnd } from '../../src/control/jobs/wait.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
@@ -58,7 +59,12 @@ forEachDriver(driver => {
       return job;
     };
 
-    return waitForEnd(tapped(on.store, { get: tap, details: tap } as Taps) as Store, keyOf(key), '50s');
+    return waitForEnd(
+      tapped(on.store, { get: tap, details: tap } as Taps) as Store,
+      on.jobs[jobPoll],
+      keyOf(key),
+      '50s',
+    );
   }
 
   const cancelAndPurge = async ({ id }: JobKey) => {

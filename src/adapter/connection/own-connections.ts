@@ -27,6 +27,8 @@ export class OwnConnections {
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
   readonly openCalls: OpenCalls;
+  /** False if the application has opted out of statements that serve several callers. */
+  readonly allowsSharing: boolean;
   /**
    * Lets concurrent transactions share one commit on SQLite. Keyed by client, because a call on a closed client may
    * hang forever.
@@ -39,11 +41,18 @@ export class OwnConnections {
   #patchedClient: object | undefined;
   #sessionTransactions: SessionTransactions | undefined;
 
-  constructor(em: EntityManager, dialect: SqlDialect, prepared: PreparedStatements | null, logger?: Logger) {
+  constructor(
+    em: EntityManager,
+    dialect: SqlDialect,
+    prepared: PreparedStatements | null,
+    logger?: Logger,
+    allowsSharing = true,
+  ) {
     this.em = em;
     this.dialect = dialect;
     this.prepared = prepared;
     this.logger = logger;
+    this.allowsSharing = allowsSharing;
     this.openCalls = new OpenCalls(em, logger);
     this.#run = runOn(em, undefined, prepared);
     if (logger !== undefined) logSideFailuresTo(em, logger);

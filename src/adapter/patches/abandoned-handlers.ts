@@ -175,7 +175,7 @@ export class AbandonableStatements {
     const getConnection = pool.getConnection.bind(pool);
     const known = new WeakSet<ThreadClient>();
 
-    pool.getConnection = callback => {
+    setCheckout(pool, 'getConnection', callback => {
       const borrower = current.getStore();
       const isTracked = borrower !== undefined && !borrower.#hasHandlerEnded;
 
@@ -201,7 +201,7 @@ export class AbandonableStatements {
       };
       wrappers.add(wrapper);
       getConnection(wrapper);
-    };
+    });
   }
 
   static #giveBack(client: PooledClient): void {

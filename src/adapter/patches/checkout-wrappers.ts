@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { hasPlainOptions, hasReserveHook, knexClientOf } from '../drivers/mikro-orm.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { driverPoolOf } from './native-client.ts';
 
 /** The library's wrappers that enclose no wrapper of the application. */
@@ -16,7 +17,7 @@ export function setCheckout<Pool extends object, M extends keyof Pool>(
 }
 
 /**
- * Whether the application's code sees each checkout or statement on PostgreSQL, and so could apply the tenant of the
+ * Whether the application's code sees each checkout or statement, and so could apply the tenant of the
  * calling async context to it.
  */
 export async function mayDependOnCaller(em: EntityManager): Promise<boolean> {
@@ -25,13 +26,14 @@ export async function mayDependOnCaller(em: EntityManager): Promise<boolean> {
   }
 
   const pool = await driverPoolOf(em);
-  const knex = knexClientOf(em) ?? {};
+  if (pool === undefined) {
+    // Before MikroORM 7.2, only the pool of `pg` can be reached, by the library or by the application.
+    return sqlDialectOf(em).hasNotifications;
+  }
 
   return (
-    pool === undefined ||
-    isWrapped(pool, 'connect') ||
-    isWrapped(pool, 'acquire') ||
-    isWrapped(knex, 'acquireConnection')
+    ['connect', 'getConnection', 'acquire'].some(method => isWrapped(pool, method)) ||
+    isWrapped(knexClientOf(em) ?? {}, 'acquireConnection')
   );
 }
 

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { durationMs, longestTimerMs, type Duration } from '../../core/basics/duration.ts';
 import { describeKey, JobsError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
@@ -10,6 +9,7 @@ import { isMergeable } from '../../core/job/dedupe.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
+import { pollIntervalMs, type JobPoll } from './job-poll.ts';
 import { snapshotOf } from './typed-job.ts';
 
 /** The job didn't finish within the `timeout` of `wait()`. */
@@ -29,14 +29,13 @@ export class WaitTimeoutError extends JobsError {
 }
 
 const firstPauseMs = 20;
-const longestPauseMs = 500;
 
 /**
- * Polls until a job has finished. For scripts and tests, not for requests.
+ * Polls until a job has finished.
  * @throws WaitTimeoutError
  */
-export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): Promise<JobSnapshot> {
-  const pause = pauses(key, timeout);
+export async function waitForEnd(jobs: Store, poll: JobPoll, key: JobKey, timeout: Duration): Promise<JobSnapshot> {
+  const pause = pauses(poll, key, timeout);
 
   let seen: JobSnapshot | null = null;
   let keep: Keep | undefined;
@@ -58,8 +57,7 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
     if (job === null && seen !== null && keep === 'nothing' && canSucceedOnFirstAttempt(seen) && !mayBeMerged(seen)) {
       return Object.freeze({ ...seen, state: 'succeeded' });
     }
-    seen = job;
-    await pause(job?.state ?? null);
+    seen = await pause(job?.state ?? null, job);
   }
 }
 
@@ -69,32 +67,44 @@ export async function waitForEnd(jobs: Store, key: JobKey, timeout: Duration): P
  */
 export async function waitForResult(
   jobs: Store,
+  poll: JobPoll,
   definition: AnyResultDefinition,
   key: JobKey,
   timeout: Duration,
 ): Promise<unknown> {
-  const pause = pauses(key, timeout);
+  const pause = pauses(poll, key, timeout);
 
+  let seen: JobSnapshot | null = null;
   for (;;) {
     const [job] = await jobs.results(key.scope, [key.id]);
     if (job === undefined || !isOfDefinition(job, definition) || isFinished(job.state)) {
       return parsedResult(definition, key, job);
     }
-    await pause(job.state);
+    seen = await pause(job.state, seen ?? (await jobs.get(key)));
   }
 }
 
-/** Returns a function that waits longer with each call, and throws `WaitTimeoutError` once `timeout` has passed. */
-function pauses(key: JobKey, timeout: Duration): (state: JobState | null) => Promise<void> {
+/**
+ * Returns a function that waits while the shared poll shows the job as unfinished, and returns the last such snapshot.
+ * Only the caller's own read then decides on a result or an error. It throws `WaitTimeoutError` once `timeout` has passed.
+ */
+function pauses(poll: JobPoll, key: JobKey, timeout: Duration) {
   const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
-  const backoff = new Backoff(firstPauseMs, longestPauseMs);
+  const backoff = new Backoff(firstPauseMs, pollIntervalMs);
 
-  return async state => {
+  return async (state: JobState | null, seen: JobSnapshot | null): Promise<JobSnapshot | null> => {
     if (signal.aborted) {
       throw new WaitTimeoutError(key, state);
     }
 
-    await delay(backoff.next(), undefined, { signal }).catch(() => {});
+    for (;;) {
+      // The poll has logged its error.
+      const job = await poll.next(seen, backoff.next(), signal).catch(() => undefined);
+      if (job === undefined || isFinished(job.state)) {
+        return seen;
+      }
+      seen = job;
+    }
   };
 }
 

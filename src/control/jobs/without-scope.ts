@@ -21,6 +21,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   whyWaiting: true,
   family: true,
   wait: true,
+  watch: true,
 };
 
 class DelegatingMethods {}

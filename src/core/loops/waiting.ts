@@ -42,6 +42,17 @@ export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<bo
   });
 }
 
+/** Settles like `promise`, or resolves with undefined on abort. Leaves no listener behind. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const onAbort = () => resolve(undefined);
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
+
+    promise.finally(() => signal.removeEventListener('abort', onAbort)).then(resolve, reject);
+  });
+}
+
 /** @throws an error with `message` if `work` takes longer than `ms`; its signal is then aborted, and it is no longer awaited */
 export async function withTimeout<T>(ms: number, message: string, work: (late: AbortSignal) => Promise<T>): Promise<T> {
   const late = new AbortController();

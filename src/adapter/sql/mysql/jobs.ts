@@ -319,3 +319,7 @@ export function deleteDependencies(
 
   return run(t.syntax.delete({ table: t.dependency, key: ['scope_hash', 'job_id', 'parent_id'], chosen }));
 }
+
+export function lookUpJobs<R>(t: Tables, keys: readonly RowKey[], columns: Columns<R>): Statement<R> {
+  return sql`select ${columns} from ${t.job} j ${byPrimaryKey} where ${isOneOfJobs(keys)}`;
+}

@@ -11,6 +11,7 @@ import {
   deleteSteps,
   insertJobs,
   mysqlMerge,
+  lookUpJobs,
   readJobs,
   readStored,
   writeJobs,
@@ -63,6 +64,7 @@ export const mysqlDialect: SqlDialect = {
   claimJobs: ({ write, tables }, claim) => write(run => claimJobs(run, tables, [claim])),
   claimFromQueues: ({ write, tables }, claims) => write(run => claimJobs(run, tables, claims)),
   startJob: async ({ write, tables }, start) => (await write(run => startJob(run, tables, start)))[0],
+  lookUpJobs,
   readJobs,
   writeJobs: async (run, tables, batch) => await run(within => writeJobs(within, tables, batch)),
   settleSuccesses: ({ atomically, tables }, attempts, now) =>

@@ -10,6 +10,7 @@ import {
   rowKey,
   type JobKeyRow,
   type NewJobRow,
+  type RowKey,
 } from '../job-row.ts';
 import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
@@ -333,5 +334,16 @@ export function deleteOrphanedSteps(t: Tables, jobs: readonly StepOwner[]): Stat
     ),
     ${stepDeletion(t, sql`and (s.job_created_at = x.created_at) is true`)}
     select 1
+  `;
+}
+
+/** `offset 0` keeps the planner from replacing the lookups with a scan, whatever its statistics. */
+export function lookUpJobs<R>(t: Tables, keys: readonly RowKey[], columns: Columns<R>): Statement<R> {
+  return sql`
+    select found.*
+    from json_array_elements(${JSON.stringify(keys)}::json) as k(key)
+    cross join lateral (
+      select ${columns} from ${t.job} j where j.scope_hash = k.key ->> 0 and j.id = k.key ->> 1 offset 0
+    ) as found
   `;
 }

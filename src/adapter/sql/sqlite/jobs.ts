@@ -2,10 +2,17 @@ import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.t
 import { asIsParent, isParent } from '../dependencies.ts';
 import type { JobsRead, JobStateRow, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
 import { deleteAttempts, upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
-import { insertedColumns, insertedNames, jobKeyColumns, type JobKeyRow, type NewJobRow } from '../job-row.ts';
+import {
+  insertedColumns,
+  insertedNames,
+  jobKeyColumns,
+  type JobKeyRow,
+  type NewJobRow,
+  type RowKey,
+} from '../job-row.ts';
 import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
-import { prepared, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
+import { prepared, Raw, sql, type Run, type Selected, type Statement, type Columns } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
@@ -154,4 +161,11 @@ export async function deleteSteps(run: Run, t: Tables, jobs: readonly StepOwner[
   `;
   await run(sql`delete from ${t.dependency} where (scope_hash, job_id) in (select s.scope_hash, s.batch_id ${steps})`);
   await run(sql`delete from ${t.step} where rowid in (select s.rowid ${steps})`);
+}
+
+export function lookUpJobs<R>(t: Tables, keys: readonly RowKey[], columns: Columns<R>): Statement<R> {
+  return sql`
+    select ${columns} from json_each(${JSON.stringify(keys)}) as k cross join ${t.job} j
+    where j.scope_hash = json_extract(k.value, '$[0]') and j.id = json_extract(k.value, '$[1]')
+  `;
 }
