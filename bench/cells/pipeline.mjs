@@ -15,7 +15,7 @@ export const pipelineCells = {
   pipeline: {
     title: 'Consume a message and run its job',
     description:
-      'Eight callers consume 8,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](#the-message-pipeline).',
+      'Eight callers consume 8,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](../docs/benchmarks.md#the-message-pipeline).',
     shape: pipelineShape,
     repeats: 5,
     variants,

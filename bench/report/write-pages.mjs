@@ -32,12 +32,27 @@ const overviewLabels = {
   mysql: 'Run a backlog on MySQL',
 };
 
+/** The rows of "What features cost": label, cell, figure, and the variants with and without the feature. */
+const features = [
+  ['Run jobs that store a small result', 'features', 'jobs/s', 'ours, with a result', 'ours'],
+  ['Run jobs that have `onFailure`', 'features', 'jobs/s', 'ours, with onFailure', 'ours'],
+  ['Submit with `dedupe: { key }`, one caller', 'features', 'submits/s', 'ours, dedupe while active', 'ours'],
+  ["The same with `while: 'waiting'`", 'features', 'submits/s', 'ours, dedupe while waiting', 'ours'],
+  ['Run jobs of 200 keys, with a concurrency of two per key', 'limits', 'jobs/s', 'ours, two per key', 'ours'],
+  ['Run the jobs of one ordered key (one run)', 'limits-ordered', 'jobs/s', 'ours'],
+  ['Run jobs through PgBouncer (one run)', 'stacks', 'jobs/s', 'ours, PgBouncer', 'ours'],
+  ['Run jobs on MySQL instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MySQL', 'ours, on PostgreSQL'],
+  ['Run jobs on MariaDB instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MariaDB', 'ours, on PostgreSQL'],
+];
+
 /** Replaces the text between the markers of every page that states a figure. */
 export function writePages(results) {
   const { rows } = results;
   const sections = [conditions(results), ...verdicts(rows), ...measurements(rows), '### Settings', settingsTable()];
-  writeBetweenMarkers('docs/benchmarks.md', 'figures', sections);
+  writeBetweenMarkers('bench/results.md', 'figures', sections);
   writeBetweenMarkers('docs/benchmarks.md', 'overview', [overview(rows)]);
+  writeBetweenMarkers('docs/benchmarks.md', 'features', [featureCosts(rows)]);
+  writeBetweenMarkers('docs/benchmarks.md', 'machine', machines(results));
 
   const sentence = headline(results);
   if (sentence !== undefined) writeBetweenMarkers('README.md', 'figures', [...pipelineHeadline(rows), sentence]);
@@ -71,14 +86,38 @@ function comparisons(scenarios, rows) {
   return scenarios.flatMap(each => {
     const [peer, ours] = [bestPeer(each, rows), seriesOf(rows, each.cell, each.ours, each.figure)];
     if (peer === undefined || ours.size === 0) return [];
-    const valueOf = series => `${format(median([...series.values()]))} ${each.figure.split(' ').at(-1)}`;
 
-    return [[each.label, peer.name.split(',')[0], valueOf(peer.series), valueOf(ours)]];
+    return [[each.label, peer.name.split(',')[0], medianText(peer.series, each.figure), medianText(ours, each.figure)]];
   });
+}
+
+function medianText(series, figure) {
+  return series.size === 0 ? '–' : `${format(median([...series.values()]))} ${figure.split(' ').at(-1)}`;
 }
 
 function comparisonTable(lines) {
   return table(['scenario', 'best peer', 'its median', 'our median'], lines, 2);
+}
+
+function featureCosts(rows) {
+  const lines = features.map(([label, cell, figure, withIt, without]) => [
+    label,
+    ...[withIt, without].map(variant => medianText(seriesOf(rows, cell, variant, figure), figure)),
+  ]);
+
+  return table(['scenario', 'with the feature', 'without it'], lines, 1);
+}
+
+/** One sentence for each setup that contributed a measurement. */
+function machines({ runs, rows }) {
+  const sentences = runs
+    .filter(({ id }) => rows.some(({ run }) => run === id))
+    .map(
+      ({ machine, versions }) =>
+        `Measured on ${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}.`,
+    );
+
+  return [...new Set(sentences)];
 }
 
 function pipelineHeadline(rows) {
@@ -99,8 +138,8 @@ function headline({ runs, rows }) {
   const { machine, versions } = runs.find(({ id }) => id === rows.find(({ cell }) => cell === 'latency').run);
 
   return [
-    `With default options, a job staged in one process starts in another after ${latency.toFixed(1)} ms (median, including the commit), and one`,
-    `executor runs about ${rate.toLocaleString('en', { maximumSignificantDigits: 2 })} empty jobs per second. Measured on ${machine.split(',')[0]} shared with PostgreSQL ${parseInt(versions.PostgreSQL)}, with \`fsync\` on and no`,
+    `With default options, a job staged in one process starts in another after ${latency.toFixed(1)} ms (median, including the commit). One`,
+    `executor with ten slots and a pool of 12 runs about ${rate.toLocaleString('en', { maximumSignificantDigits: 2 })} empty jobs per second. Measured on ${machine.split(',')[0]} shared with PostgreSQL ${parseInt(versions.PostgreSQL)}, with \`fsync\` on and no`,
     'network delay; see [Benchmarks](docs/benchmarks.md).',
   ].join('\n');
 }

@@ -9,6 +9,7 @@ test('every link points to an existing page and heading', () => {
     'CONTRIBUTING.md',
     'SECURITY.md',
     'bench/README.md',
+    'bench/results.md',
     'test/README.md',
     'test/guarantees.md',
     'examples/dashboard-shop/README.md',
