@@ -36,7 +36,7 @@ test('the first sample of each page runs', async () => {
 });
 
 test('the quick start of the README runs unchanged', async () => {
-  copyFrom('README.md');
+  copyFrom('README.md', 1);
 
   for (const order of [1, 2]) {
     const program = run('first-job.mts');
@@ -46,14 +46,30 @@ test('the quick start of the README runs unchanged', async () => {
   }
 });
 
-test("the tutorial prints what it says, in the quick start's folder", async () => {
+test("the README's message handler processes its message once, and its job runs", async () => {
   copyFrom('README.md');
+
+  const first = run('first-job.mts');
+  await first.line('receipt for order 2');
+  await first.kill('SIGINT');
+  expect(first.stdout()).toMatch(/^processed ack$/m);
+
+  const second = run('first-job.mts');
+  await second.line('already_processed ack');
+  await second.kill('SIGINT');
+  expect(first.stderr() + second.stderr()).toBe('');
+});
+
+test("the tutorial prints what it says, in the quick start's folder", async () => {
+  copyFrom('README.md', 1);
   const quickStart = run('first-job.mts');
   await quickStart.line('receipt for order 1');
   await quickStart.kill('SIGINT');
 
   copyFrom('docs/tutorial.md');
-  const [placed, retried, recovered] = samplesOf('docs/tutorial.md', 'text').map(({ code }) => code.split('\n'));
+  const [placed, retried, recovered, consumed, published] = samplesOf('docs/tutorial.md', 'text').map(({ code }) =>
+    code.split('\n'),
+  );
 
   await seen(run('order.mts'), placed!);
   expect((await run('order.mts', 'nothing').exited).code).toBe(1);
@@ -68,6 +84,13 @@ test("the tutorial prints what it says, in the quick start's folder", async () =
   await killed.kill();
   const next = run('worker.mts');
   await seen(next, recovered!);
+
+  await seen(run('message.mts'), consumed!);
+  await next.line('order 3: sent');
+
+  const relay = run('relay.mts');
+  await seen(relay, published!);
+  expect(await relay.kill('SIGINT')).toEqual({ code: 130, signal: null });
   await next.kill();
 
   const tests = run('order.test.mts');
@@ -75,11 +98,11 @@ test("the tutorial prints what it says, in the quick start's folder", async () =
   expect(tests.stdout()).toMatch(/pass 1\b/);
 });
 
-/** Writes each sample to the file that the page names last before it. */
-function copyFrom(page: string): void {
+/** Appends each of the first `count` samples to the file that the page names last before it. */
+function copyFrom(page: string, count = Infinity): void {
   const lines = textOf(page).split('\n');
 
-  for (const { line, code } of samplesOf(page)) {
+  for (const { line, code } of samplesOf(page).slice(0, count)) {
     const before = lines
       .slice(0, line)
       .join('\n')
@@ -88,7 +111,7 @@ function copyFrom(page: string): void {
       .slice(line)
       .join('\n')
       .match(/`[\w.-]+\.mts`/g);
-    fs.writeFileSync(path.join(folder, (before?.at(-1) ?? after![0]).slice(1, -1)), code);
+    fs.appendFileSync(path.join(folder, (before?.at(-1) ?? after![0]).slice(1, -1)), `${code}\n`);
   }
 }
 
