@@ -289,6 +289,7 @@ function defineShared(on: { readonly jobs: Jobs; readonly clock: ManualClock }):
     ];
     const kit = testJobs(on.jobs);
     await on.jobs.submit(flow.create(null, { id: 'a' }));
+    await kit.drain({ handlers });
     await on.jobs.sendSignal('a', 'go');
     await kit.drain({ handlers });
 
