@@ -48,14 +48,13 @@ test('a failed job is copied only with the checkbox', async () => {
   expect(textOf(await send({ copy: 'b', force: 'yes' }))).toContain('This copy of the job was enqueued.');
 });
 
-test('a held key leads to the job that holds it', async () => {
+test('a refusal stays on the page of the original, so that the next try copies the same job', async () => {
   await on.jobs.submit(aSubmission({ id: 'holder', uniqueKey: 'k' }));
 
   const markup = await send({ copy: 'b', force: 'yes' });
 
-  expect(markup).toContain('<title>holder');
-  expect(textOf(markup)).toContain('No copy was made');
-  expect(textOf(markup)).toContain('Run again: the job hasn’t finished');
+  expect(textOf(markup)).toContain('No copy was made, because another job has the same');
+  expect(textOf(markup)).toContain(id);
 });
 
 test.each([[[]], [''], ['a b'], [id]])('a form with the id %j is rejected', async copy => {

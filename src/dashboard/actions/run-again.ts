@@ -3,13 +3,13 @@ import { BadRequestError } from '../http/http-errors.ts';
 import { jobKeyFromUrl } from '../queries/job.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice } from './action.ts';
 
-/** Continues on the page of the copy, or of the job that holds its key. */
+/** Continues on the page of the copy, if there is one. */
 export const runAgain: Action = {
   notices: {
     queued: successNotice('This copy of the job was enqueued.'),
     already_copied: successNotice('This copy of the job was enqueued. The repeated request made no second copy.'),
     key_held: warningNotice(
-      'No copy was made, because the job shown here has the same unique or dedupe key. Wait until it has finished.',
+      'No copy was made, because another job has the same unique or dedupe key. Wait until it has finished.',
     ),
     not_succeeded: warningNotice('No copy was made, because the job didn’t succeed. Retry it instead.'),
     parents_not_succeeded: warningNotice('No copy was made, because a parent job hasn’t succeeded.'),
@@ -27,7 +27,7 @@ export const runAgain: Action = {
     }
 
     const options = { copyId, force: form.get('force') === 'yes', actor: context.access.actor };
-    const { answer, copy, holder } = await jobs.runAgain(id, options);
-    return { to: { page: 'job', scope, id: (copy ?? holder)?.id ?? id }, code: `run-again.${answer}` };
+    const { answer, copy } = await jobs.runAgain(id, options);
+    return { to: { page: 'job', scope, id: copy?.id ?? id }, code: `run-again.${answer}` };
   },
 };
