@@ -16,7 +16,6 @@ import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import { OwnConnections, preparedStatementsOf } from './connection/own-connections.ts';
 import { polledJobsOf } from './connection/polled-jobs.ts';
 import { OwnSession, withoutStatementTimeout, withStatementTimeout } from './connection/sessions.ts';
-import { hasReserveHook } from './drivers/mikro-orm.ts';
 import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './environments/handler-environment.ts';
@@ -267,8 +266,6 @@ export class MikroOrmAdapter<Em extends EntityManager> {
           ? followInsert(em, insert, () => remote.followUpFor(lanes))
           : insert;
       },
-      // Each submit must acquire its own connection to get its caller's session variables.
-      canBatch: !hasReserveHook(em),
     });
   }
 }

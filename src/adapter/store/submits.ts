@@ -17,11 +17,9 @@ import type { Session } from '../sql/session.ts';
 import type { Command, Run } from '../sql/statement.ts';
 import { chunksOf, payloadChunksOf } from './inserts.ts';
 
-interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session' | 'alone'> {
+interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session'> {
   readonly session: OwnSession;
   readonly connectionTimeoutMs: number;
-  /** Whether concurrent submits may share a statement. */
-  readonly canBatch: boolean;
   readonly storeOn: (session: OwnSession) => JobStore;
 }
 
@@ -36,11 +34,7 @@ export class Submitter {
 
   constructor(deps: SubmittingParts) {
     this.#deps = deps;
-    this.#batcher = new SubmitBatcher({
-      ...deps,
-      session: () => this.#session(),
-      alone: submission => this.#alone(submission),
-    });
+    this.#batcher = new SubmitBatcher({ ...deps, session: () => this.#session() });
   }
 
   submit(submissions: readonly Submission[]): Promise<StageResult[]> {
@@ -52,11 +46,8 @@ export class Submitter {
   }
 
   async #one(submission: Submission): Promise<StageResult> {
-    return this.#deps.canBatch && isBatchable(submission) ? this.#batcher.submit(submission) : this.#alone(submission);
-  }
-
-  async #alone(submission: Submission): Promise<StageResult> {
-    return (await this.#together([submission]))[0]!;
+    const batched = isBatchable(submission) ? await this.#batcher.submit(submission) : null;
+    return batched ?? (await this.#together([submission]))[0]!;
   }
 
   #together(submissions: readonly Submission[]): Promise<StageResult[]> {
@@ -85,7 +76,7 @@ function neverWaits(submission: Submission): boolean {
 
 interface SubmitBatcherDeps {
   /** Creates the session for one batch. */
-  readonly session: () => Session;
+  readonly session: () => OwnSession;
   readonly creationClock: CreationClock;
   readonly hints: Pick<Hints, 'send'>;
   /** Lets the notification of these lanes share the insert's round trip, if it can. */
@@ -94,19 +85,18 @@ interface SubmitBatcherDeps {
     lanes: readonly NotifiedLane[],
   ) => Command<R> | Promise<Command<R>>;
   readonly emitStaged: (jobs: readonly JobSnapshot[]) => void;
-  /** Submits one job without batching. */
-  readonly alone: (submission: Submission) => Promise<StageResult>;
 }
 
 interface Entry {
-  readonly submission: Submission;
+  /** Whether its call has started the loop that sends it, which therefore has its async context. */
+  readonly ownsLoop: boolean;
   readonly row: NewJobRow;
   readonly answer: PromiseWithResolvers;
 }
 
 interface PromiseWithResolvers {
-  readonly promise: Promise<StageResult>;
-  readonly resolve: (result: StageResult | Promise<StageResult>) => void;
+  readonly promise: Promise<StageResult | null>;
+  readonly resolve: (result: StageResult | null) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -128,11 +118,16 @@ class SubmitBatcher {
     this.#deps = deps;
   }
 
-  submit(submission: Submission): Promise<StageResult> {
+  /** @returns null if the caller must insert the job itself, in its own async context */
+  submit(submission: Submission): Promise<StageResult | null> {
     const { creationClock } = this.#deps;
     // Assign creation times in call order, regardless of batching.
     const times = { now: creationClock.now(), createdAt: creationClock.next() };
-    const entry = { submission, row: newJobRow(submission, times, null), answer: withResolvers() };
+    const entry = {
+      ownsLoop: this.#sending === null,
+      row: newJobRow(submission, times, null),
+      answer: withResolvers(),
+    };
 
     this.#due.push(entry);
     this.#sending ??= this.#sendAll();
@@ -157,6 +152,11 @@ class SubmitBatcher {
 
   async #send(group: readonly Entry[]): Promise<void> {
     try {
+      const isShared = group.length > 1 || !group[0]!.ownsLoop;
+      if (isShared && !(await this.#deps.session().canShareStatements())) {
+        return group.forEach(({ answer }) => answer.resolve(null));
+      }
+
       const { inserted, lanes } = await this.#insert(group);
       if (inserted.size > 0) {
         this.#deps.emitStaged([...inserted.values()]);
@@ -181,16 +181,14 @@ class SubmitBatcher {
     return { inserted, lanes: inserted.size === jobs.size ? lanes : dueLanesOf([...inserted.values()]) };
   }
 
-  #answer({ submission, row, answer }: Entry, inserted: ReadonlyMap<NewJobRow, JobSnapshot>): void {
+  #answer({ row, answer }: Entry, inserted: ReadonlyMap<NewJobRow, JobSnapshot>): void {
     const job = inserted.get(row);
-    answer.resolve(
-      job === undefined ? this.#deps.alone(submission) : Object.freeze({ job, created: true, matched: 'none' }),
-    );
+    answer.resolve(job === undefined ? null : Object.freeze({ job, created: true, matched: 'none' }));
   }
 
-  #refuse({ submission, answer }: Entry, groupSize: number, error: unknown): void {
+  #refuse({ answer }: Entry, groupSize: number, error: unknown): void {
     if (groupSize > 1 && isRejectedByDatabase(error)) {
-      answer.resolve(this.#deps.alone(submission));
+      answer.resolve(null);
     } else {
       answer.reject(error);
     }
@@ -200,7 +198,7 @@ class SubmitBatcher {
 function withResolvers(): PromiseWithResolvers {
   let resolve!: PromiseWithResolvers['resolve'];
   let reject!: PromiseWithResolvers['reject'];
-  const promise = new Promise<StageResult>((...functions) => ([resolve, reject] = functions));
+  const promise = new Promise<StageResult | null>((...functions) => ([resolve, reject] = functions));
 
   return { promise, resolve, reject };
 }
