@@ -7,6 +7,7 @@ import type { Message } from '../core/messages/message.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { signalOf } from '../core/loops/linked-signal.ts';
 import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
 import { ClockJumpGuard } from '../core/loops/clock-jump-guard.ts';
@@ -135,15 +136,6 @@ function checkWork(work: unknown): void {
   if (typeof work !== 'function') {
     throw new InvalidOptionError('work', 'be a function', work);
   }
-}
-
-function signalOf(options: ExecuteOptions = {}, known: readonly string[] = ['signal']): AbortSignal | undefined {
-  const { signal } = checkKnown(options, known);
-  if (signal !== undefined && typeof signal?.throwIfAborted !== 'function') {
-    throw new InvalidOptionError('signal', 'be an AbortSignal', signal);
-  }
-
-  return signal;
 }
 
 /** Deletes processed receipts in batches. @returns how many were deleted */

@@ -51,7 +51,7 @@ export const layers: readonly Layer[] = [
   ),
 
   // The admin API.
-  folder('control', ['core'], ['node:timers/promises']),
+  folder('control', ['core'], []),
 
   // MikroORM and SQL.
   folder('entities', ['core'], ['@mikro-orm/core']),

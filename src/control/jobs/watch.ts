@@ -1,10 +1,8 @@
 import { msBetween } from '../../core/basics/clock.ts';
-import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnown } from '../../core/basics/known-options.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished } from '../../core/job/states.ts';
 import { boundToCaller } from '../../core/loops/async-context.ts';
-import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
+import { signalOf, withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { stoppable } from '../../core/loops/stoppable.ts';
 import { unlessAborted } from '../../core/loops/waiting.ts';
 import { hasChanged, pollIntervalMs, type JobPoll } from './job-poll.ts';
@@ -20,10 +18,7 @@ export function watchJob(
   readFirst: () => Promise<JobSnapshot | null>,
   options: { readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<JobSnapshot, void, undefined> {
-  const { signal } = checkKnown(options, ['signal']);
-  if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
-    throw new InvalidOptionError('signal', 'be an AbortSignal', signal);
-  }
+  const signal = signalOf(options);
 
   // The tenant is that of the `watch()` call, wherever `next()` is called from.
   const read = boundToCaller((seen: JobSnapshot | null, stopped: AbortSignal) => {

@@ -1,3 +1,6 @@
+import { InvalidOptionError } from '../basics/errors.ts';
+import { checkKnown } from '../basics/known-options.ts';
+
 /** Calls that follow one signal share one listener, because Node warns about more than ten listeners on a signal. */
 const followersOf = new WeakMap<AbortSignal, Set<AbortController>>();
 
@@ -17,6 +20,19 @@ export async function withLinkedSignal<T>(
   } finally {
     sources.forEach(source => source && unfollow(source, linked));
   }
+}
+
+/** The `signal` among a call's options. @throws InvalidOptionError */
+export function signalOf(
+  options: { readonly signal?: AbortSignal | undefined } = {},
+  known: readonly string[] = ['signal'],
+): AbortSignal | undefined {
+  const { signal } = checkKnown(options, known);
+  if (signal !== undefined && typeof signal?.throwIfAborted !== 'function') {
+    throw new InvalidOptionError('signal', 'be an AbortSignal', signal);
+  }
+
+  return signal;
 }
 
 function follow(source: AbortSignal, linked: AbortController): void {
