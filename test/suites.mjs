@@ -94,6 +94,7 @@ const onPostgresql = [
 const withoutDatabase = [
   'test/adapter/notifications.test.ts',
   'test/control/control.test.ts',
+  'test/control/watch-timers.test.ts',
   'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries).test.ts',
   'test/steps/definition.test.ts',
 ];
@@ -137,6 +138,7 @@ const ofMajor = [
   'test/conformance/mikro-orm.test.ts',
   'test/control/{bulk,reads,text-search}.test.ts',
   'test/control/run-again.test.ts',
+  'test/control/watch.test.ts',
   'test/dedupe/{old-snapshots,rules,transactions}.test.ts',
   'test/entities/',
   'test/executor/{aborted-transactions,hung-handlers,starting,transactional}.test.ts',
@@ -200,6 +202,8 @@ const onMysql = {
       'test/adapter/staging/parallel-savepoints.test.ts',
       'test/adapter/staging/stage-and-flush.test.ts',
       'test/control/paging.test.ts',
+      'test/control/watch.test.ts',
+      'test/adapter/tenant-hooks.test.ts',
       'test/control/run-again.test.ts',
       'test/dedupe/races.test.ts',
       'test/limits/concurrency.test.ts',
@@ -217,6 +221,7 @@ const onMysql = {
       'test/adapter/store/queue-claims.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
+      'test/control/watch.test.ts',
       'test/limits/ordered.test.ts',
       'test/limits/turns.test.ts',
       'test/outages/pool-backlog.test.ts',
@@ -246,6 +251,8 @@ const onMysql = {
       'test/outages/rotated-password.test.ts',
       'test/control/run-again.test.ts',
       'test/mysql/cli.test.ts',
+      'test/control/watch.test.ts',
+      'test/adapter/tenant-hooks.test.ts',
       'test/mysql/connections.test.ts',
       'test/entities/values.test.ts',
     ],
@@ -256,6 +263,7 @@ const onMysql = {
 export const isolated = [
   // These fake timers.
   'test/adapter/transaction-boundary.',
+  'test/control/watch-timers.',
   'test/core/waiting.',
   'test/dashboard/handle-request.',
   'test/executor/idle.',

@@ -20,3 +20,7 @@ test('isolated workflows keep the invariants under a kill and an outage', async 
 
   expect(await runMatrix(cells)).toMatch(/^[12] passed, 0 failed/m);
 }, 900_000);
+
+test('watchers see the end of each job after the database was silent', async () => {
+  expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
+}, 300_000);

@@ -4,6 +4,7 @@ import { deleteFinishedMessages } from '../../src/adapter/sql/outbox.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
+import { jobPoll } from '../../src/control/jobs/job-poll.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
@@ -195,6 +196,11 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
         '',
         Array.from({ length: count }, (_, n) => `succeeded-${n + 1}`),
       );
+    }
+    for (const count of [1, 500]) {
+      const keys = Array.from({ length: count }, (_, n) => ({ scope: n % 2 ? `tenant-${n}` : '', id: `due-${n + 1}` }));
+      await jobs[jobPoll].jobs.versions(keys);
+      await jobs[jobPoll].jobs.snapshots(keys);
     }
     await Promise.all([scope.family('awaiting-2'), scope.whyWaiting('awaiting-2'), scope.whyWaiting('due-402')]);
     for (const id of ['scheduled-1', 'running-3', 'awaiting-4']) await scope.cancel(id, { actor });

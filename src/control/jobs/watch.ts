@@ -1,4 +1,5 @@
 import { msBetween } from '../../core/basics/clock.ts';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { isFinished } from '../../core/job/states.ts';
 import { boundToCaller } from '../../core/loops/async-context.ts';
@@ -19,6 +20,9 @@ export function watchJob(
   options: { readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<JobSnapshot, void, undefined> {
   const signal = signalOf(options);
+  if (options instanceof AbortSignal) {
+    throw new InvalidOptionError('options', 'be `{ signal }`, not the signal itself', options);
+  }
 
   // The tenant is that of the `watch()` call, wherever `next()` is called from.
   const read = boundToCaller((seen: JobSnapshot | null, stopped: AbortSignal) => {

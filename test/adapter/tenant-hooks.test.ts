@@ -1,0 +1,145 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { RequestContext } from '@mikro-orm/core';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { knexClientOf } from '../../src/adapter/drivers/mikro-orm.ts';
+import { driverPoolOf } from '../../src/adapter/patches/native-client.ts';
+import { Jobs } from '../../src/jobs.ts';
+import { aSubmission, openJobs, sendMail, useJobs } from '../support/builders.ts';
+import { ManualPoll } from '../support/manual-poll.ts';
+import { closeOrm, forEachDriver, isMysql, mikroOrmMajor, type TestOrm } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+
+const tenant = new AsyncLocalStorage<'acme'>();
+const asAcme = <T>(work: () => T) => tenant.run('acme', work);
+/** The tenant has its own job table. */
+const routed = (sql: string) => (tenant.getStore() ? sql.replace(/(?<=["`])durable_job(?=["`])/g, 'acme_job') : sql);
+
+type Method = (...args: never[]) => unknown;
+
+function wrap(target: object, method: string, around: (original: Function, ...args: never[]) => unknown): void {
+  const original = (Reflect.get(target, method) as Method).bind(target);
+  Reflect.set(target, method, (...args: never[]) => around(original, ...args));
+}
+
+forEachDriver(driver => {
+  const on = useJobs(driver, { file: true });
+  const execute = (sql: string) => on.orm.em.fork().execute(sql);
+  const cancelIn = (table: string) =>
+    execute(`update ${table} set state = 'cancelled', finished_at = created_at, cancel_reason = '${table}'`);
+  let orm: TestOrm;
+
+  beforeEach(async () => {
+    ({ orm } = await openJobs(on));
+    await execute('create table acme_job as select * from durable_job');
+    if (driver === 'postgresql') await execute('create schema acme; create view acme.durable_job as table acme_job');
+  });
+  afterEach(async () => {
+    await closeOrm(orm);
+    if (driver === 'postgresql') await execute('drop schema acme cascade');
+    await execute('drop table acme_job');
+  });
+
+  const patchDriver = () =>
+    wrap(orm.em.getDriver(), 'execute', (send, sql: string, ...rest) => send(routed(sql), ...rest));
+
+  async function wrapCheckout(around: Parameters<typeof wrap>[2]): Promise<void> {
+    const method = mikroOrmMajor === 6 ? 'acquireConnection' : isMysql(driver) ? 'getConnection' : 'connect';
+    wrap(knexClientOf(orm.em) ?? (await driverPoolOf(orm.em))!, method, around);
+  }
+
+  const hooks: Record<string, () => Promise<Jobs> | Jobs> = {
+    '`onQuery`': () => (orm.config.set('onQuery', routed), new Jobs({ orm })),
+    'a patched driver, with `preparedStatements: false`,': () => {
+      patchDriver();
+      return new Jobs({ orm, preparedStatements: false });
+    },
+    ...(driver === 'postgresql' && {
+      'a wrapped checkout': async () => {
+        await wrapCheckout(async (checkOut, callback?: Method) => {
+          if (callback !== undefined) return checkOut(callback);
+          const client = await checkOut();
+          await client.query(`set search_path = ${tenant.getStore() ?? 'public'}, public`);
+          return client;
+        });
+        return new Jobs({ orm });
+      },
+    }),
+  };
+
+  describe.each(Object.keys(hooks))("if %s selects the caller's tenant", hook => {
+    test('concurrent submits store each job in its own tenant', async () => {
+      const jobs = await hooks[hook]!();
+      const submit = () => jobs.submit(sendMail.create({}, { scope: tenant.getStore() ?? 'other' }));
+
+      await Promise.all([submit(), asAcme(submit), submit()]);
+      // The second call is alone in its batch, which the first call's loop sends.
+      await Promise.all([submit(), new Promise(setImmediate).then(() => asAcme(submit))]);
+
+      expect(await execute('select scope from acme_job')).toEqual([{ scope: 'acme' }, { scope: 'acme' }]);
+      expect(await execute('select distinct scope from durable_job')).toEqual([{ scope: 'other' }]);
+    });
+
+    test("watch() and wait() follow their tenant's job, beside an identical one of another tenant", async () => {
+      const jobs = await hooks[hook]!();
+      const time = new ManualPoll(jobs);
+      await on.jobs.submit(aSubmission({ id: 'a' }));
+      await execute('insert into acme_job select * from durable_job');
+      const watches = [jobs.watch('a'), asAcme(() => jobs.watch('a'))];
+      await Promise.all(watches.map(watch => watch.next()));
+      const [other, acme] = watches.map(async watch => (await watch.next()).value);
+      const waiting = asAcme(() => jobs.wait('a', { timeout: '50s' }));
+
+      await cancelIn('durable_job');
+      expect(await time.until(other!)).toMatchObject({ cancelReason: 'durable_job' });
+      await cancelIn('acme_job');
+      expect(await time.until(acme!)).toMatchObject({ cancelReason: 'acme_job' });
+      expect(await time.until(waiting)).toMatchObject({ cancelReason: 'acme_job' });
+    });
+  });
+
+  if (isMysql(driver)) {
+    test('a wrapped checkout sees the tenant of each concurrent submit', async () => {
+      const jobs = new Jobs({ orm });
+      const submit = () => jobs.submit(sendMail.create({}));
+      const seen = new Set<unknown>();
+      await wrapCheckout((checkOut, ...args) => (seen.add(tenant.getStore()), checkOut(...args)));
+
+      await Promise.all([submit(), asAcme(submit)]);
+
+      expect(seen).toEqual(new Set([undefined, 'acme']));
+    });
+  }
+
+  test('a job that an undetected hook hides from the shared poll counts as neither deleted nor succeeded', async () => {
+    patchDriver();
+    const jobs = new Jobs({ orm });
+    const time = new ManualPoll(jobs);
+    await on.jobs.submit(aSubmission({ id: 'a', keep: 'nothing' }));
+    await execute('insert into acme_job select * from durable_job');
+    await execute('delete from durable_job');
+    const watch = asAcme(() => jobs.watch('a'));
+    await watch.next();
+    const ends = Promise.all([watch.next(), asAcme(() => jobs.wait('a', { timeout: '50s' }))]);
+    await until(() => time.pending.size === 2);
+
+    await time.pass(1000);
+    await cancelIn('acme_job');
+
+    expect(await time.until(ends)).toMatchObject([{ value: { state: 'cancelled' } }, { state: 'cancelled' }]);
+  });
+
+  test("the shared poll has neither the async context nor the schema of a watcher's request", async () => {
+    const jobs = new Jobs({ orm });
+    const time = new ManualPoll(jobs);
+    await on.jobs.submit(aSubmission({ id: 'a' }));
+    const watch = asAcme(() => RequestContext.create(orm.em, () => jobs.watch('a'), { schema: 'acme' }));
+    await watch.next();
+    const seen = new Set<unknown>();
+    wrap(orm.em.getDriver(), 'execute', (send, ...args) => (seen.add(tenant.getStore()), send(...args)));
+
+    await cancelIn('durable_job');
+
+    expect((await time.until(watch.next())).value).toMatchObject({ state: 'cancelled' });
+    expect([...seen]).toEqual([undefined]);
+  });
+});
