@@ -105,6 +105,7 @@ interface Alert {
 }
 
 const maxGroupsShown = 3;
+const maxNamesShown = 5;
 
 /** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
 function alertsFor({ problems, executors }: Overview, options: CheckedOptions, now: Date): Alert[] {
@@ -220,8 +221,10 @@ function deadLetterAlerts(
   options: CheckedOptions,
   now: Date,
 ): Alert[] {
-  const others = groups.slice(maxGroupsShown);
-  const alerts = groups.slice(0, maxGroupsShown).map((group): Alert => {
+  // A summary of one group would take as much room as the group.
+  const shown = groups.length === maxGroupsShown + 1 ? groups.length : maxGroupsShown;
+  const others = groups.slice(shown);
+  const alerts = groups.slice(0, shown).map((group): Alert => {
     const isFailed = group.state === 'failed';
     const verb = isFailed ? 'failed' : group.count === 1 ? 'was interrupted' : 'were interrupted';
 
@@ -238,13 +241,16 @@ function deadLetterAlerts(
     return alerts;
   }
 
+  const names = [...new Set(others.map(({ name }) => name))];
   const count = others.reduce((sum, group) => sum + group.count, 0);
   return [
     ...alerts,
     {
       kind: 'bad',
-      text: html`${numberText(count, isMore)} more failed in ${others.length} other
-      ${others.length === 1 ? 'group' : 'groups'}.`,
+      text: html`${numberText(count, isMore)} more failed in ${others.length} other groups.
+        <span class="sub"
+          >${untrustedText(names.slice(0, maxNamesShown).join(', '))}${names.length > maxNamesShown && ', …'}</span
+        >`,
       href: linkTo({ page: 'failed', within: '24h' }),
       label: 'View',
     },
