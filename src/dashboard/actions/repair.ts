@@ -6,9 +6,9 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
-import { jobKeyFromUrl } from '../queries/job.ts';
+import { definitionOf, jobKeyFromUrl } from '../queries/job.ts';
 import { compacted } from '../redaction/json-text.ts';
-import { definitionOf, editView, type FieldError } from '../pages/edit.ts';
+import { editView, type FieldError } from '../pages/edit.ts';
 import type { Context } from '../pages/page.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';

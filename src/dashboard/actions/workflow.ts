@@ -4,9 +4,8 @@ import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../i
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { definitionOf } from '../pages/edit.ts';
 import type { Context, View } from '../pages/page.ts';
-import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
+import { definitionOf, jobKeyFromUrl, stepsOf } from '../queries/job.ts';
 import { redacted } from '../redaction/secrets.ts';
 import { StepRedactor } from '../redaction/values.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
@@ -63,10 +62,11 @@ export const signal: Action = {
 };
 
 function rejectedSignalView(
-  { access, options: { redact } }: Context,
+  { access, options }: Context,
   { job, all, step }: { job: JobDetails; all: readonly TimelineEntry[]; step: TimelineEntry },
   rejected: { value: string; error: string; loss?: string },
 ): View {
+  const { redact } = options;
   const redactor = new StepRedactor(job, redacted(job.repairedPayload ?? job.payload, redact, job), redact);
 
   return {
@@ -75,7 +75,9 @@ function rejectedSignalView(
     within: 'jobs',
     refresh: 0,
     status: 422,
-    body: html`<div class="card">${signalForm(access, step, { all, redactor }, rejected)}</div>`,
+    body: html`<div class="card">
+      ${signalForm(access, definitionOf(options, job), step, { all, redactor }, rejected)}
+    </div>`,
   };
 }
 

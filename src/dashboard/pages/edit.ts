@@ -1,9 +1,8 @@
-import type { AnyDefinition, JobDetails } from '../../index.ts';
+import type { JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { jobKeyFromUrl } from '../queries/job.ts';
+import { definitionOf, jobKeyFromUrl } from '../queries/job.ts';
 import { compacted, indentedWithin } from '../redaction/json-text.ts';
 import { linkTo } from '../links.ts';
-import type { CheckedOptions } from '../options.ts';
 import { actionForm, field } from '../components/form.ts';
 import { notice } from '../components/elements.ts';
 import { age } from '../components/time.ts';
@@ -70,10 +69,6 @@ export function editView(context: Context, job: JobDetails, rejected?: RejectedF
       })}
     `,
   };
-}
-
-export function definitionOf({ definitions }: CheckedOptions, job: JobDetails): AnyDefinition | undefined {
-  return definitions.find(({ name, version }) => name === job.name && version === job.version);
 }
 
 function rejectionText({ state }: JobDetails, { fieldError }: RejectedForm): string {

@@ -1,6 +1,7 @@
 import {
   QueryTooSlowError,
   SchemaMissingError,
+  type AnyDefinition,
   type AttemptSnapshot,
   type Control,
   type JobFamily,
@@ -14,6 +15,10 @@ import type { Context } from '../pages/page.ts';
 /** The key of the job that the URL identifies. */
 export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
   return { scope: query.get('scope') ?? '', id: query.get('id') ?? '' };
+}
+
+export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
+  return definitions.find(({ name, version }) => name === job.name && version === job.version);
 }
 
 /** The job's failed or cancelled parents. The job can't run until they are retried. */

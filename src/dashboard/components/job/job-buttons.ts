@@ -1,12 +1,21 @@
-import type { AuditEntry, JobDetails, JobFamily, JobState, TimelineEntry, WhyWaiting } from '../../../index.ts';
+import type {
+  AnyDefinition,
+  AuditEntry,
+  JobDetails,
+  JobFamily,
+  JobState,
+  TimelineEntry,
+  WhyWaiting,
+} from '../../../index.ts';
 import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
-import { awaitedStep, deadParents, pendingMembers } from '../../queries/job.ts';
+import { awaitedStep, deadParents, definitionOf, pendingMembers } from '../../queries/job.ts';
 import { dropdown, numberText } from '../elements.ts';
 import { actionButton, actionForm, field } from '../form.ts';
 import { runAgainForm } from './copies.ts';
+import { signalHint } from './signal-hint.ts';
 import type { StepList } from './steps-card.ts';
 
 interface JobFacts {
@@ -18,7 +27,7 @@ interface JobFacts {
 
 /** The action buttons that the job's state and the user's permissions allow. */
 export function jobButtons(
-  { access, now }: Context,
+  { access, now, options }: Context,
   job: JobDetails,
   { family, steps, why, audit }: JobFacts,
 ): Content {
@@ -40,7 +49,7 @@ export function jobButtons(
     isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
-    access.mayDo('signal') && signalButton(access, why, steps),
+    access.mayDo('signal') && signalButton(access, definitionOf(options, job), why, steps),
     isOffered('run-again') && runAgainForm({ access, now }, job, { audit, hasSteps: steps.all.length > 0 }),
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
@@ -115,14 +124,20 @@ function markSucceededForm(access: Context['access']): Html {
   );
 }
 
-function signalButton(access: Access, why: JobFacts['why'], steps: StepList): Content {
+function signalButton(
+  access: Access,
+  definition: AnyDefinition | undefined,
+  why: JobFacts['why'],
+  steps: StepList,
+): Content {
   const step = awaitedStep(why, steps.all);
-  return step?.kind === 'signal' && dropdown('Send signal…', 'primary', signalForm(access, step, steps));
+  return step?.kind === 'signal' && dropdown('Send signal…', 'primary', signalForm(access, definition, step, steps));
 }
 
 /** @param rejected a value that wasn't sent, to show again with its error */
 export function signalForm(
   access: Access,
+  definition: AnyDefinition | undefined,
   step: TimelineEntry,
   { all, redactor }: Omit<StepList, 'shown'>,
   rejected?: { readonly value: string; readonly error: string; readonly loss?: string },
@@ -141,7 +156,7 @@ export function signalForm(
       ...(rejected?.loss && { accepted: rejected.loss }),
     },
     content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
-      ${field({ label: 'Value', hint: 'JSON, such as {"isApproved": true}. Leave it empty for null', error, input })}
+      ${field({ label: 'Value', hint: signalHint(definition, step.name), error, input })}
       <button class="button primary">Send signal</button>`,
   });
 }
