@@ -5,7 +5,6 @@ import {
   type BoundedCount,
   type BulkAnswer,
   type JobKey,
-  type JobPage,
   type JobState,
 } from '../index.ts';
 import type { BulkName } from './components/job/bulk-buttons.ts';
@@ -13,7 +12,7 @@ import { BadRequestError, invalidValue } from './http/http-errors.ts';
 import type { Context } from './pages/page.ts';
 import { jobListOf, type JobList } from './queries/job-list.ts';
 import { deadLetterFilter, type ListFilter } from './queries/list-filter.ts';
-import { visibleMatches } from './redaction/visible-matches.ts';
+import { findJobs, maxSelection } from './search/find-jobs.ts';
 
 /** The target of a bulk action: the jobs that match a filter, in one scope or in all. */
 export interface BulkTarget {
@@ -44,7 +43,7 @@ export interface BulkPlan {
   readonly until: Date;
   /** The individual jobs, encoded by `encodeJobKey()`. Absent if the action applies to the whole list. */
   readonly selected?: readonly string[];
-  /** The cursor at which the search continues if `selected` covers only the first `maxPages` pages of the list. */
+  /** The cursor at which the search continues if `selected` covers only the first `maxSelection` jobs of the list. */
   readonly next?: string | null;
 }
 
@@ -62,46 +61,32 @@ export async function planForList(context: Context, name: BulkName, until: Date)
     );
   }
   const wholeList = { name, list, targets: [target], until };
-  // The database's text search also matches redacted values. The job list hides jobs that match only there, so the
-  // action must name its jobs individually.
-  const mayMatchRedacted = target.filter.text !== undefined && context.options.redact !== 'none';
+  // The list's buttons add `match`. Without it, `text` is only a substring, as a script or a bookmark expects.
+  const isLiteral = context.query.get('match') !== 'displayed';
+  // No filter of the API hides matches in redacted values, or has all meanings of a search text, so the action must
+  // name its jobs individually.
+  const { text, subject } = target.filter;
+  const differsFromFilter = context.options.redact === 'none' ? !isLiteral : (text ?? subject) !== undefined;
   // No timestamp records when a job was requeued or started, so `until` can't exclude jobs that begin to match after
   // the preview. A cancel therefore names its jobs individually, if the confirmation form can hold them (500).
   const listsJobs =
-    mayMatchRedacted ||
-    (name === 'bulk-cancel' &&
-      (await context.authorized.count(target.scope, target.filter)).count <= maxPages * pageSize);
+    differsFromFilter ||
+    (name === 'bulk-cancel' && (await context.authorized.count(target.scope, target.filter)).count <= maxSelection);
   if (!listsJobs) {
     return wholeList;
   }
 
-  const { selected, next } = await listJobKeys(context, list, target);
-  return mayMatchRedacted || next === null
-    ? { ...planForSelection(context, name, until, selected), list, next }
+  const cursor = context.query.get('further');
+  const { jobs, next } = await findJobs(context, {
+    ...target,
+    order: list.view.order,
+    cursor,
+    isLiteral,
+    isSelection: true,
+  });
+  return differsFromFilter || next === null
+    ? { ...planForSelection(context, name, until, jobs.map(encodeJobKey)), list, next }
     : wholeList;
-}
-
-const pageSize = 100;
-/**
- * Limits the confirmation form to 500 jobs: each job is one field, and the Express body parser accepts at most 1,000
- * fields and 100 KB.
- */
-const maxPages = 5;
-
-async function listJobKeys(context: Context, { view: { order } }: JobList, { scope, filter }: BulkTarget) {
-  const selected: string[] = [];
-  let cursor = context.query.get('further');
-  for (let pages = 0; pages === 0 || (cursor !== null && pages < maxPages); pages++) {
-    const page: JobPage = await context.authorized.list(scope, filter, {
-      order,
-      limit: pageSize,
-      ...(cursor !== null && { cursor }),
-    });
-    selected.push(...(await visibleMatches(context, page.jobs, filter.text)).map(encodeJobKey));
-    cursor = page.next;
-  }
-
-  return { selected, next: cursor };
 }
 
 /** Encodes a job key as the value of a form field. */
@@ -131,8 +116,8 @@ export function planForSelection(context: Context, name: BulkName, until: Date, 
     throw new BadRequestError(`Too many jobs selected. Select at most ${maxBatchSize.toLocaleString('en')}.`);
   }
 
-  // Drop the text filter: the count would reveal whether a redacted value contains the text.
-  const { text: _, textIn: __, group: ___, ...filter } = jobListOf(context).filter;
+  // Drop the text and the subject: the count would reveal whether a redacted value matches them.
+  const { text: _, textIn: __, group: ___, subject: ____, ...filter } = jobListOf(context).filter;
   const keys = selected.map(decodeJobKey);
   const targets = [...new Set(keys.map(({ scope }) => scope))].map(scope => {
     const ids = keys.filter(key => key.scope === scope).map(({ id }) => id);

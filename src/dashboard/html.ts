@@ -44,6 +44,14 @@ export function untrustedPlainText(text: string): string {
   return text.replace(invisibleCharacters, found => `[${codePointLabel(found)}]`);
 }
 
+/** Restores the characters that `untrustedText()` shows as code points, in text that was copied from a page. */
+export function withInvisibleCharacters(text: string): string {
+  return text.replace(/U\+([\dA-F]{4})/g, (label, code: string) => {
+    const character = String.fromCharCode(parseInt(code, 16));
+    return character.search(invisibleCharacters) === 0 ? character : label;
+  });
+}
+
 /** Control characters (except tab and line breaks), bidirectional controls, and zero-width characters. */
 const invisibleCharacters =
   /([\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff])/g;

@@ -18,8 +18,23 @@ export function regExpSource(text: string): string {
 
 /** Returns a predicate for the strings that contain `text`, ignoring case exactly as the SQL stores do. */
 export function textMatcher(text: string): (searched: string) => boolean {
+  const indexIn = textFinder(text);
+  return searched => indexIn(searched) >= 0;
+}
+
+/** Like `textMatcher()`, but the function returns the index of the first match, or -1. */
+export function textFinder(text: string): (searched: string) => number {
   const pattern = new RegExp(regExpSource(text));
-  return searched => pattern.test(searched.replace(/[A-Z]+/g, letters => letters.toLowerCase()));
+  return searched => searched.replace(/[A-Z]+/g, letters => letters.toLowerCase()).search(pattern);
+}
+
+/** Registered, because the dashboard and `Jobs` may come from different module formats. */
+export const jsonContains: unique symbol = Symbol.for('mikro-orm-jobs.jsonContains');
+
+/** The internal condition with which the dashboard narrows a `text` filter to the spellings of a field. */
+export interface JsonCondition {
+  /** The searched JSON must also contain one string of each group, ignoring case. */
+  readonly [jsonContains]?: ReadonlyArray<readonly string[]>;
 }
 
 /** Letters with a form that `toLowerCase()` and `toUpperCase()` don't reach from the others. */

@@ -74,7 +74,8 @@ async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult
   const left = selected === undefined ? await countsOf(context, plan) : { count: 0, isMore: false };
 
   const list = Object.fromEntries(listFields.map(field => [field, context.query.get(field)]));
-  const nextStep = { page: 'bulk', do: name, ...list, until: until.toISOString(), further: next } as const;
+  const match = context.query.get('match');
+  const nextStep = { page: 'bulk', do: name, ...list, match, until: until.toISOString(), further: next } as const;
   return n > 0 && left.count > 0
     ? { to: nextStep, code: `${name}.part`, n, left }
     : { to: next ? nextStep : { page: 'jobs', ...list }, code: `${name}.${n > 0 ? 'done' : 'none'}`, n };

@@ -36,8 +36,8 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
           <input
             type="search"
             name="find"
-            value="${query.get('find')}"
-            placeholder="Search by job ID, metadata, error or payload"
+            value="${query.get('find') ?? query.get('text')}"
+            placeholder="Job ID, order:42, customerId=42 or any text"
             aria-label="Search jobs"
             aria-keyshortcuts="/"
             autocomplete="off"

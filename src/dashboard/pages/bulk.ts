@@ -59,7 +59,7 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
     body: html`<div class="stack">
       ${error !== undefined && notice({ kind: 'bad', text: error })}
       ${list !== undefined && html`<p>${filterText(context.query, list)}</p>`}
-      ${next && notice({ kind: 'plain', text: 'More jobs may contain this text. The search continues after this batch.' })}
+      ${next && notice({ kind: 'plain', text: 'More jobs may match. The search continues after this batch.' })}
       <ul class="bare">
         ${consequences(name, counts).map(text => html`<li>${text}</li>`)}
       </ul>
@@ -145,6 +145,15 @@ function searchFurtherLink({ query }: Context, until: Date, next: string): Html 
 }
 
 function backLink({ query }: Context): Html {
-  const href = linkWith(query, { page: 'jobs', do: null, until: null, further: null, told: null, n: null, left: null });
+  const href = linkWith(query, {
+    page: 'jobs',
+    do: null,
+    match: null,
+    until: null,
+    further: null,
+    told: null,
+    n: null,
+    left: null,
+  });
   return html`<a class="button quiet" href="${href}">Back to jobs</a>`;
 }

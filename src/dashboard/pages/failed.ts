@@ -1,13 +1,16 @@
 import type { DeadLetterGroup } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { periodStart, parseTimestamp, periods, scopeFields, scopeIn } from '../queries/job-list.ts';
+import { periodStart, parseTimestamp, periods, scopeFields, scopeIn, subjectFilter } from '../queries/job-list.ts';
+import type { ListFilter } from '../queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { empty, numberText, table } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
+import { chip } from '../components/job/job-filter.ts';
 import { reasonText } from '../components/job/job-summary.ts';
 import { scopeTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
+import { findJobs } from '../search/find-jobs.ts';
 import type { Context, Page } from './page.ts';
 
 /** Lists dead letters (failed and interrupted jobs), with one row per kind of error. */
@@ -16,12 +19,12 @@ export const failedPage: Page = {
   description: 'Dead letters, grouped by error',
   show: async context => {
     const scope = scopeIn(context);
-    const api = scope === null ? context.authorized.allScopes() : context.authorized.in(scope);
+    const subject = context.query.get('subject')?.trim() || null;
     const within = context.query.get('within');
     const finishedFrom = periodStart(within ?? undefined, context.now);
     const finishedBefore = parseTimestamp(context.query.get('before') ?? undefined);
-    const { groups, searchedTo } = await api.deadLetters.groups({
-      includeInterrupted: true,
+    const { groups, searchedTo } = await groupsOf(context, scope, {
+      ...subjectFilter(context.query),
       ...(finishedFrom && { finishedFrom }),
       ...(finishedBefore && { finishedBefore }),
     });
@@ -29,10 +32,13 @@ export const failedPage: Page = {
 
     return {
       title: 'Failed jobs',
-      tools: html`<a class="button" href="${linkTo({ page: 'jobs', view: 'failed', ...scopeFields(scope), within })}"
+      tools: html`<a
+        class="button"
+        href="${linkTo({ page: 'jobs', view: 'failed', ...scopeFields(scope), within, subject })}"
         >View as list</a
       >`,
       body: html`${scopeTabs(context, scope)} ${periodTabs(context)}
+        ${subject !== null && html`<div class="row filters">${chip(context.query, 'subject')}</div>`}
         <div data-live="groups">
           ${groups.length > 0 ? tableOf(context, scope, groups, searchedTo !== null) : !isPartial && emptyState}
           ${isPartial && pager(context, groups.length, searchedTo, finishedBefore)}
@@ -40,6 +46,29 @@ export const failedPage: Page = {
     };
   },
 };
+
+/** A subject's jobs are looked up first, because a count that included masked subjects would confirm a guess. */
+async function groupsOf(
+  context: Context,
+  scope: string | null,
+  filter: Pick<ListFilter, 'subject' | 'finishedFrom' | 'finishedBefore'>,
+) {
+  const { deadLetters } = scope === null ? context.authorized.allScopes() : context.authorized.in(scope);
+  if (filter.subject === undefined) {
+    return deadLetters.groups({ ...filter, includeInterrupted: true });
+  }
+
+  const dead = { ...filter, states: ['failed', 'interrupted'] } as const;
+  const { jobs, next } = await findJobs(context, {
+    scope,
+    filter: dead,
+    order: 'ended',
+    cursor: null,
+    isSelection: true,
+  });
+  const found = await deadLetters.groups({ ...filter, includeInterrupted: true, ids: jobs.map(({ id }) => id) });
+  return { ...found, searchedTo: found.searchedTo ?? (next === null ? null : (jobs.at(-1)?.finishedAt ?? null)) };
+}
 
 function pager({ query }: Context, found: number, searchedTo: Date | null, before: Date | undefined): Html {
   // The search runs from newer to older finish times, and stopped partway through the millisecond `searchedTo`, so the
@@ -70,7 +99,7 @@ function tableOf(context: Context, scope: string | null, groups: readonly DeadLe
     caption: 'Groups of failed jobs, largest first',
     rows: groups,
     columns: [
-      { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'))}">${groupText(group, context.options)}</a>
+      { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'), context.query.get('subject'))}">${groupText(group, context.options)}</a>
         <span class="sub">${untrustedText(`${group.name}@${group.version}`)}${group.pattern !== null && html` · ${reasonText(group.reason)}`}</span>` },
       { label: 'Jobs', kind: 'number', cell: ({ count }) => numberText(count, isMore) },
       { label: 'Last failure', kind: 'small', cell: ({ last }) => age(last, context.now) },
@@ -93,6 +122,7 @@ function buttonsFor({ access, query }: Context, scope: string | null, { id, stat
         ...scopeFields(scope),
         group: id,
         within: query.get('within'),
+        subject: query.get('subject'),
       });
       return html`<a class="button" href="${href}">${bulkLabels[action]('all')}…</a>`;
     });

@@ -2,16 +2,19 @@ import { findByTypedId } from '../../core/input/search.ts';
 import type { JobPage, JobSnapshot, StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { firstPageParams, jobListOf, type JobList, type ListField } from '../queries/job-list.ts';
+import { firstPageParams, jobListOf, scopeFields, type JobList, type ListField } from '../queries/job-list.ts';
 import { nullIfTooSlow } from '../queries/shared-query.ts';
-import { linkWith } from '../links.ts';
+import { linkTo, linkWith } from '../links.ts';
 import { empty, notice, stateBadge, table, type Column, type Notice } from '../components/elements.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
 import { filterForm } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, duration, time } from '../components/time.ts';
-import { visibleMatches } from '../redaction/visible-matches.ts';
+import { subjectLink } from '../components/job/subject-link.ts';
+import { withRowFacts, type RowFacts } from '../queries/job-rows.ts';
+import { findJobs, type FoundJob, type FoundPage } from '../search/find-jobs.ts';
+import type { Excerpt } from '../search/lookups.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
 import { usedAttempts } from '../queries/job.ts';
 
@@ -38,7 +41,7 @@ async function listView(context: Context): Promise<View> {
   const { query } = context;
   const list = jobListOf(context);
   const page = await pageOf(context, list);
-  const jobs = await visibleMatches(context, page?.jobs ?? [], list.filter.text);
+  const jobs = await withRowFacts(context, page?.jobs ?? []);
   const counts = page && (await countsOf(context, list));
   const filters = html`${scopeTabs(context, list.scope)} ${stateTabs(query, list.name, counts)}
   ${list.view.about !== undefined && html`<p class="about quiet">${list.view.about}</p>`}
@@ -49,7 +52,7 @@ async function listView(context: Context): Promise<View> {
 
   return {
     title: 'Jobs',
-    tools: wholeListLinks(context, list),
+    tools: [groupsLink(query, list), wholeListLinks(context, list)],
     body: html`
       ${filters}
       <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
@@ -59,22 +62,33 @@ async function listView(context: Context): Promise<View> {
   };
 }
 
+/** Leads from a subject's failed jobs to their groups. */
+function groupsLink(query: URLSearchParams, { name, scope, filter }: JobList): Content {
+  const href = linkTo({
+    page: 'failed',
+    ...scopeFields(scope),
+    subject: query.get('subject'),
+    within: query.get('within') || null,
+  });
+  return name === 'failed' && filter.subject !== undefined && html`<a class="button" href="${href}">Group by error</a>`;
+}
+
 const timeoutNotice: Notice = {
   kind: 'warn',
   text: 'The search timed out. Filter by queue, definition or a shorter time range, or try again later.',
 };
 
 /** Returns null if the query timed out. */
-async function pageOf({ query, authorized }: Context, { scope, filter, view }: JobList): Promise<JobPage | null> {
-  const cursor = query.get('cursor');
-  return nullIfTooSlow(authorized.list(scope, filter, { order: view.order, ...(cursor !== null && { cursor }) }));
+async function pageOf(context: Context, { scope, filter, view }: JobList): Promise<FoundPage | null> {
+  return nullIfTooSlow(findJobs(context, { scope, filter, order: view.order, cursor: context.query.get('cursor') }));
 }
 
-/** No index narrows these filters by state, and a count of text matches would reveal what redacted values contain. */
+/** No index narrows these filters by state, and a count by text or subject would reveal redacted values. */
 const uncountedFields: readonly ListField[] = [
   'reason',
   'recurring',
   'batch',
+  'subject',
   'label',
   'text',
   'within',
@@ -90,7 +104,9 @@ async function countsOf({ query, authorized, now }: Context, { scope, filter }: 
     : nullIfTooSlow(authorized.countByState(scope, filter, now));
 }
 
-function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobSnapshot[]): Html {
+type Row = FoundJob & RowFacts;
+
+function tableOf(context: Context, { view, scope }: JobList, jobs: readonly Row[]): Html {
   const { now } = context;
   const timeColumn = {
     created: { label: 'Created', at: (job: JobSnapshot) => job.createdAt },
@@ -98,9 +114,9 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
     due: { label: 'Due', at: (job: JobSnapshot) => job.nextRunAt },
   }[view.order];
   const hasRun = view.states?.some(state => ['running', 'succeeded', 'failed'].includes(state)) ?? true;
-  const columns: ReadonlyArray<Column<JobSnapshot>> = [
+  const columns: ReadonlyArray<Column<Row>> = [
     { label: 'Select', kind: 'pick', cell: checkbox },
-    { label: 'Job', kind: 'main', cell: job => jobName(job, scope) },
+    { label: 'Job', kind: 'main', cell: job => [jobName(job, scope), subjectLink(job, job.shownSubject)] },
     { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
     {
       label: 'Attempts',
@@ -110,15 +126,30 @@ function tableOf(context: Context, { view, scope }: JobList, jobs: readonly JobS
     {
       label: 'Details',
       kind: 'wide',
-      cell: job => (view.order === 'due' && job.failureCount === 0 ? null : jobSummary(job, context)),
+      cell: job => {
+        const summary = view.order === 'due' && job.failureCount === 0 ? null : jobSummary(job, context);
+        const details = signalText(job, now) ?? summary;
+        return job.excerpt === undefined ? details : [excerptOf(job.excerpt), details];
+      },
     },
-    ...(hasRun
-      ? [{ label: 'Duration', kind: 'number', cell: job => runTimeOf(job, now) } satisfies Column<JobSnapshot>]
-      : []),
+    ...(hasRun ? [{ label: 'Duration', kind: 'number', cell: job => runTimeOf(job, now) } satisfies Column<Row>] : []),
     { label: timeColumn.label, kind: 'small', cell: job => age(timeColumn.at(job), now) },
   ];
 
   return table({ caption: 'Jobs', columns, rows: jobs, rowKey: ({ scope, id }) => `job ${scope} ${id}` });
+}
+
+function signalText({ signal, nextRunAt }: Row, now: Date): Content {
+  return (
+    signal &&
+    html`Waiting for signal <span class="id">${untrustedText(signal)}</span>
+      <span class="sub">Times out ${age(nextRunAt, now)}</span>`
+  );
+}
+
+function excerptOf({ label, before, found, after }: Excerpt): Html {
+  const text = [untrustedText(before), html`<mark>${untrustedText(found)}</mark>`, untrustedText(after)];
+  return html`<span class="excerpt"><span class="quiet">${label}</span> <code>${text}</code></span>`;
 }
 
 /** How long the last attempt took, or the current one has been running. */
@@ -167,6 +198,9 @@ function emptyState(query: URLSearchParams, { searchedTo }: JobPage): Html {
   if (searchedTo !== null) {
     return html``;
   }
+  if (query.get('text')?.trim()) {
+    return empty({ title: 'No matching jobs', text: searchHelp });
+  }
   if ([...query.keys()].some(field => field !== 'page' && field !== 'view') || query.get('view') !== null) {
     return empty({ title: 'No matching jobs', text: 'No job matches this view and its filters.' });
   }
@@ -177,6 +211,12 @@ function emptyState(query: URLSearchParams, { searchedTo }: JobPage): Html {
     code: `const sendMail = defineJob<{ to: string }>()({ name: 'mail.send' });\n\nawait jobs.submit(sendMail.create({ to: 'ada@example.org' }));`,
   });
 }
+
+const searchHelp = html`Search for a subject (<code>order:42</code>), for a field with its whole value (<code
+    >customerId=42</code
+  >
+  or <code>"customerId": 42</code>), or for any part of an ID, an error, a payload or metadata. Results, logs and masked
+  payload values aren’t searched.`;
 
 /** Suggests other searches when nothing matched: `77` for `Order #77`, or a definition name without its version. */
 function searchSuggestions(query: URLSearchParams): Content {
@@ -192,7 +232,5 @@ function searchSuggestions(query: URLSearchParams): Content {
     ...(name.lastIndexOf('@') > 0 ? [link('name', name.slice(0, name.lastIndexOf('@')))] : []),
   ];
 
-  return (
-    links.length > 0 && html`<p class="row pager">The search matches the whole text that you typed. Try ${links}</p>`
-  );
+  return links.length > 0 && html`<p class="row pager">Try ${links}</p>`;
 }

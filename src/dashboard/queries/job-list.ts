@@ -3,6 +3,7 @@ import { failureReasons, type JobFilter, type JobKey, type JobOrder, type JobSta
 import type { Query } from '../links.ts';
 import type { ListFilter } from './list-filter.ts';
 import type { Context } from '../pages/page.ts';
+import { unquoted } from '../search/quoting.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 
 interface JobView {
@@ -68,7 +69,7 @@ export type JobViewName = keyof typeof jobViews;
 
 /** The query parameters that filter jobs. Bulk actions accept the same ones. */
 export const listFields = [
-  'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'batch', 'label', 'text', 'within', 'from', 'before', 'group',
+  'view', 'scope', 'unscoped', 'queue', 'name', 'reason', 'recurring', 'batch', 'subject', 'label', 'text', 'within', 'from', 'before', 'group',
 ] as const; // prettier-ignore
 export type ListField = (typeof listFields)[number];
 
@@ -120,6 +121,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
       ...(batchOf !== undefined && { batchOf }),
       ...(text !== undefined && { text, textIn: searchFields(text, options) }),
       ...(group !== undefined && { group }),
+      ...subjectFilter(query),
       ...metadataFilter(param('label')),
       ...periodFilter(view.order, param, now),
     },
@@ -161,6 +163,11 @@ function searchFields(text: string, { redact }: Context['options']): NonNullable
   const isExcluded = (field: string) =>
     (field === 'error' && /^\d+$/.test(text)) || (field === 'payload' && redact === 'all');
   return (['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const).filter(field => !isExcluded(field));
+}
+
+export function subjectFilter(query: URLSearchParams): Pick<ListFilter, 'subject'> {
+  const typed = query.get('subject')?.trim();
+  return typed ? { subject: unquoted(typed) } : {};
 }
 
 function metadataFilter(text: string | undefined): Pick<JobFilter, 'metadata'> {

@@ -10,7 +10,7 @@ import {
   type SearchPosition,
   type SearchRequest,
 } from '../../core/contracts/job-queries.ts';
-import { textMatcher } from '../../core/input/search.ts';
+import { jsonContains, textMatcher, type JsonCondition } from '../../core/input/search.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobFamily } from '../../core/job/snapshot.ts';
 import type { JobTable } from '../tables/job-table.ts';
@@ -80,11 +80,13 @@ export function matcherOf(database: MemoryDatabase, filter: JobFilter): (job: St
     hasText(job);
 }
 
-function withText({ text, textIn = searchedTexts }: JobFilter): (job: StoredJob) => boolean {
+function withText(filter: JobFilter & JsonCondition): (job: StoredJob) => boolean {
+  const { text, textIn = searchedTexts, [jsonContains]: groups = [] } = filter;
   if (text === undefined) {
     return () => true;
   }
   const [hasPlain, hasEscaped] = [textMatcher(text), textMatcher(JSON.stringify(text).slice(1, -1))];
+  const spellings = groups.map(group => group.map(textMatcher));
 
   return job => {
     const texts: Readonly<Record<SearchedText, string>> = {
@@ -95,10 +97,11 @@ function withText({ text, textIn = searchedTexts }: JobFilter): (job: StoredJob)
       payload: job.payloadOverride ?? job.payload,
     };
 
-    return textIn.some(where => {
+    const hasText = textIn.some(where => {
       const isJson = where === 'metadata' || where === 'payload';
       return hasPlain(texts[where]) || (isJson && hasEscaped(texts[where]));
     });
+    return hasText && spellings.every(group => group.some(matches => textIn.some(where => matches(texts[where]))));
   };
 }
 

@@ -1,5 +1,6 @@
 import { microsOf } from '../../../core/basics/clock.ts';
 import { searchedTexts, type JobFilter, type SearchedText } from '../../../core/contracts/job-queries.ts';
+import { jsonContains, type JsonCondition } from '../../../core/input/search.ts';
 import { scopeHash } from '../../../core/job/option-checks.ts';
 import { isFinished } from '../../../core/job/states.ts';
 import { atOrAfter, oneOf } from '../conditions.ts';
@@ -59,7 +60,8 @@ function hasLabels({ metadata = {} }: JobFilter, positionOf: Raw): Statement {
   );
 }
 
-function hasText({ text, textIn = searchedTexts }: JobFilter, search: TextFunctions): Statement {
+function hasText(filter: JobFilter & JsonCondition, search: TextFunctions): Statement {
+  const { text, textIn = searchedTexts, [jsonContains]: groups = [] } = filter;
   if (text === undefined) {
     return sql``;
   }
@@ -69,8 +71,11 @@ function hasText({ text, textIn = searchedTexts }: JobFilter, search: TextFuncti
     const { column, isJson } = textColumns[where];
     return [isIn(column, text), ...(isJson && escaped !== text ? [isIn(column, escaped)] : [])];
   });
+  const spellings = groups.map(group =>
+    textIn.flatMap(where => group.map(each => isIn(textColumns[where].column, each))),
+  );
 
-  return sql`and (1 = 0 ${all(searches)})`;
+  return all([searches, ...spellings].map(alternatives => sql`and (1 = 0 ${all(alternatives)})`));
 }
 
 const textColumns: Readonly<Record<SearchedText, { readonly column: Raw; readonly isJson?: true }>> = {

@@ -52,7 +52,7 @@ export function selectionButtons({ access }: Context, { name }: JobList, rows: H
 }
 
 /** Links to the bulk actions on the whole list, including the jobs on other pages. */
-export function wholeListLinks({ access, query }: Context, { name, scope }: JobList): Content {
+export function wholeListLinks({ access, query }: Context, { name, scope, filter }: JobList): Content {
   const listParams = Object.fromEntries(listFields.map(field => [field, query.get(field)]));
   // The API deletes succeeded jobs only one scope (such as a tenant) at a time, so the list must be filtered by one.
   const possible = actionsByView[name].filter(
@@ -62,7 +62,7 @@ export function wholeListLinks({ access, query }: Context, { name, scope }: JobL
   return possible
     .filter(action => access.mayDo(action))
     .map(action => {
-      const href = linkTo({ ...listParams, page: 'bulk', do: action });
+      const href = linkTo({ ...listParams, page: 'bulk', do: action, match: filter.text && 'displayed' });
       return html`<a class="button" href="${href}">${bulkLabels[action]('all')}…</a>`;
     });
 }

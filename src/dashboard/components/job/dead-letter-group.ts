@@ -22,6 +22,11 @@ export function groupText({ pattern, reason }: DeadLetterGroup, options: Checked
  * @param scope null: all scopes
  * @param within the time range in which the group's jobs were counted, such as `24h`; null: all time
  */
-export function linkToGroup({ id, state }: DeadLetterGroup, scope: string | null, within: string | null): string {
-  return linkTo({ page: 'jobs', view: state, ...scopeFields(scope), group: id, within });
+export function linkToGroup(
+  { id, state }: DeadLetterGroup,
+  scope: string | null,
+  within: string | null,
+  subject: string | null = null,
+): string {
+  return linkTo({ page: 'jobs', view: state, ...scopeFields(scope), group: id, within, subject });
 }

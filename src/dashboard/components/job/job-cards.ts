@@ -12,8 +12,10 @@ import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
 import { usedAttempts } from '../../queries/job.ts';
+import { maskedSubject } from '../../redaction/displayed-job.ts';
 import { compacted, indented } from '../../redaction/json-text.ts';
 import { redacted, type Redacted } from '../../redaction/secrets.ts';
+import { metadataLabel } from '../../search/quoting.ts';
 import { auditPhrases } from '../audit-labels.ts';
 import { numberText, propertyList, stateBadge, table } from '../elements.ts';
 import { limitKey } from '../limit-key.ts';
@@ -21,6 +23,7 @@ import { duration, time } from '../time.ts';
 import { linkToCopy } from './copies.ts';
 import { jobGraph } from './job-graph.ts';
 import { jobName, reasonText } from './job-summary.ts';
+import { subjectLink } from './subject-link.ts';
 
 /** Renders a job's free text, such as an error or a cancellation reason, as HTML with secrets masked. */
 type RenderRedacted = (text: string) => Html;
@@ -196,12 +199,13 @@ export function jobProperties(
       ['Definition', html`<a href="${linkTo({ page: 'jobs', name })}">${untrustedText(name)}</a> <span class="quiet">version ${untrustedText(version)}</span>`],
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
+      ['Subject', subjectLink(job, maskedSubject(job, options, redact))],
       ['Attempts', html`${usedAttempts(job)} of ${job.maxAttempts} ${job.attemptCount > usedAttempts(job) && html`<span class="quiet">(${job.attemptCount} ${job.attemptCount === 1 ? 'run' : 'runs'} in total)</span>`}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],
       ['Due', job.state === 'queued' && time(job.nextRunAt)],
       ['Finished', job.finishedAt && time(job.finishedAt)],
-      ['Metadata', labels.length > 0 && labels.map(([key, value]) => html`<span class="label-pair">${renderRedacted(`${key}=${value}`)}</span> `)],
+      ['Metadata', labels.length > 0 && labels.map(([key, value]) => html`<span class="label-pair">${untrustedText(metadataLabel(key, value, redact))}</span> `)],
       ['Recurring job', recurringId && html`<a href="${linkTo({ page: 'jobs', recurring: recurringId })}">${untrustedText(recurringId)}</a>`],
       ['Unique key', job.uniqueKey && renderRedacted(job.uniqueKey)],
       ['Dedupe key', dedupe && html`${renderRedacted(dedupe.key)} <span class="quiet">${dedupeText(dedupe)}</span>`],

@@ -33,6 +33,7 @@ const labels: Readonly<Record<ListField, string>> = {
   reason: 'Reason',
   recurring: 'Recurring job',
   batch: 'Batch of',
+  subject: 'Subject',
   label: 'Metadata',
   text: 'Text',
   within: 'Time range',
@@ -57,7 +58,8 @@ function valueOf(query: URLSearchParams, name: ListField): string {
   return name === 'group' ? 'same error' : name === 'within' ? (periods[value]?.label ?? value) : value;
 }
 
-function chip(query: URLSearchParams, name: ListField): Html {
+/** An active filter, as a link that removes it. */
+export function chip(query: URLSearchParams, name: ListField): Html {
   const text = valueOf(query, name);
   const href = linkWith(query, { [name]: null, cursor: null, told: null });
 
@@ -79,7 +81,8 @@ function fieldsOf(
     <input type="hidden" name="page" value="jobs" />
     <input type="hidden" name="view" value="${current}" />
     ${['from', 'before', 'recurring', 'batch', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
-    ${field({ label: 'Text', hint: 'Searches IDs, metadata, errors and payloads', input: input('text', query) })}
+    ${field({ label: 'Text', hint: 'Any text, or a field such as orderId=77', input: input('text', query) })}
+    ${field({ label: 'Subject', hint: 'The whole subject, such as order:77', input: input('subject', query) })}
     ${field({ label: 'Queue', input: inputWithSuggestions('queue', query, queues) })}
     ${field({ label: 'Definition', input: inputWithSuggestions('name', query, names) })}
     ${

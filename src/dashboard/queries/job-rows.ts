@@ -1,0 +1,74 @@
+import type { JobSnapshot } from '../../index.ts';
+import type { Context } from '../pages/page.ts';
+import { readDisplayedJob } from '../redaction/displayed-job.ts';
+
+/** What a row of the job list shows beyond the job's snapshot. */
+export interface RowFacts {
+  /** With its secrets masked. */
+  readonly shownSubject?: string;
+  /** The signal that the job waits for. */
+  readonly signal?: string;
+}
+
+export async function withRowFacts<Job extends JobSnapshot>(
+  context: Context,
+  jobs: readonly Job[],
+): Promise<Array<Job & RowFacts>> {
+  const rows = [];
+  for (const job of jobs) {
+    rows.push({
+      ...job,
+      shownSubject: await displayedSubject(context, job),
+      signal: await awaitedSignal(context, job),
+    });
+  }
+
+  return rows;
+}
+
+/** A subject is usually built from the payload, so masking it takes the payload. */
+export async function displayedSubject(context: Context, job: JobSnapshot): Promise<string | undefined> {
+  const { redact } = context.options;
+  if (job.subject === undefined || redact === 'none') {
+    return job.subject;
+  }
+
+  // A `redact` function may depend on the current user, so its answers aren't shared between requests.
+  const owner = typeof redact === 'function' ? context : context.options;
+  return cached(owner, 'subject', job, async () => (await readDisplayedJob(context, job))?.subject);
+}
+
+/** Omits the name's suffix, which may be a secret of the payload. */
+async function awaitedSignal({ authorized, options, now }: Context, job: JobSnapshot): Promise<string | undefined> {
+  // A wait refunds its attempt by raising `attemptLimit`, which a delay or an ordinary retry doesn't.
+  if (job.state !== 'queued' || job.nextRunAt <= now || job.attemptLimit <= job.maxAttempts) {
+    return undefined;
+  }
+
+  return cached(options, 'signal', job, async () => {
+    const why = await authorized.in(job.scope).whyWaiting(job.id);
+    return why.reason === 'due_later' && why.step?.kind === 'signal' ? why.step.name.split(':')[0] : undefined;
+  });
+}
+
+const maxCached = 2000;
+const caches = new WeakMap<object, Map<string, string | undefined>>();
+
+/** Reads a fact once per revision of a job, because an open list refreshes every few seconds. */
+async function cached(
+  owner: object,
+  fact: string,
+  { scope, id, createdAt, revision }: JobSnapshot,
+  read: () => Promise<string | undefined>,
+): Promise<string | undefined> {
+  const cache = caches.get(owner) ?? new Map<string, string | undefined>();
+  caches.set(owner, cache);
+  const key = JSON.stringify([fact, scope, id, createdAt, revision]);
+  const value = cache.has(key) ? cache.get(key) : await read();
+
+  cache.set(key, value);
+  if (cache.size > maxCached) {
+    cache.delete(cache.keys().next().value!);
+  }
+  return value;
+}
