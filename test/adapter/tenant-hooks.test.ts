@@ -31,6 +31,7 @@ forEachDriver(driver => {
   beforeEach(async () => {
     ({ orm } = await openJobs(on));
     await execute('create table acme_job as select * from durable_job');
+    if (isMysql(driver)) await execute('alter table acme_job add primary key (scope_hash, id)');
     if (driver === 'postgresql') await execute('create schema acme; create view acme.durable_job as table acme_job');
   });
   afterEach(async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { drivers } from '../support/orm.ts';
 import { runMatrix } from './harness/run-matrix.ts';
 
 /** These cells cost as much as the rest of the sample. `npm test -- --suite matrix --sample` includes them. */
@@ -21,6 +22,8 @@ test('isolated workflows keep the invariants under a kill and an outage', async 
   expect(await runMatrix(cells)).toMatch(/^[12] passed, 0 failed/m);
 }, 900_000);
 
-test('watchers see the end of each job after the database was silent', async () => {
-  expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
-}, 300_000);
+if (drivers.includes('postgresql')) {
+  test('watchers see the end of each job after the database was silent', async () => {
+    expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
+  }, 300_000);
+}
