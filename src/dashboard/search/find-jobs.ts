@@ -49,7 +49,7 @@ export async function findJobs(context: Context, search: Search): Promise<FoundP
 
   for (const [index, lookup] of lookups.entries()) {
     let cursor = given === undefined ? notStarted : (given[index] ?? '');
-    let matches = 0;
+    let [candidates, matches] = [0, 0];
     // Reading on after masked matches keeps them from showing as a short page with a link to the next.
     const wantsMore = () => (isSelection ? jobs.length + limit <= maxSelection : matches < limit);
 
@@ -64,13 +64,16 @@ export async function findJobs(context: Context, search: Search): Promise<FoundP
         if (match !== null) matches++;
         if (match?.lookup === lookup) jobs.push({ ...job, excerpt: match.excerpt });
       }
+      candidates += page.jobs.length;
       cursor = page.next ?? '';
       if (page.searchedTo !== null && !isSelection) {
         scanEnds.push(page.searchedTo.getTime());
         break;
       }
     }
-    cursors.push(cursor);
+    // A subject that so many jobs mask is a secret, which a link to the next page would confirm.
+    const isSecret = lookup.filter.subject !== undefined && matches === 0 && candidates === maxReads * limit;
+    cursors.push(isSecret ? '' : cursor);
   }
 
   return {

@@ -17,12 +17,13 @@ export interface SearchTerms {
   readonly fragments?: readonly string[];
 }
 
+const maxTextLength = 1000;
 const maxSubjectLength = 255;
 
 /** @param text trimmed */
 export function searchTermsOf(text: string): SearchTerms {
-  // No database can compare a NUL. The search for the text itself reports it.
-  if (text.includes('\0')) {
+  // The search for the text itself rejects these.
+  if (text.includes('\0') || [...text].length > maxTextLength) {
     return { subjects: [] };
   }
 
@@ -56,7 +57,9 @@ function jsonTermsOf(text: string): Omit<SearchTerms, 'subjects'> {
     return { field: { keys: [''], values: valuesOf(text.replace('#', '')) } };
   }
 
-  const fragments = /^["“”„[{]/.test(text) ? spellingsOf(compactedFragment(text)).filter(each => each !== text) : [];
+  const fragments = /^["“”„[{]/.test(text)
+    ? distinct([compactedFragment(text), text].flatMap(spellingsOf)).filter(each => each !== text)
+    : [];
   return fragments.length > 0 ? { fragments } : {};
 }
 
