@@ -9,6 +9,7 @@ import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/stuck-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
 import { CrashIsolation } from './claims/crash-isolation.ts';
+import type { LateJobs } from './claims/late-jobs.ts';
 import { QueueSlots } from './claims/slots.ts';
 import type { LeaseKeeper } from './maintenance/lease.ts';
 import { release } from './maintenance/recovery.ts';
@@ -18,6 +19,7 @@ interface ClaimerParts<Em> {
   readonly handlers: HandlerList<Em>;
   readonly options: Pick<ResolvedExecutorOptions, 'queues' | 'concurrency' | 'queueConcurrency'>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
+  readonly late: Pick<LateJobs, 'mayHaveBacklog' | 'expirePage'>;
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
   readonly runsUntilIdle: boolean;
@@ -56,6 +58,9 @@ export class Claimer<Em> {
 
   /** Resolves with null if the executor doesn't hold its lease, or the queues in question are full. */
   async claim(limit: number, lanes: DueLanes): Promise<ClaimAnswer | null> {
+    if (this.#parts.late.mayHaveBacklog) {
+      await this.#parts.late.expirePage();
+    }
     if (!this.#parts.lease.isHeld) {
       return null;
     }

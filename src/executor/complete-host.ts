@@ -38,7 +38,7 @@ export function completeStore(store: JobStore & Partial<ExecutorStore & StoreFla
   return {
     ...forwarded(store, [
       'register', 'renew', 'retire', 'retireUnleased', 'subscribe', 'claim', 'progress', 'status', 'settle', 'release',
-      'running', 'recover', 'recoverLapsed', 'resolve', 'prune', 'counts', 'results',
+      'running', 'recover', 'recoverLapsed', 'resolve', 'prune', 'counts', 'results', 'expireLane',
     ]), // prettier-ignore
     get steps() {
       return store.steps!;

@@ -117,6 +117,10 @@ export class IdleRun {
     }
   }
 
+  expired(): void {
+    this.#counts.failed++;
+  }
+
   /** Call for each attempt that `job.transactional()` has settled. */
   completed(): void {
     this.#counts.succeeded++;

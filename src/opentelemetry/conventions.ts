@@ -31,6 +31,7 @@ export const metricNames = {
   processDuration: 'messaging.process.duration',
 
   waitDuration: 'mikro_orm_jobs.wait.duration',
+  expired: 'mikro_orm_jobs.expired',
   merged: 'mikro_orm_jobs.merged',
   backlog: 'mikro_orm_jobs.backlog',
   lag: 'mikro_orm_jobs.lag',

@@ -78,6 +78,9 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
       this.#limits.stopped(executorId);
       this.#attempts.executorStopped(executorId);
     },
+    job_expired: ({ name }) => {
+      guardSdkCall(() => instruments().expired.add(1, { [attributes.system]: system, [attributes.destination]: name }));
+    },
     job_merged: ({ name }) => {
       guardSdkCall(() => instruments().merged.add(1, { [attributes.system]: system, [attributes.destination]: name }));
     },

@@ -11,6 +11,7 @@ interface Instruments {
   readonly consumedMessages: Counter;
   readonly processDuration: Histogram;
   readonly waitDuration: Histogram;
+  readonly expired: Counter;
   readonly merged: Counter;
 }
 
@@ -55,6 +56,10 @@ function createInstruments(meter: Meter): Instruments {
     }),
     processDuration: duration(metricNames.processDuration, 'Duration of job attempts and message processing.'),
     waitDuration: duration(metricNames.waitDuration, 'Time from when a job became due until its attempt started.'),
+    expired: meter.createCounter(metricNames.expired, {
+      description: 'Number of jobs that failed because they did not start within expiresAfter.',
+      unit: '{job}',
+    }),
     merged: meter.createCounter(metricNames.merged, {
       description: 'Number of jobs merged into another job with their dedupe key.',
       unit: '{job}',

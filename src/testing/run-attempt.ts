@@ -1,4 +1,5 @@
 import type { Attempt, Settlement } from '../core/contracts/attempt.ts';
+import { expirySettlementFor } from '../core/contracts/expiry.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import { defaultAbortGraceMs } from '../core/attempts/executor-options.ts';
 import type { Outcome } from '../core/attempts/settlement.ts';
@@ -25,6 +26,11 @@ export async function runAttempt(
   stores: TestStores,
   replay?: Replay,
 ): Promise<AttemptEnd> {
+  const expired = expirySettlementFor(attempt, handlers.expiryOf(attempt));
+  if (expired !== null) {
+    return end(stores.store(), attempt, expired, { kind: 'threw', error: new Error(expired.error) });
+  }
+
   const { clock, logger } = bench;
   let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
   const running = new RunningAttempts(() => {});
@@ -63,9 +69,13 @@ export async function runAttempt(
     return { ending: isSettled ? 'succeeded' : 'lost', error: null };
   }
 
-  const ending = await settle(stores.store(), decided.settlement);
+  return end(stores.store(), attempt, decided.settlement, decided.outcome);
+}
+
+async function end(store: JobStore, attempt: Attempt, settlement: Settlement, outcome: Outcome): Promise<AttemptEnd> {
+  const ending = await settle(store, settlement);
   const hasFailed = ending === 'failed' || ending === 'rescheduled';
-  return { ending, error: hasFailed ? errorOf(attempt, decided.settlement, decided.outcome) : null };
+  return { ending, error: hasFailed ? errorOf(attempt, settlement, outcome) : null };
 }
 
 async function settle(store: JobStore, settlement: Settlement): Promise<Ending> {

@@ -3,6 +3,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
+import { isExpiry } from '../../core/contracts/expiry.ts';
 import type {
   AttemptStatus,
   ProgressAnswer,
@@ -130,6 +131,10 @@ export class AttemptWriter {
     return inDistinctBatches(settlements, async once => {
       const decisions = await this.#end(once, settle);
       await this.#deleteUnkept(decisions);
+      // An expiry returns its start to a rate limit, and executors that wait for a rate ignore `room`.
+      if (once.some(settlement => isExpiry(settlement) && this.#deps.held.hasLimitKey(settlement))) {
+        this.#deps.hints.send({ kind: 'due' });
+      }
 
       // Throw after the other settlements (outcomes) are written, but before their attempts are removed from `held`:
       // the caller sends them again.

@@ -90,6 +90,10 @@ export class HeldAttempts {
     }
   }
 
+  hasLimitKey({ token }: AttemptRef): boolean {
+    return Boolean(this.#byToken.get(token)?.limitKey);
+  }
+
   isInDoubt({ token }: AttemptRef): boolean {
     return this.#byToken.get(token)?.isInDoubt ?? false;
   }

@@ -2,6 +2,7 @@ import { v4 as uuidV4 } from 'uuid';
 import type { Clock, CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Attempt, AttemptRef, RunningAttempt, Settlement } from '../../core/contracts/attempt.ts';
+import type { ExpiredJob, LaneExpiry } from '../../core/contracts/expiry.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
   CancelAnswer,
@@ -50,6 +51,7 @@ import { DueJobs } from './claims/due-jobs.ts';
 import { startJob } from './claims/lane-claims.ts';
 import { Continuations } from './continuations.ts';
 import { ExecutorRegistry } from './executor-registry.ts';
+import { expireLane } from './expiry.ts';
 import { FinishedJobs, pruneLimitKeys, pruneOrphanedSteps } from './retention.ts';
 import { MikroOrmJobQueries } from './job-queries.ts';
 import { AttemptWriter } from './attempts.ts';
@@ -191,6 +193,11 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
 
   settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
     return this.#attempts.settle(settlements);
+  }
+
+  /** @internal */
+  async expireLane(request: LaneExpiry): Promise<ExpiredJob[]> {
+    return expireLane(this.#deps, this.#continuations, this.#failureJobs, request);
   }
 
   async release(attempts: readonly AttemptRef[]): Promise<ReleaseAnswer[]> {

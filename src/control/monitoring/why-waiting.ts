@@ -4,6 +4,7 @@ import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
+import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { unknownWorkflowNote } from '../../core/job/step-failures.ts';
 import { KeyReader, keyReason, type KeyReason } from '../limits/key-reader.ts';
@@ -254,6 +255,7 @@ function hindranceTexts({ problems = [], isCrashSuspect }: Hindrances): string[]
 function stateText({
   state,
   failureReason,
+  lastErrorMessage,
   attemptCount,
   attemptLimit,
   maxAttempts,
@@ -269,7 +271,9 @@ function stateText({
         : `It was cancelled at ${cancelRequestedAt.toISOString()}, but its handler hasn't ended. It stays running until the ` +
             'handler reacts to `job.signal`, its `timeout` expires, or its executor stops.';
     case 'failed':
-      return `It failed permanently (${failureReason}), in ${attempt}. To run it again, call \`resurrect()\`.`;
+      return failureReason === expiryReason && lastErrorMessage?.startsWith(expiryPrefix)
+        ? "It expired, because it didn't start within `expiresAfter` of its due time. To run it anyway, call `retry()`."
+        : `It failed permanently (${failureReason}), in ${attempt}. To run it again, call \`resurrect()\`.`;
     case 'cancelled':
       return `It was cancelled (${failureReason}). To run it again, call \`retry()\`.`;
     case 'interrupted':

@@ -1,13 +1,15 @@
 // What an executor calls. These types have no optional members: `executor/complete-host.ts` supplies those that a
 // store or an environment lacks.
 import type { ExecutorEnvironment } from './executor-environment.ts';
+import type { ExpiringStore } from './expiry.ts';
 import type { PrunesLimitKeys } from './limits.ts';
 import type { RecurringStore } from './recurring-store.ts';
 import type { StepEnvironment } from './step-environment.ts';
 import type { PrunesOrphanedSteps } from './step-store.ts';
 import type { MergingStore, RecurringBatchReads, ResultEnvironment, Store } from './store.ts';
 
-export interface ExecutorStore extends Pick<Store, StoreMember>, MergingStore, PrunesLimitKeys, PrunesOrphanedSteps {
+export interface ExecutorStore
+  extends Pick<Store, StoreMember>, MergingStore, ExpiringStore, PrunesLimitKeys, PrunesOrphanedSteps {
   supports(feature: StoreFeature): boolean;
 }
 
@@ -20,7 +22,7 @@ type StoreMember =
   | 'prune' | 'pruneAudit' | 'pruneStatistics';
 
 /** What no default can replace. The executor refuses an option, or skips a check, that needs a missing feature. */
-export type StoreFeature = keyof StoreFlags | 'results' | 'steps' | 'counts' | 'executors';
+export type StoreFeature = keyof StoreFlags | 'expireLane' | 'results' | 'steps' | 'counts' | 'executors';
 
 /** The properties with which the built-in stores declare the features that have no method of their own. */
 export interface StoreFlags {

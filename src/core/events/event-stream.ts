@@ -318,6 +318,7 @@ function logEvent(logger: Logger, event: JobsEvent): void {
     case 'signal_sent':
     case 'job_resolved':
     case 'job_merged':
+    case 'job_expired':
     case 'attempt_started':
     case 'attempt_progressed':
     case 'step_done':

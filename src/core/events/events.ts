@@ -63,6 +63,11 @@ export interface EventFields {
   readonly job_resolved: EventJob & { readonly state: 'queued' | 'cancelled' };
   /** A job was deleted before it started, because the job with the id `into` runs for its `dedupe` key instead. */
   readonly job_merged: EventJob & { readonly into: string };
+  /** A job failed because it didn't start within `expiresAfter`. It has no attempt, and so no attempt events. */
+  readonly job_expired: EventJob & {
+    /** From the job's due time to its expiry. */
+    readonly waitMs: number;
+  };
   /** A job was claimed, and its handler is starting. */
   readonly attempt_started: EventAttempt & {
     readonly executorId: string;

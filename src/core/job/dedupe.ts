@@ -52,7 +52,7 @@ export function checkedDedupe(
   options: DedupeOptions,
   { uniqueKey, after }: { readonly uniqueKey: string | null; readonly after: readonly string[] },
   hasExplicitId: boolean,
-  hasSignals = false,
+  { hasSignals, expires }: { readonly hasSignals?: boolean; readonly expires?: boolean },
 ): Dedupe {
   const dedupe = resolveDedupe(options);
   if (uniqueKey !== null) {
@@ -64,6 +64,11 @@ export function checkedDedupe(
   if (dedupe.while === 'waiting' && hasSignals) {
     const rule =
       "have neither `while: 'waiting'` nor `replace` for a job with `signals`, because a merge would lose them";
+    throw new InvalidSubmissionError('dedupe', rule);
+  }
+  if (dedupe.while === 'waiting' && expires) {
+    const rule =
+      "have neither `while: 'waiting'` nor `replace` for a job with `expiresAfter`, because a merge can give a new change an old due time";
     throw new InvalidSubmissionError('dedupe', rule);
   }
 

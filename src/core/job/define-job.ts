@@ -4,6 +4,7 @@ import { InvalidOptionError } from '../basics/errors.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { AnyDefinition, JobDefinition, JobDefinitionWithResult } from './definition.ts';
+import { expiryFields } from './expiry.ts';
 import { failureFields } from './failure-job.ts';
 import {
   asOption,
@@ -155,7 +156,7 @@ defineJob.withDefaults = (defaults: Pick<GivenOptions, ShareableOption>): typeof
 };
 
 const knownOptions: ReadonlyArray<keyof GivenOptions> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals', 'entities',
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals', 'entities', 'expiresAfter',
 ]; // prettier-ignore
 
 function definitionOf(
@@ -174,6 +175,7 @@ function definitionOf(
     ...failureFields({ ...defaults, lifetimeMs }, options.onFailure),
     ...fields,
     ...stepFields,
+    ...expiryFields(options.expiresAfter, stepFields !== undefined),
     name: defaults.name,
     version: defaults.version,
     timeoutMs: options.timeout === undefined ? null : asOption('timeout', options.timeout, checkedTimeout),
@@ -199,6 +201,7 @@ function defaultsOf(options: DefinitionOptions<string>, stepFields: WithSteps | 
     onInterrupt: asOption('onInterrupt', onInterrupt, checkedOnInterrupt),
     keep: asOption('keep', keep, value => checkedKeep(value, hasSteps)),
     hasSteps,
+    expires: options.expiresAfter !== undefined,
     hasSignals: Object.keys(stepFields?.signals ?? {}).length > 0,
     retryPolicy: resolveRetryPolicy(options.retry),
   };
@@ -235,6 +238,13 @@ export interface DefinitionOptions<Name extends string, Input = never, Output = 
   readonly retry?: RetryPolicy | false;
   /** How long one attempt may run before its signal is aborted and it fails with reason `timeout`. @default no limit */
   readonly timeout?: Duration;
+  /**
+   * A job that hasn't started this long after it was due fails without running, with the reason
+   * `retry_lifetime_expired`; at least one second. Each retry has its own period, but a job with steps can expire only
+   * before its first attempt. The value isn't stored, so it also applies to jobs that are already queued.
+   * @default never
+   */
+  readonly expiresAfter?: Duration;
   /**
    * What happens when a crash or a shutdown interrupts an attempt. `'hold'`: the job becomes `interrupted` and waits
    * for an operator. `'requeue'`: it runs again, which suits idempotent handlers.

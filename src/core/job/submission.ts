@@ -130,6 +130,7 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
   readonly keep: Keep;
   readonly hasSteps?: boolean;
   readonly hasSignals?: boolean;
+  readonly expires?: boolean;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 
@@ -194,7 +195,7 @@ export function createSubmission<Name extends string>(
     refuseMergeableParents(after);
   }
   if (options.dedupe !== undefined) {
-    const dedupe = checkedDedupe(options.dedupe, submission, id !== undefined, defaults.hasSignals);
+    const dedupe = checkedDedupe(options.dedupe, submission, id !== undefined, defaults);
     Object.assign(submission, { dedupe });
   }
   Object.assign(submission, keysOf?.(submission));

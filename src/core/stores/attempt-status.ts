@@ -1,4 +1,5 @@
 import type { AttemptRef, RunningAttempt, Settlement } from '../contracts/attempt.ts';
+import { isExpiry } from '../contracts/expiry.ts';
 import type { AttemptStatus, NotEnded, RecoverAnswer, Recovered } from '../contracts/job-store.ts';
 import type { AttemptState, JobState } from '../job/states.ts';
 
@@ -50,6 +51,12 @@ export function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded {
  * differently or not at all.
  */
 export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null {
+  if (fate.attempt === null && isExpiry(settlement)) {
+    // An expiry deletes the attempt's row, so only the job shows it.
+    const { job } = fate;
+    const hasExpired = job?.state === 'failed' && job.failureReason === settlement.failureReason;
+    return hasExpired && job.attemptCount === settlement.attempt - 1 ? 'failed' : null;
+  }
   if (fate.attempt === null || isOwner(settlement, fate)) {
     return null;
   }

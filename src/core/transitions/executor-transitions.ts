@@ -4,10 +4,12 @@ import { firstLineOf } from '../basics/text.ts';
 import type { Micros } from '../basics/clock.ts';
 import { timedId } from '../basics/timed-id.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
+import { isExpiry } from '../contracts/expiry.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
 import { resultIn } from '../attempts/settlement.ts';
 import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
+import { expiryError, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
 import { fromStoredKey } from '../job/limit.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
@@ -33,6 +35,10 @@ export function progress(job: JobRecord, report: Progress): Transition<boolean> 
 
 /** Stores an attempt's outcome. A store reports the result `no_attempts_left` by throwing `noAttemptsLeftError`. */
 export function settle(job: JobRecord, settlement: Settlement, now: Micros): Transition<JobState | 'no_attempts_left'> {
+  if (isExpiry(settlement)) {
+    return unclaimed(job, now, 'failed', expired(settlement.error, now));
+  }
+
   const reported = progressAfter(job, settlement.progress);
   const error = 'error' in settlement ? settlement.error : null;
   const report = { job: { ...reported, ...(error !== null && { lastError: error }) }, attempt: { ...reported, error } };
@@ -67,16 +73,40 @@ export function recover(
 
 /** Undoes a claim whose handler never started. */
 export function release(job: JobRecord, now: Micros): Transition<'released' | 'cancelled'> {
+  return unclaimed(job, now, 'released', enter('queued', now));
+}
+
+/** Applies `patch` to a running job, and removes its attempt. */
+function unclaimed<const Result>(
+  job: JobRecord,
+  now: Micros,
+  result: Result,
+  patch: JobPatch,
+): Transition<Result | 'cancelled'> {
   return unlessCancelRequested(
     job,
     now,
     { job: noProgress, attempt: progressAfter(job, null) },
-    {
-      result: 'released',
-      job: { ...enter('queued', now), attemptCount: job.attemptCount - 1 },
-      attempt: 'delete',
-    },
+    { result, job: { ...patch, attemptCount: job.attemptCount - 1 }, attempt: 'delete' },
   );
+}
+
+/** Fails a queued job that is too late. The job ends as it would after a claim and an `ExpirySettlement`. */
+export function expire(job: JobRecord, expiry: Expiry, now: Micros): Transition<'failed' | 'cancelled' | null> {
+  if (job.state !== 'queued' || !isTooLate(job, expiry, now)) {
+    return { result: null };
+  }
+
+  return unlessCancelRequested(
+    job,
+    now,
+    { job: noProgress },
+    { result: 'failed', job: expired(expiryError(expiry), now) },
+  );
+}
+
+function expired(lastError: string, now: Micros): JobPatch {
+  return { ...enter('failed', now), failureReason: expiryReason, lastError, startedAt: null };
 }
 
 /**
@@ -184,17 +214,17 @@ function progressAfter(job: JobRecord, report: Progress | null): Pick<JobRecord,
 
 /**
  * What a failure job (`onFailure`) is told about this transition; null unless it makes the job `failed` or
- * `interrupted`. The message is the attempt's, because the job's `lastError` may stem from an earlier attempt.
+ * `interrupted`. The message is the transition's, because the stored `lastError` may stem from an earlier attempt.
  */
 export function failureOf(
   { id, name }: Pick<JobRecord, 'id' | 'name'>,
-  { job, attempt }: Transition<unknown>,
+  { job }: Transition<unknown>,
 ): JobFailure | null {
   if (job?.state !== 'failed' && job?.state !== 'interrupted') {
     return null;
   }
 
-  const message = firstLineOf((typeof attempt === 'object' && attempt.error) || null);
+  const message = firstLineOf(job.lastError || null);
   return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
 }
 

@@ -16,6 +16,7 @@ import {
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
 import { limitKeysOf } from '../job/limit.ts';
+import { isTooLate, shortestExpiry } from '../job/expiry.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
@@ -39,6 +40,8 @@ export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional & Redo;
   /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
   readonly needsParents?: boolean;
+  /** Whether `decide` reads `context.expiry` for this job, so that the store must read the executors' metadata. */
+  readonly needsExpiry?: (job: JobRecord, now: Micros) => boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
@@ -68,16 +71,26 @@ export function cancel(
   };
 }
 
-/** Makes a queued job due now. A job that is already due keeps its position in the queue. */
+/** Makes a queued job due now. */
 export function runNow(options: DoneBy & Conditional): OperatorAction<RunNowAnswer> {
   return {
     options,
-    decide: (job, { now }) =>
+    needsExpiry: mayBeTooLate,
+    decide: (job, context) =>
       job.state === 'queued'
-        ? { result: 'due', job: { nextRunAt: Math.min(job.nextRunAt, now), ...changedBy(options) } }
+        ? { result: 'due', job: { nextRunAt: dueNow(job, context), ...changedBy(options) } }
         : { result: 'not_queued' },
     auditNote: (job, result) => noteOf('run_now', job, result),
   };
+}
+
+/** A job that is already due keeps its position in the queue, unless it would expire there. */
+function dueNow(job: JobRecord, { now, expiry }: TransitionContext): Micros {
+  return expiry !== undefined && isTooLate(job, expiry, now) ? now : Math.min(job.nextRunAt, now);
+}
+
+function mayBeTooLate(job: JobRecord, now: Micros): boolean {
+  return job.state === 'queued' && isTooLate(job, shortestExpiry, now);
 }
 
 /**
@@ -87,7 +100,8 @@ export function runNow(options: DoneBy & Conditional): OperatorAction<RunNowAnsw
 export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorAction<RescheduleAnswer> {
   return {
     options,
-    decide(job, { now }) {
+    needsExpiry: (job, now) => options.at <= now && mayBeTooLate(job, now),
+    decide(job, { now, expiry }) {
       if (job.state !== 'queued' && job.state !== 'awaiting') {
         return { result: 'not_waiting' };
       }
@@ -95,7 +109,7 @@ export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorA
       const { nextRunAt, retryUntil } = job.state === 'awaiting' ? withoutWait(job, now) : job;
       const shift = Math.max(options.at, now) - Math.max(nextRunAt, now);
       const times = {
-        nextRunAt: options.at > now ? options.at : Math.min(nextRunAt, now),
+        nextRunAt: options.at > now ? options.at : dueNow({ ...job, nextRunAt }, { now, expiry }),
         retryUntil: retryUntil === null ? null : retryUntil + shift,
       };
       return { result: 'rescheduled', job: { ...times, ...changedBy(options) } };

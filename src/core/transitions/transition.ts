@@ -1,6 +1,7 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import { isFinished, type AttemptState, type FailureReason, type JobState, type OnInterrupt } from '../job/states.ts';
+import type { Expiry } from '../job/expiry.ts';
 
 /**
  * A change to a job, as decided by a pure function such as `settle` or `cancel`. A store writes both patches
@@ -41,6 +42,7 @@ export interface JobRecord extends JobKey {
 export type JobPatch = Partial<
   Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt'> & {
     readonly executorId: null;
+    readonly startedAt: null;
     /** Null frees the job's unique key. Only a merge sets one. */
     readonly heldKey: string | null;
     readonly createdAt: Micros;
@@ -78,6 +80,8 @@ export interface TransitionContext {
    * it takes further lookups.
    */
   readonly parents?: ParentsState | undefined;
+  /** The `expiresAfter` that executors declare for the job. Read only if the action's `needsExpiry` returns true. */
+  readonly expiry?: Expiry | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;

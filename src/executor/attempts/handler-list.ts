@@ -4,6 +4,7 @@ import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import type { LimitedDefinition } from '../../core/contracts/limits.ts';
 import { limitOf } from '../../core/job/limit.ts';
+import { expiryOf, type Expiry } from '../../core/job/expiry.ts';
 import { hasSteps } from '../../core/job/steps.ts';
 import { definitionsMetadata, type ExecutorMetadata } from '../../core/stores/executor-metadata.ts';
 
@@ -59,6 +60,19 @@ export class HandlerList<Em> {
     if (limited !== undefined && !store.supports('enforcesLimits')) {
       throw new InvalidOptionError('limit', 'be omitted with a custom store', limited.name);
     }
+  }
+
+  /** @throws InvalidOptionError if a definition has `expiresAfter` and the store can't expire jobs */
+  checkExpiry(store: ExecutorStore): void {
+    const [expiry] = this.metadata.expiries ?? [];
+    if (expiry !== undefined && !store.supports('expireLane')) {
+      throw new InvalidOptionError('expiresAfter', 'be omitted with a custom store', this.definitions[expiry.of]!.name);
+    }
+  }
+
+  expiryOf(attempt: Definition): Expiry | undefined {
+    const handler = this.metadata.expiries && this.#find(attempt);
+    return handler && expiryOf(handler.definition);
   }
 
   has(definition: Definition): boolean {

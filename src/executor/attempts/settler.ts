@@ -2,6 +2,7 @@ import { failureForRefusedResult, resultIn } from '../../core/attempts/settlemen
 import { dateOf, msBetween, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
+import { isExpiry } from '../../core/contracts/expiry.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { attemptFields, eventAttempt, type JobsEvent } from '../../core/events/events.ts';
@@ -206,6 +207,9 @@ export class Settler {
     if (entry.isTold) {
       const fields = { event: 'settle_recovered', ...attemptFields(entry.settlement) };
       this.#logger.info(fields, 'stored a job outcome that had been delayed');
+    }
+    if (isExpiry(entry.settlement)) {
+      return;
     }
     // Emitted even without a listener, because the event stream logs a job's first failure from this event.
     if (this.#events.hears(answer.state) || entry.settlement.outcome === 'rescheduled') {

@@ -77,6 +77,13 @@ export class AttemptStatistics {
     this.#ended(attempt, this.#parts.clock.now(), 'succeeded', false);
   }
 
+  /** An expired job counts as failed, but has neither a start nor durations. */
+  expired(definition: CountedDefinition): void {
+    if (this.#parts.options.statistics) {
+      this.#countsOf(definition).failed++;
+    }
+  }
+
   /** Writes the changed counters at most once a minute. Call it frequently. */
   async flushIfDue(): Promise<void> {
     const now = this.#parts.clock.now();

@@ -1,16 +1,19 @@
 import type { CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
+import type { ExpiredJob, LaneExpiry } from '../../core/contracts/expiry.ts';
 import type { NotEnded, RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
 import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import { isRequeued } from '../../core/events/event-stream.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
+import { isTooLate } from '../../core/job/expiry.ts';
 import { isRedone } from '../../core/job/steps.ts';
 import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { expiryLookup, failureJobLookup } from '../../core/stores/executor-metadata.ts';
 import { creationTimeOf } from '../../core/stores/insert-rules.ts';
 import {
+  expire,
   failureOf,
   failureSubmission,
   isOwner,
@@ -33,6 +36,7 @@ import { attemptOf, attemptStatusOf } from './attempts.ts';
 import { newestOfKeys } from './insert.ts';
 import { matcherOf } from './search.ts';
 import { mergeKeyOf, parentsStateOf, resolveChildren, wakeOwnersOf } from './continuations.ts';
+import { byClaimOrder } from './claim.ts';
 
 /** Applies an operator action (cancel, retry, …) to one job atomically, and notifies executors. */
 export function runAction<Result>(
@@ -55,7 +59,7 @@ export function runAction<Result>(
 function applyAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
-  { options, decide, auditNote }: OperatorAction<Result>,
+  { options, decide, needsExpiry, auditNote }: OperatorAction<Result>,
   now: Micros,
 ): Result | 'not_found' {
   const stored = database.jobs.get(key);
@@ -63,7 +67,11 @@ function applyAction<Result>(
     return 'not_found';
   }
 
-  const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored) });
+  const executors = needsExpiry?.(stored, now)
+    ? database.executors.all().sort((a, b) => b.startedAt - a.startedAt)
+    : [];
+  const expiry = expiryLookup(executors.map(({ metadata }) => metadata))(stored);
+  const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored), expiry });
   if (job !== undefined) {
     writeJob(database, stored, job, now);
     redoSteps(database, key, options, now);
@@ -144,6 +152,27 @@ export function settleAttempt(
     database.deleteJob(job);
   }
   return state;
+}
+
+/** Implements `ExpiringStore.expireLane`. Call it inside `atomically()`. */
+export function expireLane(
+  database: MemoryDatabase,
+  { executorId, lane, expiry, limit }: LaneExpiry,
+  now: Micros,
+  clock: CreationClock,
+): ExpiredJob[] {
+  const late = database.jobs
+    .inState('queued')
+    .filter(job => (['queue', 'name', 'version', 'priority'] as const).every(field => job[field] === lane[field]))
+    .filter(job => isTooLate(job, expiry, now))
+    .sort(byClaimOrder)
+    .slice(0, limit);
+
+  return late.map(stored => {
+    const { job } = withFailureJob(database, { ...stored, executorId }, expire(stored, expiry, now), clock);
+    writeJob(database, stored, job!, now);
+    return { scope: stored.scope, id: stored.id, dueAt: stored.nextRunAt };
+  });
 }
 
 function writeJob(database: MemoryDatabase, stored: StoredJob, patch: JobPatch, now: Micros): void {

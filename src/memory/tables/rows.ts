@@ -71,7 +71,7 @@ export interface StoredJob extends JobKey, StoredOptions, LimitKeys {
   /** The ids of its parents: the jobs of the same scope that must succeed before it is queued. */
   readonly after: readonly string[];
   readonly createdAt: Micros;
-  readonly startedAt?: Micros;
+  readonly startedAt?: Micros | null;
   readonly finishedAt: Micros | null;
   readonly revision: number;
 }

@@ -58,7 +58,7 @@ const reasons: Readonly<Record<FailureReason, string>> = {
   permanent_error: 'The handler threw a permanent error',
   throttled: 'The handler asked to retry later (throttled)',
   timeout: 'The attempt timed out',
-  retry_lifetime_expired: 'The retry deadline has passed',
+  retry_lifetime_expired: 'The job expired before it could start or be retried',
   payload_invalid: 'The payload failed schema validation',
   result_invalid: 'The handler’s return value can’t be stored',
   cancel_requested: 'Cancellation was requested',

@@ -1,0 +1,64 @@
+import { microsOfMs, type Micros } from '../basics/clock.ts';
+import { durationMs, type Duration } from '../basics/duration.ts';
+import { InvalidOptionError } from '../basics/errors.ts';
+import type { FailureReason } from './states.ts';
+
+/** The `expiresAfter` option of a definition. */
+export interface Expiry {
+  readonly afterMs: number;
+  /** A job with steps expires only before its first attempt, because a workflow must be able to finish or compensate. */
+  readonly hasSteps: boolean;
+}
+
+/** Below this, the latency of a healthy executor would expire jobs. */
+export const shortestExpiry: Expiry = { afterMs: 1000, hasSteps: false };
+
+/**
+ * Expiry shares the reason of the other deadline, `retry.lifetime`. `FailureReason` can't grow: programs enumerate it,
+ * and older releases reject a filter or a dead-letter group with an unknown reason.
+ */
+export const expiryReason = 'retry_lifetime_expired' satisfies FailureReason;
+
+/** How the stored error of an expired job begins. */
+export const expiryPrefix = 'Expired:';
+
+/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+const expiryField = Symbol.for('mikro-orm-jobs.definition.expiry');
+
+/** The internal fields of a definition with this `expiresAfter`. @throws InvalidOptionError */
+export function expiryFields(expiresAfter: Duration | undefined, hasSteps: boolean): object {
+  if (expiresAfter === undefined) {
+    return {};
+  }
+
+  const afterMs = durationMs(expiresAfter, 'expiresAfter');
+  if (afterMs < shortestExpiry.afterMs) {
+    throw new InvalidOptionError('expiresAfter', "be at least '1s' (a number means milliseconds)", expiresAfter);
+  }
+
+  return { [expiryField]: Object.freeze({ afterMs: Math.round(afterMs), hasSteps }) };
+}
+
+/** Undefined if the definition has no `expiresAfter`. */
+export function expiryOf(definition: object): Expiry | undefined {
+  return (definition as { readonly [expiryField]?: Expiry })[expiryField];
+}
+
+/** Jobs that were due before the returned time are too late at `now`. */
+export function expiryCutoff({ afterMs }: Expiry, now: Micros): Micros {
+  return now - microsOfMs(afterMs);
+}
+
+/** Whether a queued job must expire instead of starting at `now`. */
+export function isTooLate(
+  { nextRunAt, attemptCount }: { readonly nextRunAt: Micros; readonly attemptCount: number },
+  expiry: Expiry,
+  now: Micros,
+): boolean {
+  return nextRunAt < expiryCutoff(expiry, now) && !(expiry.hasSteps && attemptCount > 0);
+}
+
+/** The stored error of an expired job. It omits the job's own times, so that a definition's dead letters form one group. */
+export function expiryError({ afterMs }: Expiry): string {
+  return `${expiryPrefix} the job didn't start within ${afterMs / 1000} s of its due time (expiresAfter).`;
+}
