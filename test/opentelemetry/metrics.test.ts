@@ -85,6 +85,21 @@ forEachDriver(driver => {
     ]);
   });
 
+  test('expired jobs are counted, and have no wait duration', async () => {
+    const recording = new Recording();
+    const code = defineJob<null>()({ name: 'code', expiresAfter: '5m' });
+
+    await jobs.submit([1, 2].map(() => code.create(null, { notBefore: new Date(0) })));
+    await jobs.executor({ handlers: [jobs.handler(code, () => {})], concurrency: 1 }).runUntilIdle();
+    const recorded = await recording.metrics();
+    await recording.end();
+
+    expect(recorded['mikro_orm_jobs.expired']).toEqual([
+      { attributes: { ...system, 'messaging.destination.name': 'code' }, value: 2 },
+    ]);
+    expect(recorded['mikro_orm_jobs.wait.duration']).toBeUndefined();
+  });
+
   test('jobs run normally without an SDK, and with one that throws', async () => {
     const heard = new EventRecorder(jobs.events);
     const executor = jobs.executor({ handlers: [jobs.handler(work, () => 'done')], lease: false });

@@ -18,20 +18,14 @@ export const role: Role = {
   exemptionOn: (_, { name }) => (rows.includes(name) ? null : "the executor's cell covers it"),
 
   create: ({ library, jobs }) => {
-    const { work, failed } = definitionsOf(library);
+    const { work } = definitionsOf(library);
     const fail = jobs.handler(work, async ({ payload: { flaw }, signal }) => {
       if (flaw?.startsWith('kills')) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 500);
       await delay(flaw === 'slow' ? 150_000 : 2000, undefined, { signal });
       throw new library.PermanentError('refused');
     });
-    const record = jobs.handler(failed, job =>
-      job.transactional(async em => {
-        const values = [job.failure!.id, job.attempt];
-        await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', values);
-      }),
-    );
 
-    return jobs.executor({ handlers: [fail, record] });
+    return jobs.executor({ handlers: [fail, failureHandlerOf({ library, jobs })] });
   },
 
   add: async (cell, ids, flaw) => {
@@ -65,7 +59,16 @@ export const role: Role = {
   },
 };
 
-function definitionsOf({ defineJob }: App['library']) {
+export function failureHandlerOf({ library, jobs }: Pick<App, 'library' | 'jobs'>) {
+  return jobs.handler(definitionsOf(library).failed, job =>
+    job.transactional(async em => {
+      const values = [job.failure!.id, job.attempt];
+      await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', values);
+    }),
+  );
+}
+
+export function definitionsOf({ defineJob }: App['library']) {
   const failed = defineJob<Payload>()({ name: 'work.failed', onInterrupt: 'requeue' });
   return { failed, work: defineJob<Payload>()({ name: 'work', onFailure: failed }) };
 }
