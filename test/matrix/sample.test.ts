@@ -23,7 +23,11 @@ test('isolated workflows keep the invariants under a kill and an outage', async 
 }, 900_000);
 
 if (drivers.includes('postgresql')) {
-  test('watchers see the end of each job after the database was silent', async () => {
+  test('late jobs never run and get one failure job each, under a kill and lost commits', async () => {
+  expect(await runMatrix(['^late jobs on postgresql'])).toMatch(/^2 passed, 0 failed/m);
+}, 300_000);
+
+test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);
 }

@@ -57,7 +57,7 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   /** When the job is or was due. */
   readonly nextRunAt: Date;
   readonly createdAt: Date;
-  /** When the current or last attempt started; null if none has, and while it is queued. A custom store may omit it. */
+  /** When the current or last attempt started; null if none has, or the job is queued or expired. A custom store may omit it. */
   readonly startedAt?: Date | null;
   readonly finishedAt: Date | null;
   /** Incremented by every write to the job. */
