@@ -14,9 +14,9 @@ const asAcme = <T>(work: () => T) => tenant.run('acme', work);
 /** The tenant has its own job table. */
 const routed = (sql: string) => (tenant.getStore() ? sql.replace(/(?<=["`])durable_job(?=["`])/g, 'acme_job') : sql);
 
-type Method = (...args: never[]) => unknown;
+type Method = (...args: unknown[]) => unknown;
 
-function wrap(target: object, method: string, around: (original: Function, ...args: never[]) => unknown): void {
+function wrap(target: object, method: string, around: (original: Method, ...args: never[]) => unknown): void {
   const original = (Reflect.get(target, method) as Method).bind(target);
   Reflect.set(target, method, (...args: never[]) => around(original, ...args));
 }
@@ -58,7 +58,7 @@ forEachDriver(driver => {
       'a wrapped checkout': async () => {
         await wrapCheckout(async (checkOut, callback?: Method) => {
           if (callback !== undefined) return checkOut(callback);
-          const client = await checkOut();
+          const client = (await checkOut()) as { query: Method };
           await client.query(`set search_path = ${tenant.getStore() ?? 'public'}, public`);
           return client;
         });
