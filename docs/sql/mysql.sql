@@ -6,7 +6,7 @@
 
 select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
 from durable_job j force index (durable_job_claim)
 where j.state = 'queued'
@@ -114,7 +114,7 @@ limit 20;
 
 select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
 from durable_job j force index (primary)
 where (
@@ -171,7 +171,7 @@ values(limit_key);
 
 select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
 from durable_job j force index (durable_job_claim)
 where j.state = 'queued'
@@ -196,7 +196,7 @@ for update skip locked;
 
 select scope_hash, scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, concat(scope_hash, id) as row_id
 from durable_job j force index (durable_job_claim)
 where j.state = 'queued'

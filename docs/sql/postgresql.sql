@@ -38,7 +38,7 @@ started as (
     and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
   returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
     attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-    trace_parent, trace_state, created_at, keep, failure_reason, failure,
+    trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
     coalesce(payload_override, payload) as payload, scope_hash, executor_id, started_at, limit_key,
     ctid as row_id
 ),
@@ -60,7 +60,7 @@ attempts as (
 )
 select scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts, attempt_limit,
   failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent,
-  trace_state, created_at, keep, failure_reason, failure, payload, limit_key, row_id
+  trace_state, created_at, keep, failure_reason, failure, subject, payload, limit_key, row_id
 from started;
 
 -- ==== Claim from several lanes (claimJobs) ====
@@ -173,7 +173,7 @@ started as (
     and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
   returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
     attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-    trace_parent, trace_state, created_at, keep, failure_reason, failure,
+    trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
     coalesce(payload_override, payload) as payload, scope_hash, executor_id, started_at, limit_key,
     ctid as row_id
 ),
@@ -195,7 +195,7 @@ attempts as (
 )
 select scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts, attempt_limit,
   failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent,
-  trace_state, created_at, keep, failure_reason, failure, payload, limit_key, row_id
+  trace_state, created_at, keep, failure_reason, failure, subject, payload, limit_key, row_id
 from started;
 
 -- ==== Claim from several queues, each with its own slots (claimFromQueues) ====
@@ -315,7 +315,7 @@ started as (
     and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
   returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
     attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-    trace_parent, trace_state, created_at, keep, failure_reason, failure,
+    trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
     coalesce(payload_override, payload) as payload, scope_hash, executor_id, started_at, limit_key,
     ctid as row_id
 ),
@@ -337,7 +337,7 @@ attempts as (
 )
 select scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts, attempt_limit,
   failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata, trace_parent,
-  trace_state, created_at, keep, failure_reason, failure, payload, limit_key, row_id
+  trace_state, created_at, keep, failure_reason, failure, subject, payload, limit_key, row_id
 from started;
 
 -- ==== Settlement of successes (settleSuccesses) ====

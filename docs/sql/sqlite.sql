@@ -32,7 +32,7 @@ where rowid in (
   and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
 returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
 
 insert into durable_job_attempt as stored (
@@ -110,7 +110,7 @@ where rowid in (
   and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
 returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
 
 insert into durable_job_attempt as stored (
@@ -159,7 +159,7 @@ where rowid in (
   and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
 returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
 
 update durable_job
@@ -190,7 +190,7 @@ where rowid in (
   and exists (select 1 from durable_executor e where e.id = 'executor-1' and e.state = 'active')
 returning scope, id, attempt_count, attempt_token, name, version, queue, priority, max_attempts,
   attempt_limit, failure_count, on_interrupt, timeout_ms, retry_policy, retry_until, next_run_at, metadata,
-  trace_parent, trace_state, created_at, keep, failure_reason, failure,
+  trace_parent, trace_state, created_at, keep, failure_reason, failure, subject,
   coalesce(payload_override, payload) as payload, limit_key, rowid as row_id;
 
 insert into durable_job_attempt as stored (

@@ -7,7 +7,7 @@ export function addColumns(schema?: string): string[] {
     `alter table ${prefix}"durable_job" add column "subject" varchar(255) null, add column "copy_of" varchar(128) null`,
     `alter table ${prefix}"durable_job_attempt" add column "log" text null`,
     `alter table ${prefix}"durable_recurring_job" add column "subject" varchar(255) null`,
-    `create index "durable_job_subject" on ${prefix}"durable_job" (subject, scope_hash) where subject is not null`,
+    `create index "durable_job_subject" on ${prefix}"durable_job" (subject, scope_hash, finished_at) where subject is not null`,
   ];
 }
 

@@ -10,7 +10,7 @@ const columns = [
 export function addColumns(): string[] {
   return [
     ...columns.map(([table, name]) => `alter table "${table}" add column "${name}" text null`),
-    `create index "durable_job_subject" on "durable_job" (subject, scope_hash) where subject is not null`,
+    `create index "durable_job_subject" on "durable_job" (subject, scope_hash, finished_at) where subject is not null`,
   ];
 }
 

@@ -17,7 +17,7 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
-import { checkedFilter, warnOfUndefined } from './jobs/job-filter.ts';
+import { checkedFilter, checkUndefined } from './jobs/job-filter.ts';
 import { backlogBeyondKeys } from './limits/key-facts.ts';
 import { checkedList, type MessagePageOptions } from './messages.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
@@ -50,7 +50,7 @@ export interface Admin {
    * Counts the jobs in each state, and the scheduled and retrying ones among the queued jobs. Each count is bounded like
    * that of `count()`, so the cost doesn't grow with the number of jobs.
    */
-  countByState(filter?: Pick<JobFilter, 'scope' | 'queues' | 'names'>): Promise<StateCounts>;
+  countByState(filter?: Pick<JobFilter, 'scope' | 'queues' | 'names' | 'subject'>): Promise<StateCounts>;
   /**
    * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane (one queue and
    * definition) with thousands of jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It
@@ -105,7 +105,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     countByState: (filter: JobFilter = {}) => {
       return withStores('admin.countByState()', async ({ jobs }) => {
-        return jobs.countByState(checkedFilter(filter, ['scope', 'queues', 'names']));
+        return jobs.countByState(checkedFilter(filter, ['scope', 'queues', 'names', 'subject']));
       });
     },
     lanes: () => withStores('admin.lanes()', async ({ jobs }) => [...(await jobs.lanes()).lanes]),
@@ -134,7 +134,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('admin.cancelAll()', async stores => {
-        warnOfUndefined(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
+        checkUndefined(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
         return cancelAll(stores, filter, options);
       });
     },

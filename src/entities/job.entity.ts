@@ -257,8 +257,8 @@ export const jobSchema: EntitySchema<DurableJob> = defineEntity<DurableJob>({
       'durable_job_dedupe',
       `(dedupe_hash) where dedupe_hash is not null and unique_hash is null and finished_at is null`,
     ),
-    // Filters and `cancelBySubject()`: a subject's jobs, in one scope or in all.
-    createIndex('durable_job_subject', '(subject, scope_hash) where subject is not null'),
+    // Filters and `cancelBySubject()`: a subject's jobs, in one scope or in all, and its unfinished ones.
+    createIndex('durable_job_subject', '(subject, scope_hash, finished_at) where subject is not null'),
     // Pruning and dead letters: finished jobs by state and time.
     createIndex('durable_job_finished', '(state, finished_at) where finished_at is not null'),
     // Listing, newest first. Including the primary key would make this the largest index, so queries sort the ties.

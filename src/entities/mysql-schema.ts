@@ -31,6 +31,7 @@ const indexColumns: Readonly<Record<string, string | null>> = {
   durable_recurring_job_due: 'paused, next_fire_at',
   durable_job_dedupe: 'unique_hash, finished_at, dedupe_hash, recurring_id, scope_hash',
 
+  // Without `finished_at`: every job has an entry here, which its settlement would have to move.
   durable_job_subject: 'subject, scope_hash',
   durable_job_finished: 'state, finished_at',
   durable_job_listing: 'created_at',

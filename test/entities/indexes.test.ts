@@ -111,7 +111,7 @@ const indexes = [
   },
   {
     name: 'durable_job_subject',
-    columns: 'subject, scope_hash',
+    columns: 'subject, scope_hash, finished_at',
     predicate: 'subject is not null',
     serves: [`select id from durable_job where subject = 'order:42'`],
   },

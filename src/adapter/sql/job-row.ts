@@ -81,7 +81,7 @@ export const jobColumns = {
   failure: { name: 'failure', type: 'text', lists: [] },
   limitKey: { name: 'limit_key', type: 'varchar', lists: ['insert', 'snapshot'] },
   failureLimitKey: { name: 'failure_limit_key', type: 'varchar', lists: ['insert'] },
-  subject: { name: 'subject', type: 'varchar', lists: [] },
+  subject: { name: 'subject', type: 'varchar', lists: ['insert', 'snapshot'] },
   copyOf: { name: 'copy_of', type: 'varchar', lists: [] },
 } as const satisfies { [F in JobField]: JobColumn & { name: SnakeCase<F> } };
 
@@ -176,6 +176,7 @@ export function newJobRow(
     created_at: createdAt,
     limit_key: submission.limitKey ?? null,
     failure_limit_key: submission.failureLimitKey ?? null,
+    subject: submission.subject ?? null,
   };
 }
 
@@ -229,6 +230,9 @@ export function toSnapshot(row: SnapshotRow | (NewJobRow & Partial<SnapshotRow>)
     revision: Number(row.revision),
   };
 
+  if (row.subject !== null) {
+    Object.assign(job, { subject: row.subject });
+  }
   const keyed = isRealKey(row.limit_key) ? { ...job, limitKey: row.limit_key } : job;
   return Object.freeze(dedupe === undefined ? keyed : { ...keyed, dedupe });
 }
@@ -252,7 +256,7 @@ export function toBriefJob(
 const storedAttemptColumns = columnsOf('job', [
   'scope', 'id', 'attempt_count', 'attempt_token', 'name', 'version', 'queue', 'priority', 'max_attempts',
   'attempt_limit', 'failure_count', 'on_interrupt', 'timeout_ms', 'retry_policy', 'retry_until', 'next_run_at',
-  'metadata', 'trace_parent', 'trace_state', 'created_at', 'keep', 'failure_reason', 'failure',
+  'metadata', 'trace_parent', 'trace_state', 'created_at', 'keep', 'failure_reason', 'failure', 'subject',
 ]); // prettier-ignore
 
 /** The job columns that a statement returns when it starts a job, for `toAttempt`. */
@@ -293,6 +297,7 @@ export function toAttempt(row: StartedRow, startedAt: Micros): Attempt {
     startedAt,
     ...(isCrash(row.failure_reason) && { isAfterCrash: true }),
     ...(failure !== null && { failure }),
+    ...(row.subject !== null && { subject: row.subject }),
   };
 
   return Object.freeze(unreadable === undefined ? attempt : { ...attempt, unreadable });

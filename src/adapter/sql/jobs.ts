@@ -66,6 +66,7 @@ interface FailureJobRow {
 const copied: Partial<Record<keyof NewJobRow, Raw>> = {
   payload: new Raw('coalesce(j.payload_override, j.payload)'),
   metadata: new Raw('j.metadata'),
+  subject: new Raw('j.subject'),
   trace_parent: new Raw('j.trace_parent'),
   trace_state: new Raw('j.trace_state'),
 };

@@ -16,7 +16,7 @@ const key = ['scope_hash', 'id'] as const;
 export const recurringColumns = columnsOf('recurring', [
   'scope_hash', 'id', 'scope', 'cron', 'time_zone', 'name', 'version', 'payload', 'queue', 'priority', 'max_attempts',
   'timeout_ms', 'retry_policy', 'lifetime_ms', 'on_interrupt', 'metadata', 'missed', 'missed_limit', 'overlap',
-  'next_fire_at', 'last_fire_at', 'paused', 'limit_key', 'failure_limit_key',
+  'next_fire_at', 'last_fire_at', 'paused', 'limit_key', 'failure_limit_key', 'subject',
 ]); // prettier-ignore
 
 export type RecurringRow = Selected<typeof recurringColumns> & {
@@ -58,7 +58,7 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
     overlap: job.overlap,
     limit_key: template.limitKey ?? null,
     failure_limit_key: template.failureLimitKey ?? null,
-    subject: null,
+    subject: template.subject ?? null,
     updated_at: now,
   } as const;
   const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
@@ -267,6 +267,7 @@ export function toRecurringJob(row: RecurringRow): RecurringJob {
       lifetimeMs: numberOrNull(row.lifetime_ms),
       metadata,
       ...limitKeysOf({ limitKey: row.limit_key, failureLimitKey: row.failure_limit_key }),
+      ...(row.subject !== null && { subject: row.subject }),
     },
     missed: row.missed === 'all' ? { upTo: Number(row.missed_limit) } : row.missed,
     overlap: row.overlap,

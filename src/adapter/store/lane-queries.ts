@@ -35,7 +35,7 @@ import {
   type GroupRow,
   type RangeHead,
 } from '../sql/search/queries.ts';
-import { accessPathsFor, ofScope, ofState, type IndexRange } from '../sql/search/ranges.ts';
+import { accessPathsFor, ofScope, ofState, ofSubject, type IndexRange } from '../sql/search/ranges.ts';
 import { readTogether, type Session } from '../sql/session.ts';
 import { sql, type Selected, type Statement } from '../sql/statement.ts';
 import type { StoreDeps } from './store-deps.ts';
@@ -324,21 +324,24 @@ class StateCounter {
   }
 
   async count(): Promise<StateCounts> {
-    const { scope } = this.#filter;
+    const { scope, subject } = this.#filter;
+    if (subject !== undefined) {
+      return this.#inRange(ofSubject(this.#filter, subject));
+    }
     if (scope === undefined) {
       return { ...(await this.#inStates(jobStates.filter(state => state !== 'queued'))), ...(await this.#inLanes()) };
     }
 
-    const inScope = await this.#inScope(scope);
+    const inScope = await this.#inRange(ofScope(this.#filter, scope));
     // In a large scope, the states that have few jobs in all scopes together can still be counted exactly.
     return inScope.queued.isMore
       ? bestOf(inScope, { ...(await this.#inLanes()), ...(await this.#inStates(jobStates)) })
       : inScope;
   }
 
-  async #inScope(scope: string): Promise<StateCounts> {
+  async #inRange(range: IndexRange): Promise<StateCounts> {
     const { examined } = this.#dialect.search;
-    const groups = await this.#groupsIn([{ ...ofScope(this.#filter, scope), limit: examined + 1 }]);
+    const groups = await this.#groupsIn([{ ...range, limit: examined + 1 }]);
 
     return countsOf(groups, sumOfColumn(groups, 'looked_at') > examined);
   }

@@ -16,7 +16,15 @@ import { oneOf } from '../sql/conditions.ts';
 import { toSnapshot, type FoundJobRow } from '../sql/job-row.ts';
 import { hasOnly, matching } from '../sql/search/filters.ts';
 import { memberSetOf, type BriefRow } from '../sql/search/queries.ts';
-import { afterCursor, allLanes, countSets, orders, smallSetsFor, type SmallSet } from '../sql/search/ranges.ts';
+import {
+  afterCursor,
+  allLanes,
+  countSets,
+  ofSubject,
+  orders,
+  smallSetsFor,
+  type SmallSet,
+} from '../sql/search/ranges.ts';
 import {
   createdAtBound,
   finishedAtBound,
@@ -140,11 +148,23 @@ export class JobSearch<R extends BriefRow> {
   }
 
   async #smallSetFor(filter: JobFilter, order: JobOrder): Promise<SmallSet | null> {
-    const { read, tables } = this.#session;
+    // Counted by itself, because counting the other sets reads thousands of unrelated index entries.
+    const subjectSet =
+      filter.subject === undefined ? null : await this.#firstSmall([[ofSubject(filter, filter.subject)]]);
+    if (subjectSet !== null) {
+      return subjectSet;
+    }
+
+    const { read } = this.#session;
     const begins = filter.idPrefix === undefined ? null : await this.#statements.idsFrom(read, filter.idPrefix);
     const scopes =
       filter.scope === undefined && (filter.ids !== undefined || begins !== null) ? await this.#scopes(filter) : null;
-    const sets = smallSetsFor(filter, order, { scopes, begins });
+
+    return this.#firstSmall(smallSetsFor(filter, order, { scopes, begins }));
+  }
+
+  async #firstSmall(sets: readonly SmallSet[]): Promise<SmallSet | null> {
+    const { read, tables } = this.#session;
     if (sets.length === 0) {
       return null;
     }

@@ -223,6 +223,7 @@ const common = Object.keys({
   retryPolicy: true,
   lifetimeMs: true,
   metadata: true,
+  subject: true,
   limitKey: true,
   failureLimitKey: true,
 } satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;

@@ -278,11 +278,12 @@ async function changeUpTo(
 /** Describes every condition, so that a typo is noticed: `named card.charge in queue billing, finished since 13:40`. */
 function describeFilter(filter: JobFilter, group: string | undefined, now: number): string {
   const { names, queues, scope, reasons, text, metadata = {}, createdFrom, finishedFrom } = filter;
-  const { createdBefore, finishedBefore, batchOf } = filter;
+  const { createdBefore, finishedBefore, batchOf, subject } = filter;
   const labels = Object.entries(metadata).map(([key, value]) => `${key}=${value}`);
 
   return [
     names && ` named ${names.join(', ')}`,
+    subject !== undefined && ` with subject ${subject}`,
     batchOf !== undefined && ` in the batches of ${batchOf}`,
     queues && ` in queue ${queues.join(', ')}`,
     scope !== undefined && (scope === '' ? ' without a scope' : ` in scope ${scope}`),

@@ -225,6 +225,8 @@ function printMetadata({ stdout }: Invocation, job: JobDetails): void {
   const { metadata, uniqueKey, dedupe, limitKey, recurringId, resultRef } = job;
   const labels = Object.entries({
     ...metadata,
+    // Not `subject`, which is a common metadata key.
+    ...(job.subject !== undefined && { 'job subject': shellQuote(job.subject) }),
     ...(uniqueKey !== null && { 'unique key': uniqueKey }),
     ...(dedupe !== undefined && { 'dedupe key': `${dedupe.key} (while ${dedupe.while})` }),
     ...(limitKey !== undefined && { 'limit key': shellQuote(limitKey) }),

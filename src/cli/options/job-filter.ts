@@ -24,6 +24,7 @@ export const filterOptions: Options = {
     summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.',
   },
   before: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) before this time, such as 7d.' },
+  subject: { value: 'SUBJECT', summary: 'Filters by subject, such as order:42.' },
   metadata: { value: 'KEY=VALUE', isList: true, summary: 'Filters by a metadata entry.' },
   text: { value: 'TEXT', summary: 'Searches IDs, metadata, errors and payloads.' },
   'batch-of': { value: 'ID', summary: "Only the members of this job's batches." },
@@ -48,6 +49,7 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     ...(names !== undefined && { names }),
     ...(scope !== undefined && { scope }),
     ...(text !== undefined && { text }),
+    ...(values.has('subject') && { subject: values.text('subject')! }),
     ...(values.has('reason') && { reasons: oneOf<FailureReason>(values, 'reason', failureReasons) }),
     ...(since !== undefined && { [`${event}From`]: parseTime('since', since, now) }),
     ...(before !== undefined && { [`${event}Before`]: parseTime('before', before, now) }),
@@ -64,7 +66,7 @@ export function explainExactNames(values: OptionValues, stderr: Printer): void {
       stderr.line(`--${option} "${suspect}" is matched exactly. Pass one name per --${option}${version}.`);
     }
   }
-  for (const option of ['metadata', 'scope', 'text', 'destination', 'key']) {
+  for (const option of ['metadata', 'scope', 'subject', 'text', 'destination', 'key']) {
     const suspect = values
       .list(option)
       ?.find(value => (option === 'metadata' ? value.split('=') : [value]).some(isPadded));

@@ -15,7 +15,7 @@ import {
 import { failureReasons, jobStates } from '../../core/job/states.ts';
 
 export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
-  'states', 'queues', 'names', 'reasons', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed', 'waitsForSignal',
+  'states', 'queues', 'names', 'reasons', 'subject', 'recurringId', 'batchOf', 'createdFrom', 'createdBefore', 'finishedFrom', 'finishedBefore', 'dueAfter', 'hasFailed', 'waitsForSignal',
   ...searchConditions,
 ]; // prettier-ignore
 const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
@@ -38,6 +38,9 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
     if (filter[flag] !== undefined && typeof filter[flag] !== 'boolean') {
       throw new InvalidOptionError(flag, 'be true or false', filter[flag]);
     }
+  }
+  if (filter.subject !== undefined) {
+    checkedText('subject', filter.subject);
   }
   if (filter.recurringId !== undefined) {
     checkedText('recurringId', filter.recurringId);
@@ -113,9 +116,14 @@ export function undefinedKeysOf(filter: object): string[] {
 /**
  * Warns when the filter of a call that changes rows has an `undefined` value: an unset variable, as in `{ scope:
  * user.tenantId }`, widens the call. It isn't an error because existing applications pass optional conditions this way.
+ *
+ * @throws InvalidOptionError for `subject`, where a call meant for one entity would change the jobs of all
  */
-export function warnOfUndefined(logger: Logger, operation: string, filter: object): void {
+export function checkUndefined(logger: Logger, operation: string, filter: object): void {
   const keys = undefinedKeysOf(filter);
+  if (keys.includes('subject')) {
+    throw new InvalidOptionError('subject', 'have a value or be omitted', undefined);
+  }
   if (keys.length === 0) {
     return;
   }

@@ -30,6 +30,8 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   /** When the job was due. */
   readonly scheduledFor: Date;
   readonly metadata: Readonly<Record<string, string>>;
+  /** What the job is about, such as `order:42`. Absent unless it has a subject. */
+  readonly subject?: string;
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
   /** If this job was enqueued by another's `onFailure`: which job failed, and why. Otherwise null. */

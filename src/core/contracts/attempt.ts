@@ -32,6 +32,8 @@ export interface Attempt extends AttemptRef, StoredOptions {
   readonly retryUntil: Micros | null;
   readonly scheduledFor: Micros;
   readonly metadata: Readonly<Record<string, string>>;
+  /** What the job is about, such as `order:42`. Absent unless it has a subject. */
+  readonly subject?: string;
   /** The W3C trace context with which the job was enqueued; null if there was none. */
   readonly trace: TraceContext | null;
   readonly startedAt: Micros;

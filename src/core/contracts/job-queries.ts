@@ -119,6 +119,8 @@ export interface JobFilter {
   readonly queues?: readonly string[];
   readonly names?: readonly string[];
   readonly reasons?: readonly FailureReason[];
+  /** The whole subject, compared exactly. A call that changes jobs throws if this is present but undefined. */
+  readonly subject?: string;
   readonly recurringId?: string;
   /** The id of a job: selects the members of all its batches (`job.stageBatch()`). */
   readonly batchOf?: string;
@@ -300,7 +302,7 @@ export interface AwaitedParent {
  */
 export type StateCounts = Readonly<Record<JobState | 'scheduled' | 'retrying', BoundedCount>>;
 
-export type StateCountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names'>;
+export type StateCountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names' | 'subject'>;
 
 /** Where every bounded count stops. */
 export const maxCount = 10_000;

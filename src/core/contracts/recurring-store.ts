@@ -24,6 +24,7 @@ export type JobTemplate = Pick<
   | 'retryPolicy'
   | 'lifetimeMs'
   | 'metadata'
+  | 'subject'
   | 'limitKey'
   | 'failureLimitKey'
 >;

@@ -23,6 +23,7 @@ import { resolveRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import { isStandardSchema, type SchemaInput, type SchemaOutput, type StandardSchema } from './standard-schema.ts';
 import type { OnInterrupt } from './states.ts';
 import { declaresSteps, stepFieldsOf, workflowFieldsOf, type SignalOptions, type WithSteps } from './steps.ts';
+import { subjectFunctionOf } from './subject.ts';
 import {
   createSubmission,
   type Identity,
@@ -156,7 +157,7 @@ defineJob.withDefaults = (defaults: Pick<GivenOptions, ShareableOption>): typeof
 };
 
 const knownOptions: ReadonlyArray<keyof GivenOptions> = [
-  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'steps', 'signals', 'entities', 'expiresAfter',
+  'name', 'version', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'result', 'onFailure', 'limit', 'subject', 'steps', 'signals', 'entities', 'expiresAfter',
 ]; // prettier-ignore
 
 function definitionOf(
@@ -164,7 +165,7 @@ function definitionOf(
   schema: StandardSchema | undefined,
   stepFields: WithSteps | undefined,
 ): JobDefinition<unknown, unknown> {
-  const defaults = defaultsOf(options, stepFields);
+  const defaults = { ...defaultsOf(options, stepFields), subjectOf: subjectFunctionOf(options.subject, schema) };
   const { fields, keysOf } = limitsOf(options, schema);
   const make = (text: string, given?: SubmissionOptions & Identity, payload?: unknown): Submission => {
     return createSubmission(defaults, text, given, systemClock.now(), submission => keysOf(submission, payload));
@@ -269,6 +270,12 @@ export interface DefinitionOptions<Name extends string, Input = never, Output = 
    * @default none
    */
   readonly limit?: LimitOptions<Output>;
+  /**
+   * Returns what a job is about, such as `order:42`: 1 to 255 characters, or null for none. It is called once, at
+   * `create`. Filters and `cancelBySubject()` find a subject's jobs through an index.
+   * @default none
+   */
+  readonly subject?: (payload: Output) => string | null;
 }
 
 /** The options of `defineJob` that give a handler the step methods. */

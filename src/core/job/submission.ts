@@ -28,6 +28,7 @@ import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '
 import type { StageResult } from './snapshot.ts';
 import type { OnInterrupt } from './states.ts';
 import type { StoredOptions } from './stored-options.ts';
+import { checkedSubject, type SubjectOf } from './subject.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
 /** The options of a submission. Omitted options come from the definition. */
@@ -59,6 +60,11 @@ export interface SubmissionOptions {
   readonly uniqueKey?: string;
   /** Deduplicates or debounces the jobs of this definition and scope that have the same key. */
   readonly dedupe?: DedupeOptions;
+  /**
+   * What the job is about, such as `order:42`: 1 to 255 characters, or null for none. Not part of the identity.
+   * @default what the definition's `subject` returns
+   */
+  readonly subject?: string | null;
   /**
    * Strings for operators and the handler, at most 64 KiB as JSON. Not part of the identity (the fields that must be
    * equal when the same id is submitted again).
@@ -117,6 +123,8 @@ export interface Submission<Name extends string = string> extends JobKey, Stored
   readonly uniqueKey: string | null;
   /** Absent unless the submission has the `dedupe` option. */
   readonly dedupe?: Dedupe;
+  /** Absent unless the job has a subject. */
+  readonly subject?: string;
   readonly metadata: Readonly<Record<string, string>> | null;
   /** The ids of its parents, without duplicates. They are in the same scope. */
   readonly after: readonly string[];
@@ -130,6 +138,7 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
   readonly keep: Keep;
   readonly hasSteps?: boolean;
   readonly hasSignals?: boolean;
+  readonly subjectOf?: SubjectOf | undefined;
   readonly expires?: boolean;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
@@ -150,7 +159,7 @@ const notBeforeOnRead = {
 };
 const noParents: readonly string[] = Object.freeze([]);
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
-  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'dedupe', 'metadata', 'after', 'trace', 'notBefore', 'delay',
+  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'dedupe', 'subject', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
 
 /** @throws InvalidSubmissionError naming the field and the rule, before any SQL */
@@ -199,6 +208,10 @@ export function createSubmission<Name extends string>(
     Object.assign(submission, { dedupe });
   }
   Object.assign(submission, keysOf?.(submission));
+  const subject = options.subject === undefined ? defaults.subjectOf?.(payload) : checkedSubject(options.subject);
+  if (typeof subject === 'string') {
+    Object.assign(submission, { subject });
+  }
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
   Object.defineProperty(submission, brand, { value: true });
   if (notBefore !== null) {

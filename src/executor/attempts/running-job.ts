@@ -113,6 +113,7 @@ function fieldsOf<P, Em>({
     metadata: attempt.metadata,
     trace: attempt.trace,
     failure: attempt.failure ?? null,
+    ...(attempt.subject !== undefined && { subject: attempt.subject }),
   };
 }
 

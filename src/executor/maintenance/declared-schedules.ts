@@ -137,8 +137,8 @@ function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {
 
 /** The settings that a decorator and its definition determine, in a form that can be compared. */
 function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSchedule): string {
-  const { name, version, payload, lifetimeMs } = template;
-  const job = [name, version, payload, storedOptionsOf(template), lifetimeMs];
+  const { name, version, payload, lifetimeMs, subject } = template;
+  const job = [name, version, payload, storedOptionsOf(template), lifetimeMs, subject];
 
   return JSON.stringify([cron, timeZone, missed, overlap, job, template.limitKey, template.failureLimitKey]);
 }

@@ -67,6 +67,7 @@ export function matcherOf(database: MemoryDatabase, filter: JobFilter): (job: St
     (queues?.includes(job.queue) ?? true) &&
     (names?.includes(job.name) ?? true) &&
     (reasons === undefined || (job.failureReason !== null && reasons.includes(job.failureReason))) &&
+    (filter.subject === undefined || job.subject === filter.subject) &&
     (recurringId === undefined || job.recurringId === recurringId) &&
     (filter.batchOf === undefined || database.ownersOf(job).some(({ id }) => id === filter.batchOf)) &&
     isCreatedInTime(job.createdAt) &&

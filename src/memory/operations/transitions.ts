@@ -206,6 +206,7 @@ function withFailureJob<Result>(
       ...newJob(submission, { now: clock.now(), createdAt }, null),
       payload: job.payloadOverride ?? job.payload,
       metadata: job.metadata,
+      ...(job.subject !== undefined && { subject: job.subject }),
       trace: job.trace,
       failure,
     });

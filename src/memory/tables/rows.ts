@@ -65,6 +65,7 @@ export interface StoredJob extends JobKey, StoredOptions, LimitKeys {
    */
   readonly heldKey: string | null;
   readonly metadata: Readonly<Record<string, string>>;
+  readonly subject?: string;
   readonly recurringId: string | null;
   readonly trace: TraceContext | null;
   readonly changedBy: string | null;
@@ -116,6 +117,7 @@ export function newJob(
     lastError: null,
     ...(submission.dedupe !== undefined && { dedupe: submission.dedupe }),
     ...limitKeysOf(submission),
+    ...(submission.subject !== undefined && { subject: submission.subject }),
     heldKey: heldKeyOf(submission),
     metadata: Object.freeze({ ...submission.metadata }),
     after: Object.freeze([...submission.after]),
@@ -232,6 +234,7 @@ function templateOf(template: JobTemplate, scope: string): JobTemplate {
     retryPolicy: retryPolicy === null || retryPolicy === false ? retryPolicy : Object.freeze({ ...retryPolicy }),
     metadata: metadata === null ? null : Object.freeze({ ...metadata }),
     ...limitKeysOf(template),
+    ...(template.subject !== undefined && { subject: template.subject }),
   });
 }
 
@@ -280,6 +283,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
     isRepaired: job.payloadOverride !== null,
     changedBy: job.changedBy,
     metadata: job.metadata,
+    ...(job.subject !== undefined && { subject: job.subject }),
     recurringId: job.recurringId,
     notBefore: dateOrNull(job.notBefore),
     nextRunAt: dateOf(job.nextRunAt),
@@ -351,6 +355,7 @@ export function attemptOf(job: StoredJob, token: string, startedAt: Micros): Att
     retryUntil: job.retryUntil,
     scheduledFor: job.nextRunAt,
     metadata: job.metadata,
+    ...(job.subject !== undefined && { subject: job.subject }),
     trace: job.trace,
     startedAt,
     ...(isCrash(job.failureReason) && { isAfterCrash: true }),

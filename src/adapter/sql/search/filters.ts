@@ -23,7 +23,7 @@ export interface TextFunctions {
  * entries.
  */
 export function matching(t: Tables, filter: JobFilter, search: TextFunctions & BatchLookups): Statement {
-  const { scope, states, queues, names, reasons, recurringId, batchOf, ids, idPrefix } = filter;
+  const { scope, states, queues, names, reasons, subject, recurringId, batchOf, ids, idPrefix } = filter;
   const { createdFrom, createdBefore, finishedFrom, finishedBefore, dueAfter, hasFailed } = filter;
 
   return all([
@@ -34,6 +34,7 @@ export function matching(t: Tables, filter: JobFilter, search: TextFunctions & B
     oneOf(sql`queue`, queues),
     oneOf(sql`name`, names),
     oneOf(sql`failure_reason`, reasons),
+    subject === undefined ? sql`` : sql`and subject = ${subject}`,
     recurringId === undefined ? sql`` : sql`and recurring_id = ${recurringId}`,
     createdFrom === undefined ? sql`` : sql`and created_at ${atOrAfter(microsOf(createdFrom))}`,
     createdBefore === undefined ? sql`` : sql`and created_at < ${microsOf(createdBefore)}`,

@@ -13,7 +13,7 @@ import { unionAll } from '../syntax.ts';
 import { columnsOf, type CountRow, type Flag, type Numeric, type TableRow, type TableRows } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import { matching, type BatchLookups } from './filters.ts';
-import { fromRange, jobsOfSet, orders, type IndexRange, type SmallSet } from './ranges.ts';
+import { fromRange, jobsOfSet, ofSubject, orders, type IndexRange, type SmallSet } from './ranges.ts';
 import type { SearchStatements } from './search-statements.ts';
 
 export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements) {
@@ -36,8 +36,13 @@ export function countJobsByReason(t: Tables, filter: JobFilter, search: SearchSt
   `;
 }
 
-/** The members of a batch are read by key, instead of testing every job of the scope. */
+/** The jobs of a subject or a batch are read through their index, instead of testing every job of the scope. */
 function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): Statement {
+  if (filter.subject !== undefined) {
+    const jobs = jobsOfSet(t, [ofSubject(filter, filter.subject)], '*', Number.MAX_SAFE_INTEGER);
+    return sql`from (${jobs}) as of_subject where 1 = 1 ${matching(t, filter, search)}`;
+  }
+
   const members = memberSetOf(t, search, filter);
 
   return members === null

@@ -53,12 +53,28 @@ export function accessPathsFor(filter: JobFilter): ReadonlyArray<readonly IndexR
   const states = filter.states ?? (hasFinished ? finishedStates : undefined);
 
   return [
+    ...(filter.subject !== undefined ? [[ofSubject(filter, filter.subject)]] : []),
     ...(scope !== undefined && recurringId !== undefined ? [[ofRecurringJob(filter, scope, recurringId)]] : []),
     ...(scope !== undefined ? [[ofScope(filter, scope)]] : []),
     states === undefined && hasCreated
       ? [byCreation(filter)]
       : [...new Set(states ?? jobStates)].map(state => ofState(filter, state)),
   ];
+}
+
+/** No other index has this order, so the planner doesn't read the whole scope through the primary key instead. */
+export function ofSubject(filter: JobFilter, subject: string): IndexRange {
+  const { scope, states = jobStates } = filter;
+
+  return {
+    index: 'durable_job_subject',
+    where: sql`
+      subject = ${subject} ${scope === undefined ? sql`` : sql`and scope_hash = ${scopeHash(scope)}`}
+      ${states.some(isFinished) ? sql`` : sql`and finished_at is null`}
+    `,
+    order: 'scope_hash, finished_at',
+    isExact: hasOnly(filter, ['scope', 'subject']),
+  };
 }
 
 function ofRecurringJob(filter: JobFilter, scope: string, recurringId: string): IndexRange {

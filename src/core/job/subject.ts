@@ -1,0 +1,62 @@
+import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
+import { checkedName } from './option-checks.ts';
+import { checkAgainstSchema } from './payload.ts';
+import type { StandardSchema } from './standard-schema.ts';
+
+/** Returns the subject for a payload's JSON. @throws InvalidSubmissionError */
+export type SubjectOf = (json: string) => string | null;
+
+/**
+ * Resolves the `subject` option of a definition. The function gets the payload as the handler does, so `create` and
+ * `createFromJson` give the same subject.
+ *
+ * @throws InvalidOptionError
+ */
+export function subjectFunctionOf(option: unknown, schema: StandardSchema | undefined): SubjectOf | undefined {
+  if (option === undefined) {
+    return undefined;
+  }
+  if (typeof option !== 'function' || option.constructor.name === 'AsyncFunction') {
+    throw new InvalidOptionError('subject', 'be a synchronous function that returns a string or null', option);
+  }
+
+  return json => {
+    const payload: unknown = schema === undefined ? JSON.parse(json) : checkAgainstSchema(json, schema);
+    const subject = checkedSubject(returnedBy(option as (payload: unknown) => unknown, payload));
+    refuseMissingValue(subject, json);
+
+    return subject;
+  };
+}
+
+function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown): unknown {
+  try {
+    const returned = subjectOf(payload);
+    // A promise is refused later, and its rejection would end the process.
+    if (typeof returned === 'object') void Promise.allSettled([returned]);
+
+    return returned;
+  } catch (error) {
+    throw new InvalidSubmissionError('subject', 'return a string or null, but it threw an error', { cause: error });
+  }
+}
+
+/** @throws InvalidSubmissionError */
+export function checkedSubject(subject: unknown): string | null {
+  return subject === null ? null : checkedName('subject', subject);
+}
+
+/**
+ * Refuses subjects such as `order:undefined`, which the jobs of unrelated entities would share. Text that the payload
+ * contains is accepted, because a user may be named "undefined".
+ */
+function refuseMissingValue(subject: string | null, json: string): void {
+  const [text] = subject?.match(/(?<![a-z])undefined(?![a-z])|\[object Object]/) ?? [];
+  if (text !== undefined && !json.toLowerCase().includes(text.toLowerCase())) {
+    throw new InvalidSubmissionError('subject', 'be built from strings and numbers of the payload', {
+      message:
+        `Invalid submission: \`subject\` returned ${JSON.stringify(subject)}, so a payload field is missing or is an object. ` +
+        'For a generated id, use `stageAndFlush()`. For a job without a subject, return null.',
+    });
+  }
+}
