@@ -53,6 +53,7 @@ export type {
   Matched,
   StageResult,
 } from './core/job/snapshot.ts';
+export type { JobLogLine } from './core/job/log.ts';
 export type { Control, JobsById, ScopedJobs, TransactionControl } from './control/control.ts';
 export type {
   ChildrenOption,

@@ -57,7 +57,12 @@ where (
   and (j.keep is null or j.attempt_count > 1)
 on duplicate key update started_at = case when durable_job_attempt.token =
 values(token) then durable_job_attempt.started_at else
-values(started_at) end, token =
+values(started_at) end,
+log = coalesce(
+  values(log), case when durable_job_attempt.token =
+  values(token) then durable_job_attempt.log end
+),
+token =
 values(token), executor_id =
 values(executor_id), state =
 values(state), progress =
@@ -155,7 +160,12 @@ where (
   and (j.keep is null or j.attempt_count > 1)
 on duplicate key update started_at = case when durable_job_attempt.token =
 values(token) then durable_job_attempt.started_at else
-values(started_at) end, token =
+values(started_at) end,
+log = coalesce(
+  values(log), case when durable_job_attempt.token =
+  values(token) then durable_job_attempt.log end
+),
+token =
 values(token), executor_id =
 values(executor_id), state =
 values(state), progress =
@@ -252,7 +262,12 @@ where (
   and (j.keep is null or j.attempt_count > 1)
 on duplicate key update started_at = case when durable_job_attempt.token =
 values(token) then durable_job_attempt.started_at else
-values(started_at) end, token =
+values(started_at) end,
+log = coalesce(
+  values(log), case when durable_job_attempt.token =
+  values(token) then durable_job_attempt.log end
+),
+token =
 values(token), executor_id =
 values(executor_id), state =
 values(state), progress =
@@ -293,15 +308,20 @@ where (
 
 insert into durable_job_attempt (
   scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error,
-  result_ref, started_at, ended_at
+  result_ref, started_at, ended_at, log
 )
 values (
   '0000000000000000000000000000000000000000000000000000000000000000', 'job-1', 1, 'token-1', 'executor-1',
-  'succeeded', 0, null, null, null, null, 1800000000000000, 1800000000000000
+  'succeeded', 0, null, null, null, null, 1800000000000000, 1800000000000000, null
 )
 on duplicate key update started_at = case when durable_job_attempt.token =
 values(token) then durable_job_attempt.started_at else
-values(started_at) end, token =
+values(started_at) end,
+log = coalesce(
+  values(log), case when durable_job_attempt.token =
+  values(token) then durable_job_attempt.log end
+),
+token =
 values(token), executor_id =
 values(executor_id), state =
 values(state), progress =

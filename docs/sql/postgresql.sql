@@ -53,6 +53,7 @@ attempts as (
   where true and (j.keep is null or j.attempt_count > 1)
   on conflict (scope_hash, job_id, ordinal) do update
   set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+    log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
     token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
     progress = excluded.progress, progress_message = excluded.progress_message,
     failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -188,6 +189,7 @@ attempts as (
   where true and (j.keep is null or j.attempt_count > 1)
   on conflict (scope_hash, job_id, ordinal) do update
   set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+    log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
     token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
     progress = excluded.progress, progress_message = excluded.progress_message,
     failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -330,6 +332,7 @@ attempts as (
   where true and (j.keep is null or j.attempt_count > 1)
   on conflict (scope_hash, job_id, ordinal) do update
   set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+    log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
     token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
     progress = excluded.progress, progress_message = excluded.progress_message,
     failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -369,6 +372,7 @@ attempts as (
   from ended
   on conflict (scope_hash, job_id, ordinal) do update
   set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+    log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
     token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
     progress = excluded.progress, progress_message = excluded.progress_message,
     failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,

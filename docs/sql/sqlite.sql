@@ -46,6 +46,7 @@ cross join durable_job j
 where j.rowid = x.value and (j.keep is null or j.attempt_count > 1)
 on conflict (scope_hash, job_id, ordinal) do update
 set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+  log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
   token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
   progress = excluded.progress, progress_message = excluded.progress_message,
   failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -124,6 +125,7 @@ cross join durable_job j
 where j.rowid = x.value and (j.keep is null or j.attempt_count > 1)
 on conflict (scope_hash, job_id, ordinal) do update
 set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+  log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
   token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
   progress = excluded.progress, progress_message = excluded.progress_message,
   failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -204,6 +206,7 @@ cross join durable_job j
 where j.rowid = x.value and (j.keep is null or j.attempt_count > 1)
 on conflict (scope_hash, job_id, ordinal) do update
 set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+  log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
   token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
   progress = excluded.progress, progress_message = excluded.progress_message,
   failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,
@@ -213,10 +216,10 @@ set started_at = case when stored.token = excluded.token then stored.started_at 
 
 insert into durable_job_attempt as stored (
   scope_hash, job_id, ordinal, token, executor_id, state, progress, progress_message, failure_reason, error,
-  result_ref, started_at, ended_at
+  result_ref, started_at, ended_at, log
 )
 select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'succeeded', j.progress,
-  j.progress_message, null, null, null, coalesce(j.started_at, j.next_run_at), 1800000000000000
+  j.progress_message, null, null, null, coalesce(j.started_at, j.next_run_at), 1800000000000000, null
 from json_each('{"token-1":1}') as x
 cross join durable_job j
 where j.rowid = x.value
@@ -225,6 +228,7 @@ where j.rowid = x.value
   and j.cancel_requested_at is null
 on conflict (scope_hash, job_id, ordinal) do update
 set started_at = case when stored.token = excluded.token then stored.started_at else excluded.started_at end,
+  log = coalesce(excluded.log, case when stored.token = excluded.token then stored.log end),
   token = excluded.token, executor_id = excluded.executor_id, state = excluded.state,
   progress = excluded.progress, progress_message = excluded.progress_message,
   failure_reason = excluded.failure_reason, error = excluded.error, result_ref = excluded.result_ref,

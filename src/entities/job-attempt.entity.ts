@@ -40,8 +40,8 @@ class DurableJobAttempt {
   endedAt!: number | null;
   /** The key whose rate limit counts this start; null if the job has none. */
   limitKey!: string | null;
-  /** The lines of `job.log()` in their stored form. Read them with `jobs.logs()`. */
-  log!: string | null;
+  /** The lines of `job.log()` in their stored form, loaded only if populated. Read them with `jobs.logs()`. */
+  log?: string | null;
 }
 
 export { DurableJobAttempt as JobAttempt };
@@ -68,7 +68,7 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
     startedAt: column.bigint().fieldName('started_at'),
     endedAt: column.bigint().fieldName('ended_at').nullable(),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
-    log: column.text().fieldName('log').nullable(),
+    log: column.text().fieldName('log').nullable().lazy(),
   },
   checks: checksOnSqlite([
     check('durable_job_attempt_state_check', isOneOf => isOneOf('state', attemptStates)),

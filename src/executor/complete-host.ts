@@ -38,14 +38,15 @@ export function completeStore(store: JobStore & Partial<ExecutorStore & StoreFla
   return {
     ...forwarded(store, [
       'register', 'renew', 'retire', 'retireUnleased', 'subscribe', 'claim', 'progress', 'status', 'settle', 'release',
-      'running', 'recover', 'recoverLapsed', 'resolve', 'prune', 'counts', 'results', 'expireLane',
+      'running', 'recover', 'recoverLapsed', 'resolve', 'prune', 'counts', 'results', 'replaceAttemptLog', 'expireLane',
     ]), // prettier-ignore
     get steps() {
       return store.steps!;
     },
     supports: feature => {
-      // The public contract doesn't reserve these two names, so a custom store may use them for its own data.
+      // The public contract doesn't reserve these names, so a custom store may use them for its own data.
       if (feature === 'results') return typeof store.results === 'function';
+      if (feature === 'logs') return typeof store.replaceAttemptLog === 'function';
       if (feature === 'steps') return typeof store.steps?.checkpoint === 'function';
 
       return Boolean(store[feature]);

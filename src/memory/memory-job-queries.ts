@@ -23,6 +23,7 @@ import {
   type StateCounts,
 } from '../core/contracts/job-queries.ts';
 import type { PeriodCounts } from '../core/contracts/statistics-queries.ts';
+import { parseLog, type JobLogLine } from '../core/job/log.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../core/job/snapshot.ts';
 import { jobStates, type FailureReason, type JobState } from '../core/job/states.ts';
 import { noteOfCall } from '../core/stores/audit-note.ts';
@@ -137,6 +138,20 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
     return Array.from({ length: starts }, (_, index) => attempts.get(attemptKeyOf({ scope, id, attempt: index + 1 })))
       .filter(attempt => attempt !== undefined)
       .map(attemptSnapshotOf);
+  }
+
+  /** @internal */
+  async logs(key: JobKey, lastAttempts: number): Promise<JobLogLine[]> {
+    return (await this.attempts(key))
+      .map(attempt => this.#database.attempts.get(attemptKeyOf(attempt)))
+      .filter(stored => stored?.log !== undefined)
+      .slice(-lastAttempts)
+      .flatMap(stored => parseLog(stored!.attempt, stored!.log!));
+  }
+
+  /** @internal */
+  async executorNames(ids: readonly string[]): Promise<ReadonlyArray<Record<'id' | 'name' | 'host', string>>> {
+    return ids.flatMap(id => this.#database.executors.get(id) ?? []);
   }
 
   async list(

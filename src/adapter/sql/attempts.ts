@@ -16,7 +16,8 @@ const columns = [...key, ...outcome, 'started_at', 'ended_at'] as const;
 /**
  * Upserts attempt rows. A running attempt may have no row (because of `keep`, or because version 0.2.0 of this library
  * started it), and a new one may collide with the row of an earlier job with the same key that was deleted by SQL.
- * While an attempt runs, the job's row holds its token, executor, number and start time.
+ * While an attempt runs, the job's row holds its token, executor, number and start time. An attempt keeps its
+ * stored log unless a new one is given.
  */
 export function recordAttempts(
   t: Tables,
@@ -28,9 +29,10 @@ export function recordAttempts(
     key,
     columns: [...columns, ...further],
     rows,
-    overwrite: [...outcome, 'ended_at', ...further],
+    overwrite: [...outcome, 'ended_at', ...further.filter(column => column !== 'log')],
     merge: (stored, given) => sql`
-      started_at = case when ${stored('token')} = ${given('token')} then ${stored('started_at')} else ${given('started_at')} end
+      started_at = case when ${stored('token')} = ${given('token')} then ${stored('started_at')} else ${given('started_at')} end,
+      log = coalesce(${given('log')}, case when ${stored('token')} = ${given('token')} then ${stored('log')} end)
     `,
   });
 }

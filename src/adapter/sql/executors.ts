@@ -23,6 +23,10 @@ export function readExecutorMetadata(t: Tables, id: string) {
   return sql`select ${columnsOf('executor', ['metadata'])} from ${t.executor} where id = ${id}`;
 }
 
+export function readExecutorNames(t: Tables, ids: readonly string[]) {
+  return sql`select ${columnsOf('executor', ['id', 'name', 'host'])} from ${t.executor} where id in (${list(ids)})`;
+}
+
 export function stopExecutor(t: Tables, id: string): Statement {
   return sql`update ${t.executor} set state = 'stopped' where id = ${id}`;
 }

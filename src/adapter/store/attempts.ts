@@ -25,6 +25,7 @@ import {
   settle,
 } from '../../core/transitions/executor-transitions.ts';
 import type { JobRecord, Transition } from '../../core/transitions/transition.ts';
+import { replaceLog } from '../sql/attempt-logs.ts';
 import { attemptStatuses, type StatusRow } from '../sql/attempts.ts';
 import { isDataException, isRowRejected, withoutData } from '../sql/database-errors.ts';
 import { attemptKey, attemptRefKey, attemptRowKey, hashedKey } from '../sql/job-row.ts';
@@ -58,13 +59,19 @@ export class AttemptWriter {
 
   async progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]> {
     return inDistinctBatches(reports, async once => {
-      const written = new Set((await this.#applyFenced(once, progress)).filter(isWritten).map(({ item }) => item));
+      const decisions = await this.#applyFenced(once, progress).catch(throwWithoutData);
+      const written = new Set(decisions.filter(isWritten).map(({ item }) => item));
       const statuses = await this.status(once.filter(report => !written.has(report)));
 
       return once.map(report =>
         written.has(report) ? { status: 'active', written: true } : { status: statuses.shift()!, written: false },
       );
     });
+  }
+
+  async replaceLog(attempt: AttemptRef, log: string): Promise<boolean> {
+    const { session } = this.#deps;
+    return (await session.write(replaceLog(session.tables, attempt, log)).catch(throwWithoutData)).length > 0;
   }
 
   async status(attempts: readonly AttemptRef[]): Promise<AttemptStatus[]> {
@@ -271,6 +278,11 @@ export class AttemptWriter {
       attempts.length === 0 ? [] : await this.#deps.session.read(attemptStatuses(this.#deps.session.tables, attempts)),
     );
   }
+}
+
+/** A database error may quote its statement, and with it the unmasked lines of a log. */
+function throwWithoutData(error: unknown): never {
+  throw withoutData(error);
 }
 
 const unknown: AttemptFate = { attempt: null, job: null };

@@ -1,4 +1,5 @@
 import { resultIn } from '../../core/attempts/settlement.ts';
+import { logIn } from '../../core/contracts/attempt-logs.ts';
 import type { Attempt, AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import { isRealKey } from '../../core/job/limit.ts';
@@ -180,6 +181,7 @@ function resultRow(success: Success): ResultRow {
     new_result_ref: success.resultRef,
     new_progress: success.progress?.value ?? 0,
     new_message: success.progress?.message ?? null,
+    new_log: logIn(success.progress),
   };
 }
 

@@ -16,14 +16,17 @@ import type {
 import type { ListRequest } from '../../core/contracts/store.ts';
 import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import { dedupeHash, type DedupeKey } from '../../core/job/dedupe.ts';
+import { parseLog, type JobLogLine } from '../../core/job/log.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../../core/job/snapshot.ts';
 import type { StoredResult } from '../../core/job/result.ts';
 import { scopeHash as hashOf } from '../../core/job/option-checks.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { problemsField } from '../../core/stores/executor-metadata.ts';
+import { readLogs } from '../sql/attempt-logs.ts';
 import { listByKey } from '../sql/dedupe.ts';
 import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';
+import { readExecutorNames } from '../sql/executors.ts';
 import {
   hashedKey,
   rowKey,
@@ -96,6 +99,16 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   async attempts(key: JobKey): Promise<AttemptSnapshot[]> {
     const { read, tables } = this.#session;
     return (await read(readAttempts(tables, ...hashedKey(key)))).map(row => toAttemptSnapshot(key, row));
+  }
+
+  async logs(key: JobKey, lastAttempts: number): Promise<JobLogLine[]> {
+    const { read, tables } = this.#session;
+    const rows = await read(readLogs(tables, ...hashedKey(key), lastAttempts));
+    return rows.toReversed().flatMap(({ ordinal, log }) => parseLog(Number(ordinal), String(log)));
+  }
+
+  async executorNames(ids: readonly string[]): Promise<ReadonlyArray<Record<'id' | 'name' | 'host', string>>> {
+    return this.#session.read(readExecutorNames(this.#session.tables, ids));
   }
 
   async list(filter: JobFilter, { after, limit, hasTimeout = true }: ListRequest): Promise<ListedJob[]> {

@@ -187,6 +187,10 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     return this.#attempts.progress(reports);
   }
 
+  async replaceAttemptLog(attempt: AttemptRef, log: string): Promise<boolean> {
+    return this.#attempts.replaceLog(attempt, log);
+  }
+
   async status(attempts: readonly AttemptRef[]): Promise<AttemptStatus[]> {
     return this.#attempts.status(attempts);
   }

@@ -1,3 +1,4 @@
+import { executorLabel, maskedLogOf, type MaskedLog } from '../../dashboard/queries/job-log.ts';
 import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
 import { redactedResult, StepRedactor } from '../../dashboard/redaction/values.ts';
@@ -26,7 +27,7 @@ export const show: Command = {
   name: 'show',
   args: 'ID',
   summary:
-    'Shows why a job is waiting or has failed, with its steps, attempts, payload, result, dependencies and audit log.',
+    'Shows why a job is waiting or has failed, with its steps, attempts, log, payload, result, dependencies and audit log.',
   options: { scope: filterOptions.scope! },
   examples: ['show order-77:charge'],
   isReadOnly: true,
@@ -39,8 +40,10 @@ export const show: Command = {
     const redactor = new StepRedactor(stored, payload, redact);
     const steps = await stepsOf(scoped, id);
     const why = withMaskedStep(await scoped.whyWaiting(id), redactor);
+    const log = await maskedLogOf(scoped, stored, redact);
     const report: JobReport = {
-      ...masked(stored, payload, await scoped.attempts(id), why),
+      ...masked(stored, payload, await scoped.attempts(id, { executor: true }), why),
+      ...(log.lines.length > 0 && { log }),
       family: graphWithoutErrors(await scoped.family(id, { limit: 20 })),
       audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries.map(entry =>
         withMaskedNames(entry, redactor),
@@ -72,6 +75,7 @@ interface JobReport {
   readonly job: JobDetails;
   readonly why: WhyWaiting;
   readonly attempts: readonly AttemptSnapshot[];
+  readonly log?: MaskedLog;
   readonly family: DependencyGraph;
   readonly audit: readonly AuditEntry[];
 }
@@ -152,7 +156,7 @@ const maxIndentedLength = 4_000_000;
 
 function printReport(
   invocation: Invocation,
-  { job, why, attempts, family, audit }: JobReport,
+  { job, why, attempts, log, family, audit }: JobReport,
   steps: readonly TimelineEntry[],
   redactor: StepRedactor,
   held: HeldMember | null,
@@ -182,16 +186,17 @@ function printReport(
   if (attempts.length > 0) {
     stdout.table(
       ['ATTEMPT', 'STATE', 'STARTED', 'DURATION', 'REASON', 'EXECUTOR'].map(title => ({ title })),
-      attempts.map(({ attempt, state, startedAt, endedAt, failureReason, executorId }) => [
+      attempts.map(({ attempt, state, startedAt, endedAt, failureReason }, index) => [
         String(attempt),
         state,
         formatTime(startedAt, now),
         formatDuration((endedAt?.getTime() ?? now) - startedAt.getTime()),
         failureReason ?? '',
-        executorId,
+        executorLabel(attempts[index]!),
       ]),
     );
   }
+  if (log !== undefined) printLog(invocation, log);
   heading(job.isRepaired ? 'PAYLOAD (repaired)' : 'PAYLOAD');
   stdout.text(indentedWithin(job.payload, maxIndentedLength), '  ');
   if (job.result !== undefined) {
@@ -206,6 +211,16 @@ function printReport(
       audit.map(({ at, action, actor, answer }) => [formatTime(at, now), action, actor, answer ?? '']),
     );
   }
+}
+
+function printLog({ stdout }: Invocation, { lines, isMore }: MaskedLog): void {
+  if (isMore) stdout.line("Earlier log lines aren't shown. `jobs.logs()` returns all of them.");
+
+  lines.forEach(({ attempt, at, message }, index) => {
+    if (attempt !== lines[index - 1]?.attempt) stdout.line(styled('dim', `LOG OF ATTEMPT ${attempt}`));
+    // The indentation keeps a line break in a message from imitating another entry.
+    stdout.text(`${at.toISOString()}  ${message.replaceAll('\n', '\n    ')}`, '  ');
+  });
 }
 
 /** For a failure job (`onFailure`): the job that failed, and why. */

@@ -15,6 +15,7 @@ import type {
 import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
+import type { JobLogLine } from '../../core/job/log.ts';
 import {
   asOption,
   checkedId,
@@ -30,6 +31,7 @@ import { checkedSubmission, type Submission } from '../../core/job/submission.ts
 import { checkedActor, type ActorOption } from '../actor.ts';
 import { checkedRedo, stepControlOf, type StepControl } from '../steps.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
+import { attemptsOf, logsOf, type AttemptsOptions, type LogsOptions } from './attempts.ts';
 import { getJob, type GetOptions } from './job-lists.ts';
 import { checkedFilter, undefinedKeysOf } from './job-filter.ts';
 import { isWithChildren, requeueWithDescendants, requeueWithoutChildren } from './requeue.ts';
@@ -56,8 +58,13 @@ export interface SingleJobs extends StepControl {
    */
   listByKey(definition: AnyDefinition, key: string): Promise<JobSnapshot[]>;
 
+  /** Returns all attempts of the job, oldest first, optionally with their executors. */
+  attempts(id: string, options: AttemptsOptions): Promise<AttemptSnapshot[]>;
   /** Returns all attempts of the job, oldest first. */
   attempts(id: string): Promise<AttemptSnapshot[]>;
+
+  /** Returns the lines of `job.log()`, oldest first and unmasked; none if the job doesn't exist. */
+  logs(id: string, options?: LogsOptions): Promise<JobLogLine[]>;
 
   /**
    * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
@@ -150,7 +157,14 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         return jobs.listByKey({ scope: checked, name: definition.name, key: checkedText('key', key) });
       });
     },
-    attempts: (id: string) => withStores('attempts()', async ({ jobs }) => jobs.attempts(keyOf(id))),
+    attempts: (id: string, options: AttemptsOptions | number = {}) => {
+      // `ids.map(scope.attempts)` passes an index.
+      const given = typeof options === 'number' ? {} : options;
+      return withStores('attempts()', async ({ jobs }) => attemptsOf(jobs, keyOf(id), given));
+    },
+    logs: (id: string, options: LogsOptions = {}) => {
+      return withStores('logs()', async ({ jobs }) => logsOf(jobs, keyOf(id), options));
+    },
     cancel: (id: string, options: { readonly reason?: string } & ActorOption = {}) => {
       return withStores('cancel()', async ({ jobs, events }) => {
         const key = keyOf(id);

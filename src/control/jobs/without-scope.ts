@@ -5,6 +5,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   get: true,
   listByKey: true,
   attempts: true,
+  logs: true,
   cancel: true,
   retry: true,
   resurrect: true,

@@ -49,6 +49,12 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   /** Reports progress, clamped to 0–100. Returns immediately; the value is written in the background. */
   progress(percent: number, message?: string): void;
   /**
+   * Adds a line to this attempt's log, which the dashboard and `jobs.logs()` show. Returns immediately and never throws;
+   * the line is written in the background, and survives a rollback. An error is logged with its stack trace, and another
+   * object as JSON. A line is cut at 2,000 characters, and an attempt keeps its first and last lines within 32 KiB.
+   */
+  log(this: void, message: unknown): void;
+  /**
    * Runs `work` in a transaction that also completes the job, so the writes through its EntityManager take effect
    * exactly once, or not at all. The return value of `work` takes the place of the handler's, and is stored in that
    * transaction. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.

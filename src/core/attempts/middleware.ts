@@ -1,8 +1,11 @@
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import type { HandlerResult, RunningJob } from './handler.ts';
 
-/** The job that middleware receives: the running job without `progress`, `transactional`, `once` and `resultOf`. */
-export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, 'progress' | 'transactional' | 'once' | 'resultOf'>;
+/** The job that middleware receives: the running job without `progress`, `log`, `transactional`, `once` and `resultOf`. */
+export type MiddlewareJob<Em> = Omit<
+  RunningJob<unknown, Em>,
+  'progress' | 'log' | 'transactional' | 'once' | 'resultOf'
+>;
 
 /**
  * Wraps the handlers of an executor, for example to set a context, measure or log. Call `next()` once to run the

@@ -99,7 +99,7 @@ const ofJobs: Advice = [
   ['telemetry', 'Use `trace`, or the `telemetry` option of `Jobs`.'],
   ['notify', 'Use the `notifications` option of `Jobs`.'],
   ['warningQueueSize', 'Use `jobs.health({ maxLag })`.'],
-  ['keepLogs', 'There are no job logs: use your logger, with `job.id`.'],
+  ['keepLogs', 'Each attempt keeps the first and last lines of `job.log()`, up to 32 KiB.'],
   ['sizeLimit', 'Payloads are limited to 1 MB. Use a `schema` for a lower limit.'],
   ['timestamp prevMillis stackTraceLimit partition returnId', unneeded],
 ]; // prettier-ignore

@@ -16,13 +16,13 @@ export interface ExecutorStore
 // prettier-ignore
 type StoreMember =
   | 'register' | 'updateExecutor' | 'renew' | 'retire' | 'retireUnleased' | 'subscribe'
-  | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'results' | 'steps'
+  | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'results' | 'steps' | 'replaceAttemptLog'
   | 'running' | 'recover' | 'recoverLapsed' | 'resolve'
   | 'attempts' | 'counts' | 'executors' | 'lanes' | 'writeStatistics'
   | 'prune' | 'pruneAudit' | 'pruneStatistics';
 
 /** What no default can replace. The executor refuses an option, or skips a check, that needs a missing feature. */
-export type StoreFeature = keyof StoreFlags | 'expireLane' | 'results' | 'steps' | 'counts' | 'executors';
+export type StoreFeature = keyof StoreFlags | 'expireLane' | 'results' | 'steps' | 'logs' | 'counts' | 'executors';
 
 /** The properties with which the built-in stores declare the features that have no method of their own. */
 export interface StoreFlags {

@@ -2,6 +2,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { DedupeKey } from '../job/dedupe.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
+import type { LogStore } from './attempt-logs.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
@@ -18,7 +19,8 @@ import type { StoresSteps } from './step-store.ts';
  * required. The admin API (`src/control`) runs only on these stores, so it needs no fallbacks. New store operations are
  * added here, because the public interfaces, which custom stores implement, get no new members.
  */
-export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore, StoresSteps {
+export interface Store
+  extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore, LogStore, StoresSteps {
   list(filter: JobFilter, page: ListRequest): Promise<ListedJob[]>;
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
@@ -27,6 +29,8 @@ export interface Store extends Required<Omit<JobStore, 'offerSlots'>>, Required<
    * that `lanes()` shares with the poll, so it finds jobs that both miss. Absent if the store has no skip scan.
    */
   sampleDueJobs?(dueBefore: Micros, late?: AbortSignal): Promise<DueKey[]>;
+  /** Returns those of the executors that haven't been pruned, in no particular order. */
+  executorNames(ids: readonly string[]): Promise<ReadonlyArray<Record<'id' | 'name' | 'host', string>>>;
   /** Changes the due time of a queued or awaiting job. */
   reschedule(key: JobKey, how: { readonly at: Micros } & DoneBy): Promise<RescheduleAnswer>;
   /** Enqueues a copy of a finished job. @param onCopied called after the commit, before a local executor can start the copy */

@@ -70,6 +70,8 @@ export interface AttemptSnapshot extends JobKey {
   readonly attempt: number;
   readonly state: AttemptState;
   readonly executorId: string;
+  /** Present with `attempts(id, { executor: true })`, until a week after the executor has stopped. */
+  readonly executor?: { readonly name: string; readonly host: string };
   readonly progress: number;
   readonly progressMessage: string | null;
   readonly failureReason: FailureReason | null;

@@ -3,6 +3,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import { firstLineOf } from '../basics/text.ts';
 import type { Micros } from '../basics/clock.ts';
 import { timedId } from '../basics/timed-id.ts';
+import { logIn } from '../contracts/attempt-logs.ts';
 import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
 import { isExpiry } from '../contracts/expiry.ts';
 import type { Recovery } from '../contracts/job-store.ts';
@@ -23,14 +24,18 @@ export function isOwner(job: JobRecord, { token, attempt }: AttemptRef): boolean
   return job.state === 'running' && job.token === token && job.attemptCount === attempt;
 }
 
-/** Stores a progress report, unless the job has a cancel request or a higher progress. Returns whether it did. */
+/**
+ * Stores a progress report, unless the job has a cancel request or a higher progress. Returns whether it did. A report
+ * with a log is always stored, because the log shows what a cancelled handler is still doing.
+ */
 export function progress(job: JobRecord, report: Progress): Transition<boolean> {
-  if (job.cancelRequestedAt !== null || job.progress > report.value) {
+  const log = logPatchOf(report);
+  if (log === null && (job.cancelRequestedAt !== null || job.progress > report.value)) {
     return { result: false };
   }
 
   const reported = progressAfter(job, report);
-  return { result: true, job: reported, attempt: { ...reported, state: 'running' } };
+  return { result: true, job: reported, attempt: { ...reported, ...log, state: 'running' } };
 }
 
 /** Stores an attempt's outcome. A store reports the result `no_attempts_left` by throwing `noAttemptsLeftError`. */
@@ -41,7 +46,10 @@ export function settle(job: JobRecord, settlement: Settlement, now: Micros): Tra
 
   const reported = progressAfter(job, settlement.progress);
   const error = 'error' in settlement ? settlement.error : null;
-  const report = { job: { ...reported, ...(error !== null && { lastError: error }) }, attempt: { ...reported, error } };
+  const report = {
+    job: { ...reported, ...(error !== null && { lastError: error }) },
+    attempt: { ...reported, ...logPatchOf(settlement.progress), error },
+  };
 
   return unlessCancelRequested(job, now, report, outcomeOf(job, settlement, now));
 }
@@ -143,7 +151,7 @@ interface Outcome<Result> {
 /** Fields such as progress and error, written even if the job is cancelled. Has `attempt` if an attempt ends. */
 interface Unconditional {
   readonly job?: JobPatch;
-  readonly attempt?: Pick<AttemptPatch, 'progress' | 'progressMessage' | 'error'>;
+  readonly attempt?: Pick<AttemptPatch, 'progress' | 'progressMessage' | 'error' | 'log'>;
 }
 
 /** A cancel request wins over any outcome: the job and its attempt end as `cancelled`, without a result. */
@@ -202,6 +210,11 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
     },
     attempt: { state: attemptState, resultRef, failureReason },
   };
+}
+
+function logPatchOf(report: Progress | null): Pick<AttemptPatch, 'log'> | null {
+  const log = logIn(report);
+  return log === undefined ? null : { log };
 }
 
 /** Progress never decreases, and a report without a message keeps the previous one. */

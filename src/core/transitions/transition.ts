@@ -68,6 +68,8 @@ export interface AttemptPatch {
   readonly error?: string | null;
   readonly resultRef?: string | null;
   readonly endedAt?: Micros;
+  /** If missing, the stored log is kept. */
+  readonly log?: string | undefined;
 }
 
 /** `ready`: all parents have succeeded. `dead`: one has failed, was cancelled or was deleted. Otherwise `waiting`. */

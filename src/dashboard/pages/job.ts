@@ -1,6 +1,8 @@
-import type { ExecutorSnapshot, JobDetails } from '../../index.ts';
+import type { JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
+import { logCard } from '../components/job/log-card.ts';
 import { html, untrustedText, type Content } from '../html.ts';
+import { maskedLogOf } from '../queries/job-log.ts';
 import { areSlowToCount, heldMemberOf, jobKeyFromUrl, stepsOf, suspensionNote } from '../queries/job.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
@@ -21,7 +23,6 @@ import { progressOf } from '../components/job/job-summary.ts';
 import { stepAdvice, stepListOf, stepsCard, stepValueCard } from '../components/job/steps-card.ts';
 import { age } from '../components/time.ts';
 import { heldMemberExplanation, stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
-import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { redactedResult, StepRedactor } from '../redaction/values.ts';
 import { createRedactor, redacted } from '../redaction/secrets.ts';
@@ -32,7 +33,7 @@ export const jobPage: Page = {
   menu: null,
   show: async context => {
     const { query, access, options, now } = context;
-    const { job, why, executor, attempts, family, audit, allSteps, held } = await read(context);
+    const { job, why, executor, attempts, log, family, audit, allSteps, held } = await read(context);
     const { scope, id, state } = job;
     const payload = redacted(job.repairedPayload ?? job.payload, options.redact, job);
     const result = redactedResult(job, payload, options.redact);
@@ -64,9 +65,10 @@ export const jobPage: Page = {
           <div data-live="error">
             ${job.lastError !== null && state !== 'succeeded' && errorCard(redactText(job.lastError))}
           </div>
+          <div data-live="log">${logCard(log)}</div>
           <div data-live="steps">${allSteps.length > 0 && stepsCard(context, job, steps)}</div>
           ${stepValueCard(query, steps)}
-          <div data-live="attempts">${attempts.length > 0 && attemptsCard(attempts, now, renderRedacted)}</div>
+          <div data-live="attempts">${attempts.length > 0 && attemptsCard(attempts, context, renderRedacted)}</div>
           ${payloadCard(job, payload, options)}
           <div data-live="family">${family.jobs.length > 1 && dependenciesCard(job, family)}</div>
           <div data-live="done">${audit.length > 0 && auditCard(audit, renderRedacted)}</div>
@@ -79,7 +81,7 @@ export const jobPage: Page = {
   },
 };
 
-async function read({ query, authorized, access }: Context) {
+async function read({ query, authorized, access, options }: Context) {
   const { scope, id } = jobKeyFromUrl({ query });
   const jobs = authorized.in(scope);
   const job = await jobs.get(id, { payload: true });
@@ -90,25 +92,20 @@ async function read({ query, authorized, access }: Context) {
   }
 
   const isWaiting = job.state === 'queued' || job.state === 'awaiting';
-  const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id);
+  // Executors serve all scopes, so their names and hosts are hidden from a user who may see only some.
+  const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id, { executor: access.scopes === 'all' });
   const why = isWaiting ? await jobs.whyWaiting(id) : null;
   return {
     job,
     why,
     held: await heldMemberOf(jobs, id, why),
-    executor: access.scopes === 'all' && job.state === 'running' ? await executorOf(job, authorized) : undefined,
+    executor: attempts.findLast(({ executorId }) => executorId === job.executorId)?.executor,
+    log: await maskedLogOf(jobs, job, options.redact),
     attempts,
     allSteps: await stepsOf(jobs, id, { job, attempts }),
     family: await jobs.family(id),
     audit: await authorized.auditOf(job),
   };
-}
-
-async function executorOf(
-  { executorId }: JobDetails,
-  authorized: AuthorizedJobs,
-): Promise<ExecutorSnapshot | undefined> {
-  return (await authorized.allScopes().admin.executors()).find(({ id }) => id === executorId);
 }
 
 function breadcrumbs({ scope, name }: JobDetails): Content {

@@ -1,10 +1,12 @@
+import { withLog } from '../../core/contracts/attempt-logs.ts';
 import type { Progress } from '../../core/contracts/attempt.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import type { AttemptStatus, JobStore } from '../../core/contracts/job-store.ts';
+import type { AttemptStatus, JobStore, ProgressReport } from '../../core/contracts/job-store.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import { LoopHealth, type Problems } from '../../core/events/problems.ts';
+import type { LogVersion } from './attempt-log.ts';
 import type { RunningAttempt, RunningAttempts } from './running-attempt.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
@@ -12,7 +14,7 @@ import { WakeUp } from '../../core/loops/waiting.ts';
 type WatcherOptions = ResolvedExecutorOptions & { readonly pollsStatus?: boolean };
 
 /**
- * Writes the progress of running attempts to the store, and aborts attempts whose job has a cancel request or is no
+ * Stores the progress and logs of running attempts, and aborts attempts whose job has a cancel request or is no
  * longer theirs. Its loop runs only while attempts are running.
  */
 export class AttemptWatcher {
@@ -124,24 +126,24 @@ export class AttemptWatcher {
   }
 
   async #reportProgress(runs: readonly RunningAttempt[]): Promise<void> {
-    const changed = runs.flatMap(run => {
-      const progress = run.progress.unsent;
-      return progress === null ? [] : [{ run, progress }];
-    });
+    const changed = changesOf(runs);
     if (changed.length === 0) {
       this.#problems.clear('progress_failed');
       return;
     }
 
     try {
-      const answers = await this.#store.progress(changed.map(({ run, progress }) => ({ ...run.ref, ...progress })));
+      const answers = await this.#store.progress(changed.map(reportOf));
       answers.forEach(({ status, written }, index) => {
-        const { run, progress } = changed[index]!;
+        const { run, progress, log } = changed[index]!;
         // An open transaction may have locked the job; the progress is then resent on the next tick.
-        if (written || status !== 'active') {
+        if (progress !== null && (written || status !== 'active')) {
           run.progress.markSent(progress);
         }
-        if (written) {
+        if (log !== null && written) {
+          run.log!.markSent(log);
+        }
+        if (progress !== null && written) {
           this.#emitProgressed(run, progress);
         }
         this.#applyStatus(run, status);
@@ -193,4 +195,32 @@ export class AttemptWatcher {
       this.#events.emit({ event: 'attempt_lost', ...eventAttempt(run.attempt) });
     }
   }
+}
+
+/** What an attempt has to store: its progress, its log, or both. */
+interface Change {
+  readonly run: RunningAttempt;
+  readonly progress: Progress | null;
+  readonly log: LogVersion | null;
+}
+
+/** Bounds the size of a statement. Further logs wait for the next tick. */
+const maxLogBytesPerWrite = 16_000_000;
+
+function changesOf(runs: readonly RunningAttempt[]): Change[] {
+  let logBytes = 0;
+
+  return runs.flatMap(run => {
+    // An attempt that the shutdown has ended gets no later tick, and one that is settling has locked its job.
+    const isLogDue = run.log !== null && (run.log.tick() || run.isOver) && !run.isSettling;
+    const log = isLogDue && logBytes < maxLogBytesPerWrite ? run.log!.unsent : null;
+    const progress = run.progress.unsent;
+    logBytes += log?.text.length ?? 0;
+
+    return progress === null && log === null ? [] : [{ run, progress, log }];
+  });
+}
+
+function reportOf({ run, progress, log }: Change): ProgressReport {
+  return { ...run.ref, ...(log === null ? progress! : withLog(progress, log.text)) };
 }

@@ -6,6 +6,7 @@ import { InvalidOptionError, StaleAttemptError, type JobsError } from '../../cor
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { cutToBytes, storable } from '../../core/basics/text.ts';
 import type { Attempt, AttemptRef, Progress } from '../../core/contracts/attempt.ts';
+import type { AttemptLog } from './attempt-log.ts';
 
 /** The state of an attempt from its start until its outcome is decided: abort signal, timeout and progress. */
 export class RunningAttempt {
@@ -13,6 +14,9 @@ export class RunningAttempt {
   readonly progress = new AttemptProgress();
   /** Whether the handler or its middleware has read `job.signal`, so that an abort may cut its work short. */
   isSignalUsed = false;
+  /** Created when the handler first reads `job.log`. */
+  log: AttemptLog | null = null;
+  #hasEnded = false;
   readonly #aborts: AttemptAbortedError[] = [];
   /** Created lazily, when the signal is first read or aborted. */
   #lazyController: AbortController | null = null;
@@ -46,6 +50,11 @@ export class RunningAttempt {
   /** Whether the outcome is decided or the attempt was given up. The handler can no longer affect it. */
   get isOver(): boolean {
     return this.#phase === 'over';
+  }
+
+  /** Like `isOver`, but false while the handler continues after `job.transactional()`. */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   /** Whether `job.transactional()` is running. */
@@ -181,6 +190,7 @@ export class RunningAttempt {
   }
 
   end(): void {
+    this.#hasEnded = true;
     this.#phase = 'over';
     clearTimeout(this.#timeout);
   }

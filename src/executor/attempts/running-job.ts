@@ -17,12 +17,13 @@ import { asOption, checkedId } from '../../core/job/option-checks.ts';
 import { parsedResult } from '../../core/job/result.ts';
 import { completingJob } from '../../core/job/successors.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
+import { AttemptLog, type LogParts } from './attempt-log.ts';
 import { settledEvent } from './settler.ts';
 import type { HandlerList } from './handler-list.ts';
 import type { Once } from './once.ts';
 import type { Ending, RunningAttempt } from './running-attempt.ts';
 
-type HandlerMethod = 'progress' | 'transactional' | 'once' | 'resultOf';
+type HandlerMethod = 'progress' | 'log' | 'transactional' | 'once' | 'resultOf';
 
 interface JobParts<P, Em> {
   readonly run: RunningAttempt;
@@ -33,7 +34,7 @@ interface JobParts<P, Em> {
   readonly once: () => Once<Em>;
   readonly resultOf: RunningJob<P, Em>['resultOf'];
   readonly steps: AttemptSteps | null;
-  readonly logger: Logger;
+  readonly host: LogParts;
 }
 
 type Lazy = 'signal' | 'em';
@@ -41,7 +42,7 @@ type Lazy = 'signal' | 'em';
 const source = Symbol('source');
 
 interface Sourced {
-  readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy' | 'steps'>;
+  readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy' | 'steps' | 'host'>;
 }
 
 // Getters shared by all jobs. An object literal would create new ones per job, which V8 retains, together with the
@@ -67,12 +68,23 @@ const emProperty = {
     return this[source]().lazy.em;
   },
 };
+const logProperty = {
+  enumerable: true,
+  get(this: Sourced) {
+    const { run, host } = this[source]();
+    return (run.log ??= new AttemptLog(run, host)).write;
+  },
+  /** An application's context that inherits from the frozen job may have a `log` of its own. */
+  set(this: object, value: unknown) {
+    Object.defineProperty(this, 'log', { value, enumerable: true, writable: true, configurable: true });
+  },
+};
 
 /** Creates the `job` argument of a handler: a plain, frozen object whose functions can be destructured. */
 export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
-  const { run, lazy, completion, once, resultOf, steps, logger } = parts;
-  const methods: Pick<RunningJob<P, Em>, HandlerMethod> = {
-    progress: progressOf(run, logger),
+  const { run, lazy, completion, once, resultOf, steps, host } = parts;
+  const methods: Pick<RunningJob<P, Em>, Exclude<HandlerMethod, 'log'>> = {
+    progress: progressOf(run, host.logger),
     transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
     once: (key, options, work) => {
       steps?.onceCalled();
@@ -87,7 +99,8 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
     );
   }
 
-  return Object.freeze(withGetters(Object.assign(fieldsOf(parts), methods), parts));
+  const job = withGetters(Object.assign(fieldsOf(parts), methods), parts);
+  return Object.freeze(Object.defineProperty(job, 'log', logProperty) as typeof job & Pick<RunningJob<P, Em>, 'log'>);
 }
 
 /** Creates the `job` argument of middleware, which lacks the methods. */

@@ -1,6 +1,7 @@
 import { failureForRefusedResult, resultIn } from '../../core/attempts/settlement.ts';
 import { dateOf, msBetween, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import { logIn } from '../../core/contracts/attempt-logs.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
 import { isExpiry } from '../../core/contracts/expiry.ts';
 import type { JobStore, SettleAnswer } from '../../core/contracts/job-store.ts';
@@ -302,7 +303,8 @@ export function groupSize(due: readonly Ended[]): number {
   const most = Math.min(due.length, maxGroup);
 
   for (let size = 0, characters = 0; size < most; size++) {
-    characters += resultIn(due[size]!.settlement)?.length ?? 0;
+    const { settlement } = due[size]!;
+    characters += (resultIn(settlement)?.length ?? 0) + (logIn(settlement.progress)?.length ?? 0);
     if (characters > maxResultCharacters) {
       return size;
     }

@@ -37,6 +37,14 @@ export function attemptOf(database: MemoryDatabase, ref: AttemptRef): StoredAtte
   return attempt?.token === ref.token ? attempt : undefined;
 }
 
+/** @returns false if the attempt isn't stored */
+export function replaceLog(database: MemoryDatabase, ref: AttemptRef, log: string): boolean {
+  const attempt = attemptOf(database, ref);
+  if (attempt !== undefined) database.attempts.put(attemptKeyOf(ref), { ...attempt, log });
+
+  return attempt !== undefined;
+}
+
 export function isActive(database: MemoryDatabase, executorId: string): boolean {
   return database.executors.get(executorId)?.state === 'active';
 }

@@ -146,6 +146,7 @@ export interface StoredAttempt extends AttemptRef {
   readonly resultRef: string | null;
   readonly startedAt: Micros;
   readonly endedAt: Micros | null;
+  readonly log?: string | undefined;
   /** The key whose rate limit counts this start. */
   readonly limitKey?: string;
 }

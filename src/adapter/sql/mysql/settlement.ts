@@ -17,7 +17,7 @@ const lockedColumns = columnsOf('job', [
 
 type LockedRow = Selected<typeof lockedColumns> & Selected<typeof asIsParent>;
 
-type SucceededRow = LockedRow & TableRow<'job', 'result_ref' | 'result'>;
+type SucceededRow = LockedRow & TableRow<'job', 'result_ref' | 'result'> & TableRow<'attempt', 'log'>;
 
 /**
  * Fast path that settles successful attempts: marks their jobs as succeeded, or deletes those with `keep: 'nothing'`.
@@ -47,7 +47,7 @@ export async function settleSuccesses(run: Run, t: Tables, attempts: Successes, 
       keep === 'nothing' ? deleteByKey(t.job, isOneOfJobs(jobKeysOf(slice))) : succeed(t, slice, attempts, now),
     );
     if (keep === 'everything') {
-      await run(recordAttempts(t, values(slice.map(job => attemptOf(job, now)))));
+      await run(recordAttempts(t, values(slice.map(job => attemptOf(job, now))), ['log']));
     }
   }
 
@@ -65,6 +65,7 @@ function withResult(job: LockedRow, { results, json, tokens }: Successes, positi
     ...job,
     progress: Math.max(Number(job.progress), given?.new_progress ?? 0),
     progress_message: given?.new_message ?? job.progress_message,
+    log: given?.new_log ?? null,
     result_ref: given?.new_result_ref ?? null,
     result: json?.get(tokens[position]!) ?? null,
   };
@@ -91,5 +92,5 @@ function attemptOf(job: SucceededRow, now: Micros): Value[] {
   const identity = [job.scope_hash, job.id, job.attempt_count, job.attempt_token, job.executor_id];
   const outcome = ['succeeded', job.progress, job.progress_message, null, null, job.result_ref];
 
-  return [...identity, ...outcome, job.started_at, now];
+  return [...identity, ...outcome, job.started_at, now, job.log ?? null];
 }

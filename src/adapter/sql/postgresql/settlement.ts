@@ -23,7 +23,7 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   if (results !== null) {
     const locked = lockedByKey(t, results);
     return prepared(
-      endLocked(t, locked, keep, sql`${now}`, sql`${storeResultRef}${storeJson(json && sql`${jsonOf(json)}`)}`),
+      endLocked(t, locked, keep, sql`${now}`, sql`${storeResultRef}${storeJson(json && sql`${jsonOf(json)}`)}`, true),
     );
   }
 
@@ -38,8 +38,18 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
   );
 }
 
-/** @param also further assignments, each ending with a comma */
-function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, also: Statement): Statement<SettledRow> {
+/**
+ * @param also further assignments, each ending with a comma
+ * @param hasLog whether `locked` has the column `new_log`
+ */
+function endLocked(
+  t: Tables,
+  locked: Statement,
+  keep: Keep,
+  now: Statement,
+  also: Statement,
+  hasLog = false,
+): Statement<SettledRow> {
   if (keep === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
     return sql<SettledRow>`
@@ -51,6 +61,7 @@ function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, als
     `;
   }
 
+  const log = hasLog ? sql`, new_log` : sql``;
   const tokens = sql`
     select string_agg(token, ',') as tokens, string_agg(dedupe_hash, ',') as dedupe_hashes,
            string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents
@@ -63,7 +74,7 @@ function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, als
     from (${locked}) locked
     where j.ctid = locked.row_id
     returning j.scope_hash, j.id, j.attempt_count, locked.token, locked.executor_id, j.progress, j.progress_message, j.result_ref,
-              coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash
+              coalesce(j.started_at, j.next_run_at) as started_at, j.dedupe_hash${log}
   `;
   if (keep === 'job') {
     return sql<SettledRow>`with ended as (${ended}) ${tokens}`;
@@ -71,11 +82,11 @@ function endLocked(t: Tables, locked: Statement, keep: Keep, now: Statement, als
 
   const rows = sql`
     select scope_hash, id, attempt_count, token, executor_id, 'succeeded', progress, progress_message, null, null, result_ref,
-           started_at, ${now}::bigint
+           started_at, ${now}::bigint${log}
     from ended
   `;
 
-  return sql<SettledRow>`with ended as (${ended}), attempts as (${recordAttempts(t, rows)}) ${tokens}`;
+  return sql<SettledRow>`with ended as (${ended}), attempts as (${recordAttempts(t, rows, hasLog ? ['log'] : [])}) ${tokens}`;
 }
 
 /** A lookup by token needs no join, which would change the plan. The subquery parses the parameter once. */
@@ -137,10 +148,11 @@ function andNoRowIsLeft(t: Tables, keep: Keep): Statement {
  */
 function lockedByKey(t: Tables, results: readonly ResultRow[]): Statement {
   return sql`
-    select l.ctid as row_id, r.token, l.executor_id, r.new_result_ref, r.new_progress, r.new_message
+    select l.ctid as row_id, r.token, l.executor_id, r.new_result_ref, r.new_progress, r.new_message, r.new_log
     from (
       select * from json_to_recordset(${JSON.stringify(results)}::json) as x(
-        scope_hash varchar, id varchar, ordinal integer, token varchar, new_result_ref text, new_progress integer, new_message text
+        scope_hash varchar, id varchar, ordinal integer, token varchar, new_result_ref text, new_progress integer, new_message text,
+        new_log text
       )
       limit ${keyLimit(results.length)}
     ) r

@@ -20,11 +20,11 @@ export function recordSuccesses(t: Tables, attempts: Successes, now: Micros): St
       : sql`max(j.progress, x.new_progress), coalesce(x.new_message, j.progress_message), null, null, x.new_result_ref`;
   const rows = sql`
     select j.scope_hash, j.id, j.attempt_count, j.attempt_token, j.executor_id, 'succeeded', ${outcome},
-           coalesce(j.started_at, j.next_run_at), ${now}
-    ${ownedJobs(t, attempts, attempts.results === null ? rowIdByToken(attempts) : resultRows({ ...attempts, json: null }))}
+           coalesce(j.started_at, j.next_run_at), ${now}, ${attempts.results === null ? sql`null` : sql`x.new_log`}
+    ${ownedJobs(t, attempts, attempts.results === null ? rowIdByToken(attempts) : resultRows({ ...attempts, json: null }, ['new_log']))}
   `;
 
-  return prepared(recordAttempts(t, rows));
+  return prepared(recordAttempts(t, rows, ['log']));
 }
 
 const settledColumns = new Columns<{ row_id: number }>('rowid as row_id').and(columnsOf('job', ['dedupe_hash']));
@@ -89,7 +89,7 @@ function rowIdByToken({ rowIds, tokens }: Successes): Statement {
 }
 
 /** The columns of `rowIdByToken`, and the results. */
-function resultRows({ rowIds, tokens, results, json }: Successes): Statement {
+function resultRows({ rowIds, tokens, results, json }: Successes, further: ReadonlyArray<'new_log'> = []): Statement {
   if (results === null) {
     // A key holds both rowid and token, so that nothing has to be extracted from a value.
     const members = tokens.map((token, i) => `"${rowIds[i]} ${token}":${JSON.stringify(json?.get(token) ?? null)}`);
@@ -102,7 +102,7 @@ function resultRows({ rowIds, tokens, results, json }: Successes): Statement {
   const rows = tokens.map((key, index) => {
     return { key, value: Number(rowIds[index]), new_result: json?.get(key), ...results[index] };
   });
-  const columns = ['new_result_ref', 'new_progress', 'new_message'] as const;
+  const columns = ['new_result_ref', 'new_progress', 'new_message', ...further] as const;
 
   return jsonRows(rows, ['key', 'value', ...columns, ...(json === null ? [] : (['new_result'] as const))]);
 }

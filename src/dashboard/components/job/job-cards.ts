@@ -1,16 +1,9 @@
-import type {
-  AttemptSnapshot,
-  AuditEntry,
-  Dedupe,
-  ExecutorSnapshot,
-  JobDetails,
-  JobFailure,
-  JobFamily,
-} from '../../../index.ts';
+import type { AttemptSnapshot, AuditEntry, Dedupe, JobDetails, JobFailure, JobFamily } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
+import { executorLabel } from '../../queries/job-log.ts';
 import { usedAttempts } from '../../queries/job.ts';
 import { maskedSubject } from '../../redaction/displayed-job.ts';
 import { compacted, indented } from '../../redaction/json-text.ts';
@@ -45,7 +38,11 @@ export function errorCard(error: string): Html {
   </section>`;
 }
 
-export function attemptsCard(attempts: readonly AttemptSnapshot[], now: Date, renderRedacted: RenderRedacted): Html {
+export function attemptsCard(
+  attempts: readonly AttemptSnapshot[],
+  { now, access }: Context,
+  renderRedacted: RenderRedacted,
+): Html {
   return html`<section>
     <h2 class="over">Attempts</h2>
     ${table({
@@ -56,6 +53,7 @@ export function attemptsCard(attempts: readonly AttemptSnapshot[], now: Date, re
         { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
         { label: 'Started', kind: 'small', cell: ({ startedAt }) => time(startedAt) },
         { label: 'Duration', kind: 'small', cell: ({ startedAt, endedAt }) => duration((endedAt ?? now).getTime() - startedAt.getTime()) },
+        ...(access.scopes === 'all' ? [{ label: 'Executor', kind: 'wide', cell: executorOf } as const] : []),
         { label: 'Outcome', kind: 'wide', cell: attempt => outcomeOf(attempt, renderRedacted) },
       ],
     })}
@@ -64,6 +62,10 @@ export function attemptsCard(attempts: readonly AttemptSnapshot[], now: Date, re
 }
 
 const maxAttempts = 50;
+
+function executorOf(attempt: AttemptSnapshot): Html {
+  return html`<span title="${attempt.executorId}">${untrustedText(executorLabel(attempt))}</span>`;
+}
 
 function outcomeOf({ error, errorMessage, failureReason }: AttemptSnapshot, renderRedacted: RenderRedacted): Content {
   if (error === null) {
@@ -184,7 +186,7 @@ function quotedIfAmbiguous(name: string): string {
  */
 export function jobProperties(
   job: JobDetails,
-  executor: ExecutorSnapshot | undefined,
+  executor: AttemptSnapshot['executor'],
   { options, access }: Context,
   redact: (text: string) => string,
 ): Html {

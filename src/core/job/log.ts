@@ -1,0 +1,100 @@
+import { inspect, types } from 'node:util';
+import { dateOf, type Micros } from '../basics/clock.ts';
+import { errorText } from '../basics/error-text.ts';
+import { storable } from '../basics/text.ts';
+
+/** A line that a handler wrote with `job.log()`. */
+export interface JobLogLine {
+  /** The number of the attempt that wrote it, starting at 1. */
+  readonly attempt: number;
+  readonly at: Date;
+  readonly message: string;
+}
+
+export const maxLogBytes = 32_768;
+/** A character is stored in up to six bytes, so the longest line fits into half a log. */
+const maxMessageLength = 2000;
+/** Reserved for the line that counts the dropped ones. */
+const noticeBytes = 64;
+
+/** The first and the last lines of an attempt, within `maxLogBytes`. */
+export class BoundedLog {
+  readonly #first: string[] = [];
+  readonly #last: string[] = [];
+  #bytes = 0;
+  #dropped = 0;
+  /** When the oldest line that isn't among the first was written. It is the first to be dropped. */
+  #gapAt: Micros | null = null;
+
+  /** The value of the attempt's `log` column. */
+  get text(): string {
+    const notice = `[${this.#dropped} ${this.#dropped === 1 ? 'line' : 'lines'} dropped]`;
+    return this.#first.join('') + (this.#dropped === 0 ? '' : encodeLine(this.#gapAt!, notice)) + this.#last.join('');
+  }
+
+  /** @param message a result of `logMessageOf()` */
+  add(at: Micros, message: string): void {
+    const line = encodeLine(at, message);
+    this.#bytes += line.length;
+    if (this.#bytes > maxLogBytes / 2) this.#gapAt ??= at;
+    (this.#gapAt === null ? this.#first : this.#last).push(line);
+
+    while (this.#bytes > maxLogBytes - noticeBytes) {
+      this.#bytes -= this.#last.shift()!.length;
+      this.#dropped++;
+    }
+  }
+}
+
+/** JSON in ASCII: the log is written with the outcome, which must not fail because of the database's encoding. */
+function encodeLine(at: Micros, message: string): string {
+  const escape = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `${JSON.stringify([dateOf(at).getTime(), message]).replace(/[^ -~]/g, escape)}\n`;
+}
+
+/** Parses the `log` column. Skips the lines that a manual edit has made unreadable. */
+export function parseLog(attempt: number, text: string): JobLogLine[] {
+  return text
+    .trimEnd()
+    .split('\n')
+    .flatMap(line => {
+      try {
+        const [ms, message] = JSON.parse(line) as unknown[];
+        const at = new Date(typeof ms === 'number' ? ms : NaN);
+        return typeof message === 'string' && !Number.isNaN(at.getTime())
+          ? Object.freeze({ attempt, at, message })
+          : [];
+      } catch {
+        return [];
+      }
+    });
+}
+
+/**
+ * Converts the argument of `job.log()`, and never throws. A long message loses its end and not its middle, so that no
+ * secret is separated from the key by which the dashboard masks it.
+ */
+export function logMessageOf(value: unknown): string {
+  const text = textOf(value);
+  const start = () => text.slice(0, maxMessageLength - 1).replace(/[\ud800-\udbff]$/, '');
+
+  return storable(text.length > maxMessageLength ? `${start()}…` : text);
+}
+
+function textOf(value: unknown): string {
+  try {
+    if (typeof value !== 'object') return String(value as string);
+    return types.isNativeError(value) || value instanceof Error ? errorText(value) : objectText(value);
+  } catch {
+    return '[unprintable value]';
+  }
+}
+
+/** Prefers JSON, which leaves out an entity's hidden properties, and whose escapes the dashboard's masking knows. */
+function objectText(value: object | null): string {
+  try {
+    return String(JSON.stringify(value));
+  } catch {
+    return inspect(value, { breakLength: Infinity });
+  }
+}
