@@ -2,8 +2,11 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { z } from 'zod';
 import { defineJob, defineWorkflow, PermanentError, type Jobs } from '../../src/index.ts';
 
+const subject = ({ orderId }: { orderId: string }) => `order:${orderId}`;
+
 export const chargeCard = defineJob({
   name: 'card.charge',
+  subject,
   version: '2',
   queue: 'billing',
   maxAttempts: 3,
@@ -11,8 +14,12 @@ export const chargeCard = defineJob({
   result: z.object({ chargeId: z.string(), token: z.string() }),
   schema: z.object({ orderId: z.string(), amount: z.number().positive(), card: z.object({ number: z.string() }) }),
 });
-export const sendReceipt = defineJob<{ orderId: string }>()({ name: 'receipt.send', queue: 'mail' });
-export const remindCustomer = defineJob<{ orderId: string }>()({ name: 'reminder.send', queue: 'mail' });
+export const sendReceipt = defineJob<{ orderId: string; customerId: number }>()({
+  name: 'receipt.send',
+  subject,
+  queue: 'mail',
+});
+export const remindCustomer = defineJob<{ orderId: string }>()({ name: 'reminder.send', subject, queue: 'mail' });
 export const buildReport = defineJob<{ month: string }>()({ name: 'report.build', queue: 'reports' });
 export const exportOrders = defineJob<{ year: number }>()({ name: 'orders.export', queue: 'exports' });
 export const recountStock = defineJob<{ warehouse: string }>()({ name: 'stock.recount', queue: 'stock' });
@@ -21,8 +28,8 @@ export const syncStock = defineJob<{ warehouse: string }>()({
   queue: 'stock',
   onFailure: recountStock,
 });
-export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', retry: { base: '10m' } });
-export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.print', queue: 'printing' });
+export const bookPickup = defineJob<{ orderId: string }>()({ name: 'pickup.book', subject, retry: { base: '10m' } });
+export const printInvoice = defineJob<{ orderId: string }>()({ name: 'invoice.print', subject, queue: 'printing' });
 export const importCatalog = defineJob<{ supplier: string }>()({
   name: 'catalog.import',
   queue: 'stock',
@@ -30,6 +37,7 @@ export const importCatalog = defineJob<{ supplier: string }>()({
 });
 export const refundOrder = defineWorkflow<{ orderId: string }>()({
   name: 'order.refund',
+  subject,
   queue: 'billing',
   steps: ['quote', 'refund'],
   signals: { approved: z.object({ by: z.string() }) },
@@ -37,6 +45,7 @@ export const refundOrder = defineWorkflow<{ orderId: string }>()({
 export const packParcel = defineJob<{ parcel: number }>()({ name: 'parcel.pack' });
 export const fulfilOrder = defineWorkflow<{ orderId: string }>()({
   name: 'order.fulfil',
+  subject,
   maxAttempts: 3,
   retry: { base: '10ms', factor: 1 },
   steps: ['reserve', 'split', 'parcels', 'label', 'notify'],
@@ -50,7 +59,14 @@ let labelRequests = 0;
 export function handlersOf(jobs: Jobs) {
   return [
     jobs.handler(chargeCard, ({ payload: { orderId }, attempt }) => charge(Number(orderId), attempt)),
-    jobs.handler(sendReceipt, () => wait(3)),
+    jobs.handler(sendReceipt, async job => {
+      const { orderId, customerId } = job.payload;
+      job.log(`Sending the receipt for order ${orderId} to customer-${customerId}@example.org`);
+      await wait(3);
+      // This mailbox is full only for the original job, so running it again delivers the receipt.
+      const isFull = customerId === 42 && job.id === `order-${orderId}:receipt`;
+      job.log(`The mail server answered ${isFull ? '552 Mailbox full' : '250 OK'}`);
+    }),
     jobs.handler(remindCustomer, () => wait(3)),
     jobs.handler(buildReport, () => wait(2000)),
     jobs.handler(syncStock, () => wait(1000)),

@@ -36,7 +36,10 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
       { orderId, amount: 12.5 + (orders % 9) * 8, card: { number: '4111111111111111' } },
       { id: `order-${orderId}:charge`, ...about },
     );
-    const receipt = sendReceipt.create({ orderId }, { id: `order-${orderId}:receipt`, after: [charge], ...about });
+    const receipt = sendReceipt.create(
+      { orderId, customerId: 1 + ((orders * 7) % 100) },
+      { id: `order-${orderId}:receipt`, after: [charge], ...about },
+    );
     await jobs.submit([charge, receipt]);
   };
 
