@@ -32,6 +32,17 @@ test('failed jobs are grouped by error, with a link to them', async () => {
   expect(listed).not.toContain('order-2');
 }); // prettier-ignore
 
+test.each([
+  [4, /(1 mail.send job failed.*){4}/],
+  [5, /2 more failed in 2 other groups. mail.send/],
+])('the jobs of %i groups are all named', async (count, expected) => {
+  for (const error of ['refused', 'reset', 'closed', 'unknown', 'full'].slice(0, count)) {
+    await failJob(on, aSubmission({ id: error }), { error });
+  }
+
+  expect(await textOfPage()).toMatch(expected);
+});
+
 test('failures from an earlier day no longer need attention', async () => {
   await failJob(on, aSubmission());
   on.clock.advance(86_400_001);

@@ -28,7 +28,7 @@ forEachDriver(driver => {
     ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 5],
     ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 12],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 5],
-    ['a text search', { page: 'jobs', view: 'failed', text: 'route' }, 2],
+    ['a text search, which also looks for a subject', { page: 'jobs', view: 'failed', text: 'route' }, 4],
     ['groups of failed jobs', { page: 'failed' }, 1],
     ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3],
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],

@@ -37,7 +37,7 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
             type="search"
             name="find"
             value="${query.get('find') ?? query.get('text')}"
-            placeholder="Job ID, order:42, customerId=42 or any text"
+            placeholder="Search: ID, text, order:42, userId=7"
             aria-label="Search jobs"
             aria-keyshortcuts="/"
             autocomplete="off"

@@ -194,12 +194,12 @@ function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: 
   </nav>`;
 }
 
-function emptyState(query: URLSearchParams, { searchedTo }: JobPage): Html {
+function emptyState(query: URLSearchParams, { searchedTo, next }: JobPage): Html {
+  if (query.get('text')?.trim()) {
+    return empty({ title: next === null ? 'No matching jobs' : 'No matches so far', text: searchHelp });
+  }
   if (searchedTo !== null) {
     return html``;
-  }
-  if (query.get('text')?.trim()) {
-    return empty({ title: 'No matching jobs', text: searchHelp });
   }
   if ([...query.keys()].some(field => field !== 'page' && field !== 'view') || query.get('view') !== null) {
     return empty({ title: 'No matching jobs', text: 'No job matches this view and its filters.' });

@@ -1,7 +1,7 @@
 import type { JobFilter } from '../../index.ts';
 
 /** A job filter without the scope. `group` is the id of a group from `deadLetters.groups()`. */
-export type ListFilter = Omit<JobFilter, 'scope'> & { readonly group?: string; readonly subject?: string };
+export type ListFilter = Omit<JobFilter, 'scope'> & { readonly group?: string };
 
 /**
  * Adapts a filter for `deadLetters`: a `group` (failed jobs with the same kind of error) already determines the state,

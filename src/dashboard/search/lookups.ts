@@ -35,7 +35,9 @@ export function lookupsFor(filter: ListFilter, options: CheckedOptions): Lookup[
   const inJson: ListFilter = { ...others, textIn: options.redact === 'all' ? ['metadata'] : ['metadata', 'payload'] };
 
   return [
-    ...subjects.filter(subject => subject === filter.subject).map(subject => subjectLookup(others, subject)),
+    ...subjects
+      .filter(subject => subject === (filter.subject ?? subject))
+      .map(subject => subjectLookup(others, subject)),
     ...(field === undefined ? [] : [fieldLookup(inJson, field)]),
     ...(fragments === undefined ? [] : [fragmentLookup(inJson, fragments)]),
     literalLookup(filter, options),

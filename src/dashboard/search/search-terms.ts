@@ -23,7 +23,7 @@ const maxSubjectLength = 255;
 /** @param text trimmed */
 export function searchTermsOf(text: string): SearchTerms {
   // The search for the text itself rejects these.
-  if (text.includes('\0') || [...text].length > maxTextLength) {
+  if (text.includes('\0') || text.length > maxTextLength) {
     return { subjects: [] };
   }
 
@@ -32,7 +32,7 @@ export function searchTermsOf(text: string): SearchTerms {
   const subjects = distinct(noun === undefined ? typed : [...typed, `${noun}:${id}`, `${noun.toLowerCase()}:${id}`]);
 
   return {
-    subjects: subjects.filter(subject => /^[^\0\p{Cs}]+$/u.test(subject) && [...subject].length <= maxSubjectLength),
+    subjects: subjects.filter(subject => /^[^\0\p{Cs}]+$/u.test(subject) && subject.length <= maxSubjectLength),
     ...(noun === undefined ? jsonTermsOf(text) : { field: { keys: [noun], values: valuesOf(id!) } }),
   };
 }

@@ -1,0 +1,297 @@
+import { describe, expect, test } from '@jest/globals';
+import { createDashboard, type DashboardOptions } from '../../src/dashboard/index.ts';
+import { defineJob, type Jobs } from '../../src/index.ts';
+import { MemoryJobs } from '../../src/memory/index.ts';
+import { insertMany } from '../adapter/store/many-jobs.ts';
+import { useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+import { forSeeds, type Random } from '../support/property.ts';
+import { failJob } from './support/failed-job.ts';
+import { fieldsIn, idsIn, linkIn, unescaped } from './support/listed.ts';
+import { everything, textOf, Visitor } from './support/visitor.ts';
+
+const receipt = defineJob<object>()({ name: 'mail.send' });
+type Options = { scope?: string; subject?: string; metadata?: Record<string, string> };
+const job = (id: string, payload: object = {}, options: Options = {}) => receipt.create(payload, { id, ...options });
+const several = (prefix: string, length: number, payload: object, options?: Options) =>
+  Array.from({ length }, (_, index) => job(`${prefix}-${index}`, payload, options));
+
+forEachDriver(driver => {
+  const statements: string[] = [];
+  const on = useJobs(driver, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
+  const visitor = new Visitor(on);
+  const search = (text: string) => visitor.get({ page: 'jobs', text });
+
+  describe('a search', () => {
+    test('finds a field however it is typed, and no longer value', async () => {
+      await on.jobs.submit([
+        job('number', { customerId: 42 }),
+        job('nested', { to: [{ customerId: '42', a: 1 }] }),
+        job('label', {}, { metadata: { customerId: '42' } }),
+        job('longer', { customerId: 420, orderId: 42 }, { metadata: { customerId: '421' } }),
+      ]);
+      const texts = [
+        'customerId=42', 'CUSTOMERID = 42', '"customerId": 42', '    "customerId": 42,\r\n', '“customerId”: 42', '„customerId“:\u00a042',
+        "'customerId': 42", 'customerId: 42,', 'customer 42', 'Customer #42', 'customer:42',
+      ]; // prettier-ignore
+
+      for (const text of texts) {
+        expect([text, idsIn(await search(text)).sort()]).toEqual([text, ['label', 'nested', 'number']]);
+      }
+    });
+
+    test('finds strings, several lines, a cut line, and JSON that is stored with spaces', async () => {
+      await on.jobs.submit([
+        job('a', { name: 'Zoë "Z" O’Neil', path: 'C:\\tmp', tags: [1] }),
+        receipt.createFromJson('{\n  "year": 2030\n}', { id: 'b' }),
+      ]);
+      const texts = [
+        '"name": "Zo\\u00eb \\"Z\\" O’Neil",',
+        'name=ZOË "z" o’neil',
+        '“path”: “C:\\\\tmp”',
+        '"tags": [   1 ]',
+        '"name": "Zo',
+      ];
+
+      for (const text of texts) {
+        expect([text, idsIn(await search(text))]).toEqual([text, ['a']]);
+      }
+      expect(idsIn(await search('year=2030'))).toEqual(['b']);
+      expect(idsIn(await search('year=203'))).toEqual([]);
+    });
+
+    test('lists whole values before hundreds of newer jobs that contain them', async () => {
+      await on.jobs.submit(job('wanted', { customerId: 42 }));
+      on.clock.advance(1000);
+      await on.jobs.submit(several('other', 260, { customerId: 420 }));
+
+      for (const text of ['42', '"customerId":42']) {
+        const ids = idsIn(await search(text));
+        expect([ids[0], ids.length]).toEqual(['wanted', 51]);
+      }
+    });
+
+    test('lists each job once across its pages', async () => {
+      await on.jobs.submit([
+        ...several('all', 55, { orderId: 7, note: 'order:7' }, { subject: 'order:7' }),
+        ...several('field', 3, { orderId: 7 }),
+        ...several('text', 55, { note: 'order:77' }),
+      ]);
+      const ids: string[] = [];
+      for (let query: Record<string, string> | undefined = { page: 'jobs', text: 'order:7' }; query;) {
+        const page = await visitor.get(query);
+        ids.push(...idsIn(page));
+        query = linkIn(page, 'Next page');
+      }
+
+      expect([ids.length, new Set(ids).size]).toEqual([113, 113]);
+    });
+
+    test('shows what matched, masked and as text', async () => {
+      await on.jobs.submit(job('a', { token: 'hunter2', to: '<b>ada' }, { metadata: { link: '/reset/hunter2' } }));
+
+      expect(textOf((await search('to=<b>ada')).text)).toContain('Payload "to": "<b>ada"');
+      expect(textOf((await search('ada')).text)).toContain('‹hidden /token›","to":"<b> ada "}');
+      expect(textOf((await search('reset')).text)).toContain('Metadata link=/ reset /‹hidden›');
+    });
+
+    test('explains its forms if nothing matches, and rejects a NUL', async () => {
+      expect(textOf((await search('nothing')).text)).toMatch(/order:42.*customerId=42/);
+      expect((await search('a=\0')).status).toBe(400);
+    });
+
+    test('finds a job by each line that its page displays', () => findsDisplayedLines(on, 8));
+  });
+
+  const rules: Array<DashboardOptions['redact']> = ['secrets', 'all', path => path === '/card'];
+  test.each(rules)('with redact %p, a right guess gets the same pages as a wrong one', async redact => {
+    const [payload, options] = [{ card: { pin: 'zq7351' } }, { subject: 'pin:zq7351', metadata: { pin: 'zq7351' } }];
+    await failJob(on, job('failed', payload, options));
+    await on.jobs.submit(several('queued', 51, payload, options));
+    on.clock.advance(1000);
+    const guesser = new Visitor(on, { redact });
+    const pagesFor = async (pin: string) => {
+      const [subject, bulk] = [`pin:${pin}`, { page: 'bulk', do: 'bulk-retry', view: 'failed' }];
+      const pages = [
+        await guesser.get({ page: 'jobs', text: subject }),
+        await guesser.get({ page: 'jobs', view: 'failed', text: `pin=${pin}` }),
+        await guesser.get({ page: 'jobs', view: 'failed', text: `"card": { "pin": "${pin}` }),
+        await guesser.get({ page: 'jobs', view: 'failed', subject }),
+        await guesser.get({ page: 'failed', subject }),
+        await guesser.get({ ...bulk, subject }),
+        await guesser.get({ ...bulk, text: subject, match: 'displayed' }),
+        await guesser.post({ page: 'jobs', subject }, { action: 'bulk-retry', job: '["","failed"]' }),
+      ];
+      expect(pages.filter(({ status }) => status !== 200)).toEqual([]);
+      return pages.map(({ text }) => textOf(text).replaceAll(pin, ''));
+    };
+
+    expect(await pagesFor('zq7351')).toEqual(await pagesFor('zx7351'));
+    for (const page of ['jobs', 'job']) {
+      const { text } = await guesser.get({ page, view: 'failed', id: 'failed' });
+      expect([text.includes('pin:‹hidden›'), text.includes('zq7351')]).toEqual([true, false]);
+    }
+  });
+
+  describe('a bulk action', () => {
+    test.each(['secrets', 'none'] as const)(
+      'with redact %p, changes the listed jobs, and reads a bare `text` literally',
+      async redact => {
+        await on.jobs.submit([job('field', { id: 42 }), job('url', { url: '?id=42' }), job('other', { id: 420 })]);
+        on.clock.advance(1000);
+        const operator = new Visitor(on, { redact });
+        const query = { view: 'waiting', text: 'id=42' };
+        const list = await operator.get({ page: 'jobs', ...query });
+
+        expect(idsIn(list)).toEqual(['field', 'url']);
+        expect(idsIn(await operator.get({ page: 'bulk', do: 'bulk-cancel', ...query }))).toEqual(['url']);
+        expect(await on.jobs.admin.cancelAll({ text: 'id=42' }, { limit: 10, preview: true })).toMatchObject({
+          affected: 1,
+        });
+
+        const button = linkIn(list, 'Cancel all')!;
+        await operator.post(button, fieldsIn(await operator.get(button)));
+        on.clock.advance(1000);
+        expect(idsIn(await operator.get({ page: 'jobs', view: 'waiting' }))).toEqual(['other']);
+
+        const cancelled = await operator.get({ page: 'jobs', ...query, view: 'cancelled' });
+        expect(idsIn(await operator.get(linkIn(cancelled, 'Delete all')))).toEqual(['field', 'url']);
+      },
+    );
+
+    test('continues a search for a field in its next step', async () => {
+      await on.jobs.submit([...several('field', 501, { id: 42 }), job('url', { url: '?id=42' })]);
+      on.clock.advance(1000);
+      const button = { page: 'bulk', do: 'bulk-cancel', view: 'waiting', text: 'id=42', match: 'displayed' };
+
+      const { headers } = await visitor.post(button, { ...fieldsIn(await visitor.get(button)), typed: '500' });
+
+      const next = await visitor.get(Object.fromEntries(new URLSearchParams(headers.get('location')!)));
+      expect(idsIn(next)).toEqual([expect.stringContaining('field'), 'url']);
+    });
+  });
+
+  describe('a subject', () => {
+    test.each(['order:42', ' <i>a&b\n', '"quoted"'])('%j links to its jobs in the same scope', async subject => {
+      await on.jobs.submit([job('a', {}, { subject }), job('b', {}, { subject, scope: 'acme' }), job('c')]);
+
+      for (const page of ['jobs', 'job']) {
+        const answer = await visitor.get({ page, unscoped: 'yes', id: 'a' });
+        const link = linkIn(answer, '(?:order:42|&#34;)')!;
+        expect(answer.text).not.toContain('<i>');
+        expect(idsIn(await visitor.get(link))).toEqual(['a']);
+        expect(
+          idsIn(await visitor.get({ page: 'jobs', text: link.subject! }, { ...everything, scopes: ['acme'] })),
+        ).toEqual(['b']);
+      }
+    });
+
+    if (driver === 'sqlite') {
+      test('is found beyond the jobs that a text search scans', async () => {
+        await on.jobs.submit(job('old', {}, { subject: 'order:42' }));
+        await insertMany(on.orm, 'newer', 2100);
+        await on.orm.em.fork().execute(`update durable_job set created_at = 0 where id = 'old'`);
+
+        const page = await search('Order 42');
+
+        expect(idsIn(page)).toEqual(['old']);
+        expect(idsIn(await visitor.get(linkIn(page, 'Search further')!))).toEqual([]);
+        expect(page.text).toContain('Search further');
+      });
+    }
+
+    test('stays selected through tabs, groups and bulk actions', async () => {
+      await failJob(on, job('a', {}, { subject: 'order:42' }));
+      await failJob(on, job('b', {}, { subject: 'order:420' }));
+      on.clock.advance(1000);
+
+      const failed = await visitor.get(
+        linkIn(await visitor.get({ page: 'jobs', subject: ' order:42 ' }), 'Failed\\s+<span'),
+      );
+      const groups = await visitor.get(linkIn(failed, 'Group by error'));
+
+      expect(textOf(groups.text)).toMatch(/Subject order:42 .* 1 (just now|1 s ago)/);
+      for (const [page, label] of [
+        [failed, 'Retry all'],
+        [groups, 'Retry all'],
+        [groups, 'View as list'],
+        [groups, '[^<]*route'],
+      ] as const) {
+        expect(idsIn(await visitor.get(linkIn(page, label)))).toEqual(['a']);
+      }
+    });
+
+    test('that hundreds of jobs mask gets no link to a next page', async () => {
+      await on.jobs.submit(several('a', 251, {}, { subject: 'token:hunter2' }));
+
+      expect((await search('token:hunter2')).text).not.toContain('cursor=');
+    });
+
+    test('keeps the secret of a payload that has been edited', async () => {
+      await on.jobs.submit(job('a', { token: 'hunter2' }, { subject: 'reset:hunter2' }));
+      await on.orm.em.fork().execute(`update durable_job set payload_override = '{}'`);
+
+      for (const page of ['jobs', 'job']) {
+        expect((await visitor.get({ page, id: 'a' })).text).not.toContain('hunter2');
+      }
+    });
+
+    test('costs a list no statement when it refreshes', async () => {
+      await on.jobs.submit(several('a', 3, {}, { subject: 'order:42' }));
+      const dashboard = createDashboard({ jobs: on.jobs, clock: on.clock });
+      const payloadReads = async () => {
+        statements.length = 0;
+        await dashboard.fetch(new Request('https://shop.example.org/?page=jobs'), everything);
+        return statements.filter(text => text.includes('trace_state')).length;
+      };
+
+      expect([await payloadReads(), await payloadReads()]).toEqual([3, 0]);
+    });
+  });
+});
+
+test('in the memory store, a job is found by each line that its page displays', async () => {
+  const clock = { now: () => 1e15 } as ConstructorParameters<typeof Visitor>[0]['clock'];
+  await findsDisplayedLines({ jobs: new MemoryJobs({ clock }) as unknown as Jobs, clock }, 60);
+});
+
+async function findsDisplayedLines(on: ConstructorParameters<typeof Visitor>[0], seeds: number): Promise<void> {
+  const visitor = new Visitor(on);
+  let count = 0;
+
+  await forSeeds(seeds, async random => {
+    const scope = `s${count++}`;
+    const metadata = Object.fromEntries(random.array(1, 3, () => [randomText(random, 1), randomText(random)]));
+    const payload = JSON.stringify(randomObject(random, 2), null, random.oneOf([0, 0, 0, 4]));
+    await on.jobs.submit(receipt.createFromJson(payload, { id: 'x', scope, metadata }));
+    const { text: page } = await visitor.get({ page: 'job', scope, id: 'x' });
+    const lines = [...page.matchAll(/class="(?:json|label-pair)"[^>]*>\s*<bdi>(.*?)<\/bdi>/gs)].flatMap(([, markup]) =>
+      unescaped(markup!.replace(/<[^>]*>/g, '')).split('\n'),
+    );
+
+    expect(lines.length).toBeGreaterThan(3);
+    for (const text of lines.filter(line => !line.includes('‹hidden'))) {
+      expect([text, idsIn(await visitor.get({ page: 'jobs', scope, text }))]).toEqual([text, ['x']]);
+    }
+  });
+}
+
+const pieces = [...'aZ7 "\'\\=:,#{}[]%_*?<&\n\t“”’ßİÉ語😀\u00a0\u200b\u0007', 'id', '42', 'null', ': ', '\\n', 'token'];
+
+function randomText(random: Random, min = 0): string {
+  return random.array(min, 4, () => random.oneOf(pieces)).join('');
+}
+
+function randomObject(random: Random, depth: number): object {
+  return Object.fromEntries(random.array(1, 3, () => [randomText(random), randomValue(random, depth)]));
+}
+
+function randomValue(random: Random, depth: number): unknown {
+  if (depth > 0 && random.chance(0.4)) {
+    return random.chance(0.5)
+      ? randomObject(random, depth - 1)
+      : random.array(0, 3, () => randomValue(random, depth - 1));
+  }
+
+  return random.chance(0.6) ? randomText(random) : random.oneOf([42, -1.5, 1e21, 0, true, null, {}]);
+}
