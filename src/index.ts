@@ -55,6 +55,7 @@ export type {
 } from './core/job/snapshot.ts';
 export type { JobLogLine } from './core/job/log.ts';
 export type { Control, JobsById, ScopedJobs, TransactionControl } from './control/control.ts';
+export type { CancelBySubjectOptions, CancelBySubjectResult } from './control/jobs/cancel-by-subject.ts';
 export type {
   ChildrenOption,
   JobControl,

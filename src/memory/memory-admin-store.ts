@@ -7,8 +7,10 @@ import type { StoredResult } from '../core/job/result.ts';
 import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
+import { cancel } from '../core/transitions/operator-actions.ts';
 import { copyJob } from './operations/copy.ts';
 import { submitJobs } from './operations/insert.ts';
+import { runActionOnAll } from './operations/transitions.ts';
 import { snapshotOf } from './tables/rows.ts';
 import { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
 import { MemoryStepStore } from './memory-step-store.ts';
@@ -53,6 +55,14 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
     }
 
     return answers;
+  }
+
+  async idsOfSubject(filter: JobFilter, limit: number): Promise<string[]> {
+    return (await this.list(filter, { after: null, limit })).map(({ job }) => job.id);
+  }
+
+  async cancelAtomically(...[keys, how]: Parameters<Store['cancelAtomically']>): Promise<CancelAnswer[]> {
+    return runActionOnAll(this.#database, keys, cancel(how), this.#creationClock.now());
   }
 
   async retryAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]> {

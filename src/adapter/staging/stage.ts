@@ -1,5 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { TransactionControl } from '../../control/control.ts';
+import type { CancelBySubjectResult } from '../../control/jobs/cancel-by-subject.ts';
 import { jobControlOf } from '../../control/jobs/job-control.ts';
 import { recurringControlOf } from '../../control/recurring.ts';
 import type { ControlStores, WithStores } from '../../control/with-stores.ts';
@@ -161,9 +162,12 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
 }
 
 function effectsOf(operation: string, answer: unknown): Effect[] {
-  return writingAnswers[operation]?.includes(answer)
-    ? [{ subject: `the change of \`in(em).${operation}\``, key: Symbol(), isWritten: true }]
-    : [];
+  const isWritten =
+    operation === 'cancelBySubject()'
+      ? Object.values(answer as CancelBySubjectResult).some(count => count > 0)
+      : writingAnswers[operation]?.includes(answer);
+
+  return isWritten ? [{ subject: `the change of \`in(em).${operation}\``, key: Symbol(), isWritten }] : [];
 }
 
 /**

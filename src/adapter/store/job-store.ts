@@ -58,6 +58,7 @@ import { AttemptWriter } from './attempts.ts';
 import { MikroOrmStepStore } from './step-store.ts';
 import { copyJob } from './copies.ts';
 import { postCommitWorkOf, type StoreDeps } from './store-deps.ts';
+import { idsOfSubject } from './subjects.ts';
 import { insertOrGet } from './inserts.ts';
 import { submitSimilar } from './submits.ts';
 import { FailureJobs } from './transitions.ts';
@@ -226,6 +227,14 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
 
   async cancelAll(...[keys, how]: Parameters<Required<JobStore>['cancelAll']>): Promise<CancelAnswer[]> {
     return this.#actions.applyAll(keys, cancel(how));
+  }
+
+  async idsOfSubject(...[filter, limit]: Parameters<Store['idsOfSubject']>): Promise<string[]> {
+    return idsOfSubject({ session: this.#session, dialect: this.#dialect }, filter, limit);
+  }
+
+  async cancelAtomically(...[keys, how]: Parameters<Store['cancelAtomically']>): Promise<CancelAnswer[]> {
+    return this.#actions.applyAtomically(keys, cancel(how));
   }
 
   async resolve({ keys, limit }: Parameters<JobStore['resolve']>[0]): Promise<ResolveAnswer> {

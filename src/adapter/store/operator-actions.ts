@@ -57,6 +57,16 @@ export class JobActions {
     return keys.map(key => results.get(rowKeyOf(key)) ?? 'not_found');
   }
 
+  async applyAtomically<Result>(
+    keys: readonly JobKey[],
+    action: OperatorAction<Result>,
+  ): Promise<Array<Result | 'not_found'>> {
+    const { decisions } = await this.#apply(keys, action, 'wait for all');
+    const results = new Map(decisions.map(({ item, result }) => [item, result]));
+
+    return keys.map(key => results.get(key) ?? 'not_found');
+  }
+
   applyUnlessLocked<Result>(keys: readonly JobKey[], action: OperatorAction<Result>): Promise<Applied<JobKey, Result>> {
     const distinct = new Map(keys.map(key => [rowKeyOf(key), key]));
     return this.#apply([...distinct.values()], action, 'skip');
@@ -65,7 +75,7 @@ export class JobActions {
   async #apply<Result>(
     keys: readonly JobKey[],
     action: OperatorAction<Result>,
-    onConflict: 'skip' | 'wait',
+    onConflict: 'skip' | 'wait' | 'wait for all',
   ): Promise<Applied<JobKey, Result>> {
     const { options } = action;
     const alongside: TransitionRequest<JobKey, Result>['alongside'] = async (run, written) => {

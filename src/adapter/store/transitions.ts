@@ -35,9 +35,10 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   /**
    * What to do about a job that is locked or has just changed. An application's transaction can hold a lock
    * indefinitely, for example after cancelling the job. `'wait briefly'` skips the job after 500 ms. Inside an already
-   * open transaction, the call always waits, except for `'skip'` with a single job.
+   * open transaction, the call always waits, except for `'skip'` with a single job. `'wait for all'` changes no job
+   * before it has locked them all.
    */
-  readonly onConflict: 'skip' | 'wait briefly' | 'wait';
+  readonly onConflict: 'skip' | 'wait briefly' | 'wait' | 'wait for all';
   /** Whether the statements run often enough to be sent as prepared statements. */
   readonly isFrequent?: boolean;
   /** Further writes for the changed jobs, such as audit entries, in the transaction that changes them. */
@@ -99,7 +100,13 @@ async function inPasses<Item extends JobKey, Result>(
   if (items.length === 0) {
     return { decisions: [], skipped: [] };
   }
-  if (dialect.hasOneWriter || session.read.currentRead !== undefined || (session.isTransaction && items.length > 1)) {
+  const isAtomicBatch = items.length > 1 && session.isTransaction;
+  if (
+    dialect.hasOneWriter ||
+    session.read.currentRead !== undefined ||
+    isAtomicBatch ||
+    request.onConflict === 'wait for all'
+  ) {
     return lockedPass(deps, items, request, 'wait');
   }
 

@@ -32,6 +32,7 @@ import { checkedActor, type ActorOption } from '../actor.ts';
 import { checkedRedo, stepControlOf, type StepControl } from '../steps.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 import { attemptsOf, logsOf, type AttemptsOptions, type LogsOptions } from './attempts.ts';
+import { cancelBySubject, type CancelBySubjectOptions, type CancelBySubjectResult } from './cancel-by-subject.ts';
 import { getJob, type GetOptions } from './job-lists.ts';
 import { checkedFilter, undefinedKeysOf } from './job-filter.ts';
 import { isWithChildren, requeueWithDescendants, requeueWithoutChildren } from './requeue.ts';
@@ -73,6 +74,14 @@ export interface SingleJobs extends StepControl {
    * @param options.reason free text, up to 1 KiB as UTF-8
    */
   cancel(id: string, options?: { readonly reason?: string } & ActorOption): Promise<CancelAnswer>;
+
+  /**
+   * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. Inside
+   * `job.transactional()`, it skips that job. It can't see jobs that other transactions haven't committed.
+   *
+   * @throws InvalidOptionError for an invalid argument, or if more than 1,000 jobs match; nothing is cancelled then
+   */
+  cancelBySubject(subject: string, options?: CancelBySubjectOptions): Promise<CancelBySubjectResult>;
 
   /**
    * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
@@ -171,6 +180,9 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         const { reason, actor } = checkKnown(options, ['reason', 'actor']);
         return cancelAndEmit(jobs, events, key, { reason: checkedReason(reason), ...actorOf(actor) });
       });
+    },
+    cancelBySubject: (subject: string, options: CancelBySubjectOptions = {}) => {
+      return withStores('cancelBySubject()', stores => cancelBySubject(stores, checked, subject, options));
     },
     retry: (id: string, options: RetryOptions = {}) => {
       return withStores('retry()', async ({ jobs, events }) => {

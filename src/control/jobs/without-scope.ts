@@ -7,6 +7,7 @@ const methods: Readonly<Record<keyof JobsById, true>> = {
   attempts: true,
   logs: true,
   cancel: true,
+  cancelBySubject: true,
   retry: true,
   resurrect: true,
   markSucceeded: true,

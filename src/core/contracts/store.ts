@@ -7,7 +7,7 @@ import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
 import type { Settlement } from './attempt.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore, RecoverLapsedAnswer } from './job-store.ts';
-import type { RescheduleAnswer } from './operator-actions.ts';
+import type { CancelAnswer, RescheduleAnswer } from './operator-actions.ts';
 import type { JobFilter, JobQueries, ListedJob, ListPosition, StateCountFilter, StateCounts } from './job-queries.ts';
 import type { CopyRequest, RunAgainResult } from './copies.ts';
 import type { DueKey } from './limits.ts';
@@ -37,7 +37,16 @@ export interface Store
   runAgain(key: JobKey, request: CopyRequest, onCopied: (copy: JobSnapshot) => void): Promise<RunAgainResult>;
   /** The job that holds a `dedupe` key and those that await it, oldest first. */
   listByKey(key: DedupeKey): Promise<JobSnapshot[]>;
+  /**
+   * The ids of the matching jobs, or of at least `limit` of them, for a write that checks the filter again: in a
+   * transaction with an old snapshot, some may no longer match.
+   */
+  idsOfSubject(filter: SubjectFilter, limit: number): Promise<string[]>;
+  /** Like `cancelAll`, but in one transaction, which locks the jobs in key order. */
+  cancelAtomically(keys: readonly JobKey[], how: Parameters<JobStore['cancel']>[1]): Promise<CancelAnswer[]>;
 }
+
+export type SubjectFilter = JobFilter & Required<Pick<JobFilter, 'scope' | 'subject'>>;
 
 /** What the built-in stores accept as the page of `list`. */
 export interface ListRequest {

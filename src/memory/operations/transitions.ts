@@ -45,14 +45,30 @@ export function runAction<Result>(
   action: OperatorAction<Result>,
   now: Micros,
 ): Result | 'not_found' {
-  const before = database.jobs.get(key);
-  const result = database.atomically(() => applyAction(database, key, action, now));
+  return runActionOnAll(database, [key], action, now)[0]!;
+}
+
+/** Like `runAction`. All jobs are changed before their dependents are, because they may depend on each other. */
+export function runActionOnAll<Result>(
+  database: MemoryDatabase,
+  keys: readonly JobKey[],
+  action: OperatorAction<Result>,
+  now: Micros,
+): Array<Result | 'not_found'> {
+  const running = keys.flatMap(key => database.jobs.get(key) ?? []).filter(({ state }) => state === 'running');
+  const results = database.atomically(() => {
+    const finished: StoredJob[] = [];
+    const applied = keys.map(key => applyAction(database, key, action, now, (_, job) => finished.push(job)));
+    finished.forEach(job => afterFinish(database, job, now));
+
+    return applied;
+  });
 
   // The notification makes the job's executor check for a cancel request.
-  if (before?.state === 'running' && database.jobs.get(key) !== before) {
-    database.hints.send({ kind: 'cancel', key: { scope: key.scope, id: key.id } });
+  for (const { scope, id } of running.filter(job => database.jobs.get(job) !== job)) {
+    database.hints.send({ kind: 'cancel', key: { scope, id } });
   }
-  return result;
+  return results;
 }
 
 /** Applies an operator action to one job, if it exists and matches `onlyIf`. Call it inside `atomically()`. */
@@ -61,6 +77,7 @@ function applyAction<Result>(
   key: JobKey,
   { options, decide, needsExpiry, auditNote }: OperatorAction<Result>,
   now: Micros,
+  onFinish = afterFinish,
 ): Result | 'not_found' {
   const stored = database.jobs.get(key);
   if (stored === undefined || !matcherOf(database, options.onlyIf ?? {})(stored)) {
@@ -73,7 +90,7 @@ function applyAction<Result>(
   const expiry = expiryLookup(executors.map(({ metadata }) => metadata))(stored);
   const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored), expiry });
   if (job !== undefined) {
-    writeJob(database, stored, job, now);
+    writeJob(database, stored, job, now, onFinish);
     redoSteps(database, key, options, now);
     database.audit.note(options, auditNote(stored, result), now);
   }
@@ -175,12 +192,22 @@ export function expireLane(
   });
 }
 
-function writeJob(database: MemoryDatabase, stored: StoredJob, patch: JobPatch, now: Micros): void {
+function writeJob(
+  database: MemoryDatabase,
+  stored: StoredJob,
+  patch: JobPatch,
+  now: Micros,
+  onFinish = afterFinish,
+): void {
   if (isFinished(database.jobs.update(stored, patch).state)) {
-    mergeKeyOf(database, stored, now);
-    resolveChildren(database, stored, now);
-    wakeOwnersOf(database, stored, now);
+    onFinish(database, stored, now);
   }
+}
+
+function afterFinish(database: MemoryDatabase, stored: StoredJob, now: Micros): void {
+  mergeKeyOf(database, stored, now);
+  resolveChildren(database, stored, now);
+  wakeOwnersOf(database, stored, now);
 }
 
 /**

@@ -2,7 +2,7 @@ import { slicesOf } from '../../../core/basics/slices.ts';
 import { mysqlCollation } from '../../../entities/mysql-schema.ts';
 import { isCancelledStatement } from '../database-errors.ts';
 import type { JobKeyRow } from '../job-row.ts';
-import { list, Raw, sql, type Row, type Run, type Script, type Statement, type Value } from '../statement.ts';
+import { list, Raw, sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import { joined } from '../syntax.ts';
 
 /**
@@ -204,20 +204,4 @@ export async function lockWithin<R>(run: Run, ms: number, select: Statement<R>):
   } catch (error) {
     throw isCancelledStatement(error) ? Object.assign(error as Error, { errno: 1205 }) : error;
   }
-}
-
-/**
- * Runs a query so that its result has the latest committed rows and the transaction's own, also in a transaction with an
- * old snapshot. It may have outdated rows as well. It locks only as a last resort, because the gap locks of two
- * transactions that go on to insert would deadlock.
- *
- * @param query puts `lock` at the end of each `select`
- */
-export function readLatest<R>(query: (lock: Raw) => Statement<R>): Script<R> {
-  return async run => {
-    const plain = query(new Raw(''));
-    const committed = run.currentRead === undefined ? [] : await run.readCommitted?.(plain);
-
-    return committed ? [...committed, ...(await run(plain))] : run(query(run.currentRead!));
-  };
 }

@@ -6,10 +6,11 @@ import { sweptKeys, unlimitedRoom } from '../claims/keyed.ts';
 import { byClaimOrder, numberOrNull, type StartedRow } from '../job-row.ts';
 import { suspendedHolders, isConfigured } from '../limit-keys.ts';
 import { Columns, list, Raw, sql, type Run, type Selected } from '../statement.ts';
+import { readLatest } from '../read-latest.ts';
 import { joined } from '../syntax.ts';
 import { columnsOf, type CountRow, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf, readLatest } from './fragments.ts';
+import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf } from './fragments.ts';
 import { keyOfRowId, mayStart, startedColumns, startJobs } from './claim.ts';
 import {
   dueJobColumns,

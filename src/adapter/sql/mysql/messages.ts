@@ -14,9 +14,10 @@ import {
   type NewestMessageRow,
 } from '../outbox.ts';
 import { list, sql, type Raw, type Run, type Statement } from '../statement.ts';
+import { readLatest } from '../read-latest.ts';
 import { joined } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyOf, jsonRecords, readLatest, slicesBySize } from './fragments.ts';
+import { byPrimaryKey, hasKeyOf, jsonRecords, slicesBySize } from './fragments.ts';
 
 /** Reading this many index entries takes about as long as a round trip. */
 const keyPageSize = 250;

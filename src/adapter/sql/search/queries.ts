@@ -1,5 +1,6 @@
 import { dateOf, type Micros } from '../../../core/basics/clock.ts';
 import type { JobFilter, JobOrder, JobQueries } from '../../../core/contracts/job-queries.ts';
+import type { SubjectFilter } from '../../../core/contracts/store.ts';
 import type { FailureReason, JobState } from '../../../core/job/states.ts';
 import { storedFailureOf } from '../../../core/job/stored-fields.ts';
 import type { JobDetails } from '../../../core/job/snapshot.ts';
@@ -51,6 +52,14 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
         from (${jobsOfSet(t, members.jobs, '*', Number.MAX_SAFE_INTEGER)}) as members
         where 1 = 1 ${matching(t, { ...filter, batchOf: undefined }, search)}
       `;
+}
+
+/** @param lock see `readLatest` */
+export function readIdsOfSubject(t: Tables, filter: SubjectFilter, dialect: SqlDialect, limit: number, lock: Raw) {
+  const range = ofSubject(filter, filter.subject);
+  const where = sql`${range.where} ${conditionOf(t, filter, dialect)}`;
+
+  return sql`select ${columnsOf('job', ['id'])} ${fromRange(t, { ...range, where })} limit ${t.syntax.limit(limit)} ${lock}`;
 }
 
 /** The number of due jobs and the earliest due time per queue. Jobs scheduled for later aren't backlog. */

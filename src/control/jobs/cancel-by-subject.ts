@@ -1,0 +1,57 @@
+import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { checkKnown } from '../../core/basics/known-options.ts';
+import { emitCancelled } from '../../core/events/event-stream.ts';
+import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
+import { activeStates } from '../../core/job/states.ts';
+import { completingJob } from '../../core/job/successors.ts';
+import { doneBy, type ActorOption } from '../actor.ts';
+import type { ControlStores } from '../with-stores.ts';
+import { checkedFilter } from './job-filter.ts';
+
+/** The options of `cancelBySubject()`. */
+export interface CancelBySubjectOptions extends ActorOption {
+  /** Cancels only the jobs with one of these definition names. An empty array matches no job. @default all names */
+  readonly names?: readonly string[];
+  /** Free text, up to 1 KiB as UTF-8. */
+  readonly reason?: string;
+}
+
+/** The result of `cancelBySubject()`. */
+export interface CancelBySubjectResult {
+  /** How many queued or awaiting jobs the call has cancelled. */
+  readonly cancelled: number;
+  /** How many jobs are running and are asked to stop, by this call or an earlier one. */
+  readonly requested: number;
+}
+
+/** Bounds the rows that one transaction locks. */
+const maxJobs = 1000;
+
+export async function cancelBySubject(
+  { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
+  scope: string,
+  subject: string,
+  options: CancelBySubjectOptions,
+): Promise<CancelBySubjectResult> {
+  const { names, reason, actor } = checkKnown(options, ['names', 'reason', 'actor']);
+  const filter = { scope, subject: checkedText('subject', subject), names, states: activeStates };
+  const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
+  // A cancel request for this job would roll back its transaction, and the other cancellations with it.
+  const completing = completingJob.get();
+
+  const ids = await jobs.idsOfSubject(filter, maxJobs + 1);
+  if (ids.length > maxJobs) {
+    throw new InvalidOptionError('subject', 'have at most 1,000 unfinished jobs', subject, {
+      advice: "Nothing was cancelled. Use `cancelAll({ subject }, { limit: 'all' })` outside a transaction.",
+    });
+  }
+
+  const keys = ids.filter(id => completing?.scope !== scope || completing.id !== id).map(id => ({ scope, id }));
+  const answers = await jobs.cancelAtomically(keys, how);
+  keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
+
+  return Object.freeze({
+    cancelled: answers.filter(answer => answer === 'cancelled').length,
+    requested: answers.filter(answer => answer === 'requested').length,
+  });
+}
