@@ -76,6 +76,7 @@ forEachStore(kind => {
         const { scope, queue, name, version, metadata, payload, payloadText } = job;
         given[index] = { scope, queue, name, version, metadata, payload, payloadText };
         job.progress(50, text);
+        job.log(cut(text, 2000));
         const key = fitted(text, 255, 'a key');
         done[index] = [
           await job.once(key, { ttl: '1h' }, async () => ownMember(text, text)),
@@ -99,6 +100,8 @@ forEachStore(kind => {
       })),
     );
     expect(done).toEqual(texts.map(text => [ownMember(text, text), ownMember(text, text)]));
+    const logs = await Promise.all(texts.map(scope => host.jobs.scope(scope).logs('the-same-in-every-scope')));
+    expect(logs.flat().map(({ message }) => message)).toEqual(texts.map(text => cut(text, 2000)));
     const ends = texts.map((text, index) => [fitted(text, 2048, `result ${index}`), cut(text, 1024)]);
     expect(jobs.map(job => [job?.resultRef, job?.progressMessage])).toEqual(ends);
     expect(attempts.map(([attempt]) => [attempt?.resultRef, attempt?.progressMessage])).toEqual(ends);

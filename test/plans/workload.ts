@@ -3,6 +3,7 @@ import { deleteReceipts } from '../../src/adapter/sql/inbox.ts';
 import { deleteFinishedMessages } from '../../src/adapter/sql/outbox.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
+import type { LogStore } from '../../src/core/contracts/attempt-logs.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobPoll } from '../../src/control/jobs/job-poll.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
@@ -88,6 +89,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     const [first, second, third] = (await claim()) as [Attempt, Attempt, Attempt];
     await jobs.submit([childOf(first.id), childOf(second.id)]);
     await store.progress([{ ...first, value: 50, message: null }]);
+    await (store as unknown as LogStore).replaceAttemptLog(first, '[0,"sent"]');
     await store.status([first, second]);
     await store.settle([
       plain(first),
@@ -201,7 +203,8 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     const scope = jobs.scope('');
     await Promise.all([
       scope.get('failed-2', { payload: true }),
-      scope.attempts('succeeded-2'),
+      scope.attempts('succeeded-2', { executor: true }),
+      scope.logs('succeeded-2'),
       jobs.admin.find('due-2'),
     ]);
     for (const count of [1, 100]) {

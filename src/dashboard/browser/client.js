@@ -68,7 +68,9 @@
       const selected = find(':checked', region).map(box => box.value);
       showTimes(next);
       for (const box of find('[type=checkbox]', next)) box.checked ||= selected.includes(box.value);
+      const logPosition = region.querySelector('.log')?.scrollTop;
       region.replaceChildren(...next.childNodes);
+      region.querySelector('.log')?.scrollTo({ top: logPosition });
       const after = region.querySelector('.state, .button')?.textContent;
       // The job's state has changed, so the notice of the last action is outdated.
       if (region.dataset.live === 'state' && after !== before) find('main > .notice')[0]?.remove();
