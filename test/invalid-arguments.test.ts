@@ -38,6 +38,7 @@ const log = () => {};
 const misspelt: WrongUse[] = [
   ['jobs.executor()', 'concurency', ({ jobs }) => jobs.executor({ handlers: [handler], concurency: 5 })],
   ['scope.cancel()', 'reasons', ({ scope }) => scope.cancel('a', { reasons: 'x' })],
+  ['scope.cancelBySubject()', 'name', ({ scope }) => scope.cancelBySubject('a', { name: 'x' })],
   ['scope.retry()', 'when', ({ scope }) => scope.retry('a', { when: new Date() })],
   ['scope.logs()', 'limit', ({ scope }) => scope.logs('a', { limit: 1 })],
   ['scope.attempts()', 'host', ({ scope }) => scope.attempts('a', { host: true })],

@@ -215,6 +215,18 @@ test('jobs that a provider stages through the injected EntityManager are merged 
   expect(await jobs.listByKey(receipt, 'a')).toMatchObject([{ id: job.id, state: 'queued' }]);
 });
 
+test("a provider cancels a subject's jobs in the transaction of the injected EntityManager", async () => {
+  const module = await shop.compile({});
+  const [em, jobs] = [module.get(EntityManager), module.get(Jobs)];
+
+  const result = await em.transactional(async () => {
+    await jobs.stage(em, receipt.create({ orderId: '42' }, { subject: 'order:42' }));
+    return jobs.in(em).cancelBySubject('order:42');
+  });
+
+  expect(result).toEqual({ cancelled: 1, requested: 0 });
+});
+
 test('an additional ORM can be used in handlers, and has its own jobs', async () => {
   const archive = defineJob()({ name: 'archive' });
   const audit = await createOrm('sqlite', jobEntities, { contextName: 'audit' });

@@ -226,6 +226,8 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await scope.resurrect('failed-4', { actor });
     await scope.markSucceeded('failed-5', { actor });
     await scope.runAgain('failed-5', { actor });
+    await scope.list({ subject: 'order:42' });
+    await scope.cancelBySubject('order:42', { actor });
   },
 
   async 'bulk calls'({ jobs }) {

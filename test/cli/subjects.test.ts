@@ -1,0 +1,38 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { defineJob } from '../../src/index.ts';
+import { useJobs } from '../support/builders.ts';
+import { Operator } from './support/operator.ts';
+
+const on = useJobs('sqlite');
+const operator = new Operator(on);
+const remind = defineJob<string>()({ name: 'remind', subject: id => `order:${id}` });
+const cancelled = async () => (await on.jobs.admin.list({ states: ['cancelled'] })).jobs.map(({ id }) => id);
+
+beforeEach(async () => {
+  await on.jobs.submit([
+    remind.create('42', { id: 'a', metadata: { subject: 'Hello' } }),
+    remind.create('\x1b[2J', { id: 'b' }),
+  ]);
+});
+
+test('--subject selects the jobs to list and to change', async () => {
+  const { out } = await operator.types('list', '--subject', 'order:42', '--json');
+  expect(JSON.parse(out)).toMatchObject({ jobs: [{ id: 'a', subject: 'order:42' }] });
+
+  expect((await operator.types('cancel', '--subject', 'order:42', '--yes')).out).toContain('with subject order:42');
+  expect(await cancelled()).toEqual(['a']);
+});
+
+test("an empty subject doesn't select all jobs", async () => {
+  expect(await operator.types('cancel', '--subject', '', '--yes')).toMatchObject({ code: 2 });
+  expect(await cancelled()).toEqual([]);
+});
+
+test('a padded subject is explained', async () => {
+  expect((await operator.types('list', '--subject', 'order:42 ')).err).toContain('is matched with its spaces');
+});
+
+test('show prints the subject as text, beside a metadata key of that name', async () => {
+  expect((await operator.types('show', 'a')).out).toMatch(/subject +Hello\s+job subject +order:42/);
+  expect((await operator.types('show', 'b')).out).not.toContain('\x1b[2J');
+});
