@@ -183,6 +183,7 @@ const numbers: [option: string, call: (value: unknown) => (host: Host) => unknow
   ['limit', value => ({ admin }) => admin.list({}, { limit: value })],
   ['limit', value => ({ admin }) => admin.cancelAll({}, { limit: value })],
   ['limit', value => ({ deadLetters }) => deadLetters.retry({}, { limit: value })],
+  ['lastAttempts', value => ({ scope }) => scope.logs('a', { lastAttempts: value })],
   ['maxRunning', value => ({ queues }) => queues.limit('mail', value)],
   ['occurrences', value => ({ recurring }) => recurring.list({ occurrences: value })],
   ['missed', value => ({ recurring }) => recurring.upsert('a', { ...daily, missed: { upTo: value } })],

@@ -68,7 +68,12 @@ export const jobAttemptSchema: EntitySchema<DurableJobAttempt> = defineEntity<Du
     startedAt: column.bigint().fieldName('started_at'),
     endedAt: column.bigint().fieldName('ended_at').nullable(),
     limitKey: column.string().fieldName('limit_key').length(128).nullable(),
-    log: column.text().fieldName('log').nullable().lazy(),
+    // MikroORM 6 wraps a lazy property in a reference unless the second argument is false. MikroORM 7 takes no arguments.
+    log: column
+      .text()
+      .fieldName('log')
+      .nullable()
+      .lazy(...([true, false] as unknown as [])),
   },
   checks: checksOnSqlite([
     check('durable_job_attempt_state_check', isOneOf => isOneOf('state', attemptStates)),

@@ -33,7 +33,7 @@ const lines = async (id = 'a') => (await jobs.logs(id)).map(({ attempt, message 
 const untilLines = (count: number) => until(async () => (await lines()).length === count);
 const untilState = (state: string) => until(async () => (await jobs.get('a'))?.state === state);
 
-async function drain(handle: Handle, options: Parameters<typeof work.create>[1] = {}) {
+async function drain(handle: Handle, options = {}) {
   await jobs.submit(work.create({}, { id: 'a', ...options }));
   return testJobs(jobs).drain({ handlers: [jobs.handler(work, handle)] });
 }
@@ -141,7 +141,7 @@ forEachDriver(driver => {
 
   const forwarded = () => world.log.of('job_log').map(({ line }) => line);
 
-  async function start(handle: Handle, options: ExecutorOptions, taps?: Taps, given = {}) {
+  async function start(handle: Handle, options: Omit<ExecutorOptions, 'handlers'>, taps?: Taps, given = {}) {
     await jobs.submit(work.create({}, { id: 'a', ...given }));
     const executor = world.executor([jobs.handler(work, handle)], options, taps);
     await executor.start();

@@ -60,7 +60,7 @@ export const role: Role = {
     const jobs = await cell.sql<JobRow>(
       `select id, name, state, result, on_interrupt, attempt_count, attempt_limit from durable_job where name like 'work%'`,
     );
-    const attempts = await cell.sql<AttemptRow>('select job_id, ordinal, state from durable_job_attempt');
+    const attempts = await cell.sql<AttemptRow>('select job_id, ordinal, state, log from durable_job_attempt');
     const effects = await cell.sql<{ item: string; attempt: number }>('select item, attempt from effect');
     const starts = cell.starts.filter(start => !cell.forgottenStarts.has(start));
 
@@ -99,6 +99,9 @@ export function payloadOf(flaw: Flaw | null, index: number): Payload {
 export async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
   const { flaw, seconds, padding = '' } = job.payload;
   app.recordStart(job.id, job.attempt);
+  // Only some jobs log, so that both kinds of settlement meet each fault. The previous release has no logs.
+  const log = seconds === 4 ? job.log : undefined;
+  log?.('begun');
 
   if (flaw === 'throws') throw new Error('the handler is broken');
   if (flaw === 'oversized') throw new Error(`too large: ${padding.repeat(10)}`);
@@ -109,6 +112,7 @@ export async function handle(app: App, job: RunningJob<Payload, unknown>): Promi
   await delay(seconds * 1000, undefined, { signal: job.signal });
   await job.transactional(async em => {
     await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]);
+    log?.('done');
     return job.name === 'work.result' ? job.attempt : undefined;
   });
 }
@@ -148,6 +152,7 @@ interface JobRow {
 interface AttemptRow {
   readonly job_id: string;
   readonly ordinal: number;
+  readonly log: string | null;
   readonly state: string;
 }
 
@@ -169,6 +174,9 @@ function violationsOf(job: JobRow, { attempts, effects, starts }: History): stri
     'ran twice as the same attempt': new Set(starts).size === starts.length,
     'has a start that its history lacks': starts.every(start => attempts.some(({ ordinal }) => ordinal === start)),
     'succeeded without a start': succeeded.every(ordinal => starts.includes(ordinal)),
+    'succeeded with lost or repeated log lines': attempts.every(
+      ({ state, log }) => state !== 'succeeded' || log === null || log.match(/[a-z]+/g)?.join() === 'begun,done',
+    ),
     'has an attempt that never ended': ordinalsOf('running').length === 0,
     "ran again despite onInterrupt: 'hold'":
       job.on_interrupt !== 'hold' || starts.every(start => interrupted.every(ordinal => start <= ordinal)),
