@@ -3,6 +3,7 @@ import { RequestContext } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { knexClientOf } from '../../src/adapter/drivers/mikro-orm.ts';
 import { driverPoolOf } from '../../src/adapter/patches/native-client.ts';
+import { ConnectionTimeoutError } from '../../src/core/basics/errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { aSubmission, openJobs, sendMail, useJobs } from '../support/builders.ts';
 import { ManualPoll } from '../support/manual-poll.ts';
@@ -96,6 +97,37 @@ forEachDriver(driver => {
       expect(await time.until(acme!)).toMatchObject({ cancelReason: 'acme_job' });
       expect(await time.until(waiting)).toMatchObject({ cancelReason: 'acme_job' });
     });
+  });
+
+  test("a burst of separate inserts keeps its tenants, and doesn't queue ahead of a later call", async () => {
+    const { orm: small, jobs } = await openJobs(on, { pool: { min: 0, max: 1 }, onQuery: routed });
+    let stored = 0;
+    const submit = () => jobs.submit(sendMail.create({}, { scope: tenant.getStore() ?? 'other' })).then(() => stored++);
+    await submit();
+    const burst = Array.from({ length: 400 }, (_, n) => (n % 4 === 0 ? asAcme(submit) : submit()));
+
+    await Promise.race(burst);
+    const storedBefore = await jobs.submit(sendMail.create({}, { id: 'later' })).then(() => stored);
+    await Promise.all(burst);
+    await closeOrm(small);
+
+    expect(storedBefore).toBeLessThan(350);
+    expect(await execute('select scope from acme_job')).toEqual(Array.from({ length: 100 }, () => ({ scope: 'acme' })));
+  });
+
+  test('a burst of separate inserts times out without a connection, and stores nothing later', async () => {
+    const { orm: small } = await openJobs(on, { pool: { min: 0, max: 1 }, onQuery: routed });
+    const jobs = new Jobs({ orm: small, connectionTimeout: '50ms' });
+    const holder = small.em.fork();
+    await holder.begin();
+
+    const burst = await Promise.allSettled(Array.from({ length: 250 }, () => jobs.submit(sendMail.create({}))));
+    await holder.rollback();
+    await new Jobs({ orm: small }).submit(sendMail.create({}, { id: 'later' }));
+    await closeOrm(small);
+
+    expect(burst).toEqual(burst.map(() => ({ status: 'rejected', reason: expect.any(ConnectionTimeoutError) })));
+    expect(await execute('select id from durable_job')).toHaveLength(1);
   });
 
   if (isMysql(driver)) {

@@ -1,9 +1,11 @@
 import { dateOf, type CreationClock } from '../../core/basics/clock.ts';
+import { ConnectionTimeoutError } from '../../core/basics/errors.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import type { NotifiedLane } from '../../core/contracts/claims.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
+import { Permits } from '../../core/loops/permits.ts';
 import { flushMicrotasks, nextTurn, settlesWithin } from '../../core/loops/waiting.ts';
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { isOrdered } from '../../core/stores/insert-rules.ts';
@@ -23,6 +25,9 @@ interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session'> {
   readonly storeOn: (session: OwnSession) => JobStore;
 }
 
+/** Enough to keep a large pool busy. */
+const maxSeparateInserts = 100;
+
 /**
  * Enqueues jobs for `jobs.submit()` outside the application's transactions, with a timeout for acquiring a connection.
  * Without it, a call would wait forever while the application holds the only connection with `em.begin()` on a forked
@@ -31,6 +36,8 @@ interface SubmittingParts extends Omit<SubmitBatcherDeps, 'session'> {
 export class Submitter {
   readonly #deps: SubmittingParts;
   readonly #batcher: SubmitBatcher;
+  readonly #separateInserts = new Permits(() => maxSeparateInserts);
+  readonly #neverAborted = new AbortController().signal;
 
   constructor(deps: SubmittingParts) {
     this.#deps = deps;
@@ -46,8 +53,28 @@ export class Submitter {
   }
 
   async #one(submission: Submission): Promise<StageResult> {
-    const batched = isBatchable(submission) ? await this.#batcher.submit(submission) : null;
-    return batched ?? (await this.#together([submission]))[0]!;
+    return isBatchable(submission)
+      ? ((await this.#batcher.submit(submission)) ?? this.#separately(submission))
+      : (await this.#together([submission]))[0]!;
+  }
+
+  /**
+   * Inserts a job that has left its batch. A burst waits here, because in the pool's queue it would run into the pool's
+   * own timeout, and delay all of the application's queries.
+   */
+  async #separately(submission: Submission): Promise<StageResult> {
+    const { session, connectionTimeoutMs } = this.#deps;
+    if (!this.#separateInserts.tryTake()) {
+      await this.#separateInserts.wait(this.#neverAborted, giveUp =>
+        session.openCalls.setTimer(connectionTimeoutMs, () => giveUp(new ConnectionTimeoutError('submit()'))),
+      );
+    }
+
+    try {
+      return (await this.#together([submission]))[0]!;
+    } finally {
+      this.#separateInserts.release();
+    }
   }
 
   #together(submissions: readonly Submission[]): Promise<StageResult[]> {
