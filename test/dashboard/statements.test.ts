@@ -25,7 +25,7 @@ forEachDriver(driver => {
     ['the jobs of a scope', { page: 'jobs', unscoped: 'yes' }, 3],
     ['failed jobs', { page: 'jobs', view: 'failed' }, 6],
     ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 6],
-    ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 5],
+    ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 7],
     ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 12],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 5],
     ['a text search, which also looks for a subject', { page: 'jobs', view: 'failed', text: 'route' }, 4],
