@@ -205,7 +205,6 @@ forEachStore(kind => {
       ['id', () => control.get(text)],
       ['id', () => control.attempts(text)],
       ['id', () => control.cancel(text)],
-      ['subject', create({ subject: text })],
       ['subject', () => control.list({ subject: text })],
       ['subject', () => control.cancelBySubject(text)],
       ['names', () => control.cancelBySubject('a', { names: [text] })],

@@ -33,7 +33,7 @@ function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown):
   try {
     const returned = subjectOf(payload);
     // A promise is refused later, and its rejection would end the process.
-    if (typeof returned === 'object') void Promise.allSettled([returned]);
+    if (typeof returned === 'object') void Promise.allSettled([Promise.resolve(returned)]);
 
     return returned;
   } catch (error) {
