@@ -29,6 +29,7 @@ const steps = {
   browser: suite('browser'),
   package: [...node, 'scripts/check-package.mjs'],
   hosts: [...node, 'scripts/check-hosts.mjs'],
+  site: [...npm, 'docs', '--', 'site'],
   examples: [...node, 'scripts/check-example.mjs'],
 };
 
@@ -37,7 +38,7 @@ const steps = {
  * `hosts` uses the `dist` that `package` has built, so they share a lane.
  */
 const backgroundLanes = [
-  ['typecheck-v6', 'typecheck', 'files', 'lint', 'format'],
+  ['typecheck-v6', 'typecheck', 'files', 'lint', 'format', 'site'],
   ['package', 'hosts'],
 ];
 

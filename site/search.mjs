@@ -1,0 +1,70 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import MiniSearch from 'minisearch';
+import { distFolder, siteUrl } from './locations.mjs';
+
+/** What users of BullMQ and other queues call a page's topic. The search finds the page by these terms too. */
+const keywords = {
+  'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate'],
+  concurrency: ['pause queue', 'setGlobalConcurrency', 'parallelism'],
+  'crash-recovery': ['stalled', 'lockDuration', 'stalledInterval', 'maxStalledCount'],
+  'cron-jobs': ['repeatable jobs', 'repeat', 'job scheduler', 'upsertJobScheduler', 'recurring', 'periodic'],
+  dashboard: ['Bull Board', 'bullboard', 'Arena', 'Taskforce', 'UI'],
+  'dead-letters': ['DLQ', 'dead letter queue', 'failed jobs', 'retryJobs'],
+  deduplication: ['jobId', 'unique jobs', 'singleton', 'throttle', 'debounce'],
+  'delayed-jobs': ['delay', 'promote', 'changeDelay'],
+  events: ['QueueEvents', 'OnWorkerEvent', 'listeners'],
+  fairness: ['groups', 'round robin'],
+  'graceful-shutdown': ['worker.close', 'SIGTERM'],
+  handlers: ['worker', 'processor', 'sandboxed processors'],
+  'job-dependencies': ['flows', 'FlowProducer', 'parent', 'children'],
+  jobs: ['queue.add', 'addBulk', 'producer', 'priority', 'prioritized', 'defaultJobOptions'],
+  monitoring: ['metrics', 'health check'],
+  nestjs: ['BullModule', 'InjectQueue', 'WorkerHost', 'registerQueue'],
+  progress: ['updateProgress'],
+  'rate-limiting': ['limiter', 'rate limit', 'throttle'],
+  results: ['returnvalue', 'waitUntilFinished', 'getChildrenValues'],
+  retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup'],
+  retries: ['attempts', 'backoff', 'UnrecoverableError', 'moveToDelayed'],
+};
+
+/** VitePress sends these functions to the browser as source text. Only `extractField`, which never runs there, may use this module. */
+export const miniSearch = {
+  options: {
+    fields: ['title', 'titles', 'text', 'keywords'],
+    extractField: (section, field) => (field === 'keywords' ? keywordsOf(section) : section[field]),
+    tokenize: text => text.replace(/&#?\w+;/g, ' ').match(/[\p{L}\p{N}_]+/gu) ?? [],
+    processTerm: term => (/^(a|an|the|to|of|how|do|i)$/i.test(term) ? null : term.toLowerCase()),
+  },
+  searchOptions: {
+    combineWith: 'AND',
+    prefix: true,
+    fuzzy: term => (term.length > 4 ? 1 : false),
+    boost: { keywords: 30, title: 5, text: 2, titles: 1 },
+    boostDocument: id => (/\/(api\/|decisions\/|changelog\.html|benchmarks\.html)/.test(id) ? 0.25 : 1),
+  },
+};
+
+/** Searches the built index as the browser does, and reports each keyword whose page is not among the first five results. */
+export async function searchProblems() {
+  const [file] = fs.globSync('assets/chunks/*localSearchIndex*.js', { cwd: distFolder });
+  const { default: json } = await import(pathToFileURL(path.join(distFolder, file)).href);
+  const index = MiniSearch.loadJSON(json, miniSearch.options);
+  const pagesFor = term => index.search(term, miniSearch.searchOptions).slice(0, 5).map(pageNameOf);
+
+  return Object.entries(keywords).flatMap(([page, terms]) =>
+    terms
+      .filter(term => !pagesFor(term).includes(page))
+      .map(term => `site/search.mjs: "${term}" should find ${page}, but finds [${pagesFor(term).join(', ')}]`),
+  );
+}
+
+/** A page's keywords belong to its first section, which has no headings above it. */
+function keywordsOf(section) {
+  return section.titles.length === 0 ? keywords[pageNameOf(section)]?.join(' ') : undefined;
+}
+
+function pageNameOf({ id }) {
+  return id.slice(siteUrl.pathname.length).replace(/^docs\/|\.html.*/g, '');
+}
