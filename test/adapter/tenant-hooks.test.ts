@@ -123,7 +123,8 @@ forEachDriver(driver => {
 
     const burst = await Promise.allSettled(Array.from({ length: 250 }, () => jobs.submit(sendMail.create({}))));
     await holder.rollback();
-    await new Jobs({ orm: small }).submit(sendMail.create({}, { id: 'later' }));
+    // This call queues behind the abandoned ones, so it may time out too.
+    await until(() => jobs.submit(sendMail.create({})).then(Boolean, () => false));
     await closeOrm(small);
 
     expect(burst).toEqual(burst.map(() => ({ status: 'rejected', reason: expect.any(ConnectionTimeoutError) })));
