@@ -47,11 +47,16 @@ export interface JobsOptions<Em extends EntityManager> {
   /**
    * Whether the most frequent statements are prepared on each connection. Requires MikroORM 7.2 or later, or 6 with
    * PostgreSQL, and an ORM without a custom connection or `onQuery` hook. `true` also prepares them through a pooler,
-   * which must support prepared statements (PgBouncer with `max_prepared_statements`). `false` also keeps concurrent
-   * `submit()`, `consume()`, `watch()` and `wait()` calls from sharing a statement.
+   * which must support prepared statements (PgBouncer with `max_prepared_statements`).
    * @default true, unless a pooler is detected
    */
   readonly preparedStatements?: boolean;
+  /**
+   * Whether concurrent `submit()`, `consume()`, `watch()` and `wait()` calls may share a statement. Pass `false` if your
+   * code routes statements to a tenant by the caller's async context, and `true` if your ORM's hooks don't.
+   * @default true, unless the ORM has a hook that could do so, such as `onQuery`
+   */
+  readonly sharedStatements?: boolean;
   /**
    * Returns the current trace context. Called for every job and outgoing message that is added without one. If it
    * throws, they are added without a trace context.
@@ -82,8 +87,8 @@ export const knownOfExecutor: ReadonlyArray<keyof ExecutorOptions> = [
 ];
 
 export const knownJobsOptions: ReadonlyArray<keyof JobsOptions<EntityManager>> = [
-  'orm', 'context', 'clock', 'logger', 'connectionTimeout', 'notifications', 'preparedStatements', 'trace', 'telemetry',
-  'unitOfWork',
+  'orm', 'context', 'clock', 'logger', 'connectionTimeout', 'notifications', 'preparedStatements', 'sharedStatements',
+  'trace', 'telemetry', 'unitOfWork',
 ]; // prettier-ignore
 
 /** Validates the options and applies defaults. @throws InvalidOptionError naming the invalid option */
@@ -114,7 +119,8 @@ export function checkedOptions<Em extends EntityManager>(options: JobsOptions<Em
     clock: new SettableClock(checkedClock(clock)),
     logger: guardedLogger(checkedLogger(logger)),
     connectionTimeoutMs: timerMs(connectionTimeout, 'connectionTimeout'),
-    preparedStatements: checkedPreparedStatements(options.preparedStatements),
+    preparedStatements: checkedOverride('preparedStatements', options.preparedStatements),
+    sharedStatements: checkedOverride('sharedStatements', options.sharedStatements),
     notifications: checkedNotifications(notifications),
   };
 }
@@ -133,13 +139,13 @@ function checkedContext(context: readonly EntityManager[], own: EntityManager): 
   return context;
 }
 
-/** Undefined means: prepare statements unless a pooler is detected. */
-function checkedPreparedStatements(preparedStatements: unknown): boolean | undefined {
-  if (preparedStatements !== undefined && typeof preparedStatements !== 'boolean') {
-    throw new InvalidOptionError('preparedStatements', 'be true or false', preparedStatements);
+/** Undefined leaves the choice to the library's detection. */
+function checkedOverride(option: string, value: unknown): boolean | undefined {
+  if (value !== undefined && typeof value !== 'boolean') {
+    throw new InvalidOptionError(option, 'be true or false', value);
   }
 
-  return preparedStatements;
+  return value;
 }
 
 function checkedNotifications(notifications: unknown): false | { readonly connectionString: string | null } {

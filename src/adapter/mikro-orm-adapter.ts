@@ -66,6 +66,8 @@ export interface AdapterOptions<Em> {
   readonly notifications: { readonly connectionString: string | null } | false;
   /** If undefined, prepared statements are used unless a connection pooler such as PgBouncer is detected. */
   readonly preparedStatements?: boolean | undefined;
+  /** If undefined, concurrent calls share statements unless a hook of the ORM may depend on the caller. */
+  readonly sharedStatements?: boolean | undefined;
 }
 
 /** The database side of a `Jobs` instance: builds its stores, sessions and notification channel on one ORM. */
@@ -104,13 +106,13 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   };
 
   constructor(options: AdapterOptions<Em>) {
-    const { em, context, clock, logger, events, random, notifications, preparedStatements } = options;
+    const { em, context, clock, logger, events, random, notifications, preparedStatements, sharedStatements } = options;
     const dialect = sqlDialectOf(em);
     assertSameOrmCopy(em);
     warnIfOrmOutdated(em, dialect, logger);
     observeTransactions(em, dialect);
     const prepared = preparedStatementsOf(em, dialect, clock, preparedStatements);
-    const session = new OwnSession(new OwnConnections(em, dialect, prepared, logger, preparedStatements), random);
+    const session = new OwnSession(new OwnConnections(em, dialect, prepared, logger, sharedStatements), random);
     const { hints, remote } = createHintChannel(em, session, dialect.hasNotifications && notifications, logger);
     const parts = {
       session,

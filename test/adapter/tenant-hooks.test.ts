@@ -3,7 +3,7 @@ import { RequestContext } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { knexClientOf } from '../../src/adapter/drivers/mikro-orm.ts';
 import { driverPoolOf } from '../../src/adapter/patches/native-client.ts';
-import { ConnectionTimeoutError } from '../../src/core/basics/errors.ts';
+import { ConnectionTimeoutError, InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { aSubmission, openJobs, sendMail, useJobs } from '../support/builders.ts';
 import { ManualPoll } from '../support/manual-poll.ts';
@@ -51,9 +51,9 @@ forEachDriver(driver => {
 
   const hooks: Record<string, () => Promise<Jobs> | Jobs> = {
     '`onQuery`': () => (orm.config.set('onQuery', routed), new Jobs({ orm })),
-    'a patched driver, with `preparedStatements: false`,': () => {
+    'a patched driver, with `sharedStatements: false`,': () => {
       patchDriver();
-      return new Jobs({ orm, preparedStatements: false });
+      return new Jobs({ orm, sharedStatements: false });
     },
     ...(driver === 'postgresql' && {
       'a wrapped checkout': async () => {
@@ -97,6 +97,24 @@ forEachDriver(driver => {
       expect(await time.until(acme!)).toMatchObject({ cancelReason: 'acme_job' });
       expect(await time.until(waiting)).toMatchObject({ cancelReason: 'acme_job' });
     });
+  });
+
+  test.each([
+    ['`onQuery` and `sharedStatements: true`', { sharedStatements: true }],
+    ['`preparedStatements: false`', { preparedStatements: false }],
+  ])('concurrent submits share an insert with %s', async (_, options) => {
+    if ('sharedStatements' in options) orm.config.set('onQuery', sql => `${sql} /* shop */`);
+    const jobs = new Jobs({ orm, ...options });
+    const sent: string[] = [];
+    wrap(orm.em.getDriver(), 'execute', (send, sql: string, ...rest) => (sent.push(sql), send(sql, ...rest)));
+
+    await Promise.all([1, 2, 3].map(() => jobs.submit(sendMail.create({}))));
+
+    expect(sent.filter(sql => sql.includes('insert into'))).toHaveLength(1);
+  });
+
+  test('a non-boolean `sharedStatements` is rejected', () => {
+    expect(() => new Jobs({ orm, sharedStatements: 'false' as never })).toThrow(InvalidOptionError);
   });
 
   test("a burst of separate inserts keeps its tenants, and doesn't queue ahead of a later call", async () => {

@@ -255,7 +255,7 @@ forEachDriver(driver => {
     const ownStatements: Record<string, () => unknown> = {
       'row-level security': () => execute('alter table durable_inbox_message enable row level security'),
       'an `onQuery` hook': () => world.orm.config.set('onQuery', (sql: string) => `${sql} /* tenant */`),
-      '`preparedStatements: false`': () => (jobs = new Jobs<Em>({ orm: world.orm, preparedStatements: false })),
+      '`sharedStatements: false`': () => (jobs = new Jobs<Em>({ orm: world.orm, sharedStatements: false })),
       "the application's wrapper of the checkout": async () => {
         const [pool, method] = [
           knexClientOf(world.orm.em) ?? (await driverPoolOf(world.orm.em))!,
@@ -267,6 +267,15 @@ forEachDriver(driver => {
         await executor.stop();
       },
     };
+
+    test('is inserted by one statement despite `onQuery` with `sharedStatements: true`', async () => {
+      await open({ onQuery: sql => `${sql} /* shop */` });
+      await execute('alter table durable_inbox_message add inserted_by bigint default txid_current()');
+      jobs = new Jobs<Em>({ orm: world.orm, sharedStatements: true });
+
+      expect(await consumeAll('a', 'b')).toEqual(['processed', 'processed']);
+      expect(await execute(`select distinct inserted_by from durable_inbox_message`)).toHaveLength(2);
+    });
 
     test.each(Object.keys(ownStatements))('is inserted by each caller with %s', async name => {
       await open();

@@ -27,8 +27,8 @@ export class OwnConnections {
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
   readonly openCalls: OpenCalls;
-  /** False if the application has opted out of statements that serve several callers. */
-  readonly allowsSharing: boolean;
+  /** The option `sharedStatements`. */
+  readonly allowsSharing: boolean | undefined;
   /**
    * Lets concurrent transactions share one commit on SQLite. Keyed by client, because a call on a closed client may
    * hang forever.
@@ -46,7 +46,7 @@ export class OwnConnections {
     dialect: SqlDialect,
     prepared: PreparedStatements | null,
     logger?: Logger,
-    allowsSharing = true,
+    allowsSharing?: boolean,
   ) {
     this.em = em;
     this.dialect = dialect;

@@ -14,7 +14,7 @@ export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
 
 /**
  * The result of `retry()`. `awaiting`: the job waits for its parent jobs again. `parents_not_succeeded`: one failed,
- * was cancelled or was deleted.
+ * was cancelled, or was deleted without having succeeded.
  */
 export type RetryAnswer =
   | 'queued'
