@@ -53,7 +53,7 @@ forEachDriver(driver => {
     '`onQuery`': () => (orm.config.set('onQuery', routed), new Jobs({ orm })),
     'a patched driver, with `sharedStatements: false`,': () => {
       patchDriver();
-      return new Jobs({ orm, sharedStatements: false });
+      return new Jobs({ orm, sharedStatements: false, preparedStatements: false });
     },
     ...(driver === 'postgresql' && {
       'a wrapped checkout': async () => {
