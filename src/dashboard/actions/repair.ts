@@ -90,7 +90,8 @@ function editedSubmission({ options }: Context, text: string, job: JobDetails): 
   if (definition === undefined) {
     throw new BadRequestError('The payload can’t be validated without the job’s definition.');
   }
-  return definition.createFromJson(payload, { id: job.id, scope: job.scope });
+  // A repaired job keeps its subject, so the new payload need not give a valid one.
+  return definition.createFromJson(payload, { id: job.id, scope: job.scope, subject: null });
 }
 
 /** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */
