@@ -231,7 +231,7 @@ function withResolvers(): PromiseWithResolvers {
 }
 
 /** The fields that `isSimilar` checks one by one, or that are inserted per job. */
-type CheckedApart = 'id' | 'payload' | 'uniqueKey' | 'dedupe' | 'after' | 'notBefore' | 'trace';
+type CheckedApart = 'id' | 'payload' | 'subject' | 'uniqueKey' | 'dedupe' | 'after' | 'notBefore' | 'trace';
 
 /**
  * The fields that must be equal in all submissions, because every job gets the first one's values. `satisfies` makes
@@ -250,7 +250,6 @@ const common = Object.keys({
   retryPolicy: true,
   lifetimeMs: true,
   metadata: true,
-  subject: true,
   limitKey: true,
   failureLimitKey: true,
 } satisfies Record<Exclude<Extract<keyof Submission, string>, CheckedApart>, true>) as Array<keyof Submission>;
@@ -262,8 +261,8 @@ const minWithExplicitIds = 100;
 const notAllInserted = new Error('some of the similar jobs were not inserted');
 
 /**
- * Fast path for many jobs that differ only in id and payload, as in a fan-out or an import. Costs a fraction of the
- * general path (`insertOrGet`).
+ * Fast path for many jobs that differ only in id, payload and subject, as in a fan-out or an import. Costs a fraction
+ * of the general path (`insertOrGet`).
  *
  * @returns null, with nothing inserted, if the submissions differ or some already exist
  */
@@ -284,7 +283,7 @@ export async function submitSimilar(
     return null;
   }
 
-  const jobs = submissions.map(({ id, payload }, position) => ({ id, payload, position }));
+  const jobs = submissions.map(({ id, payload, subject = null }, position) => ({ id, payload, subject, position }));
   // Insert in the lock order of `insertsOf`, because two batches in opposite orders would deadlock.
   if (mayExist && hasRepeatedId(jobs.sort((a, b) => compareTexts(a.id, b.id)))) {
     return null;
@@ -333,15 +332,17 @@ function hasRepeatedId(sorted: ReadonlyArray<{ readonly id: string }>): boolean 
 
 function resultsOf(submissions: readonly Submission[], similar: NewJobRow): StageResult[] {
   // V8 copies an object much faster if it isn't frozen.
-  const template = { ...snapshotOfNew(similar) };
+  const template = { ...snapshotOfNew({ ...similar, subject: null }) };
 
-  return submissions.map(({ id }, position) => {
+  return submissions.map(({ id, subject }, position) => {
     const job = {
       ...template,
       id,
       nextRunAt: dateOf(similar.next_run_at),
       createdAt: dateOf(similar.created_at + position),
     };
+    if (subject !== undefined) job.subject = subject;
+
     return Object.freeze({ job: Object.freeze(job), created: true, matched: 'none' });
   });
 }

@@ -107,6 +107,16 @@ forEachDriver(driver => {
       expect(sent.filter(statement => statement.includes('durable_job'))).toEqual([expect.stringContaining('unnest(')]);
     });
 
+    test('jobs with different subjects are similar, and each keeps its own', async () => {
+      const subjects = Array.from({ length: 100 }, (_, n) => (n % 3 === 0 ? null : `order:${n}`));
+      const batch = subjects.map((subject, n) => report.create({ n }, { id: `import-${100 - n}`, subject }));
+
+      const sent = await sentDuring(host, () => host.jobs.submit(batch));
+
+      expect(sent.filter(statement => statement.includes('durable_job'))).toEqual([expect.stringContaining('unnest(')]);
+      expect((await rowsIn(host)).map(({ subject }) => subject)).toEqual(subjects);
+    });
+
     test('repeating a batch does not wait for a transaction that has updated one of its jobs', async () => {
       await host.jobs.submit(imports(100));
       const updating = host.orm.em.fork();

@@ -91,9 +91,9 @@ export const oldSnapshots: NonNullable<SqlDialect['oldSnapshots']> = {
 const separator = '\x1f';
 
 /**
- * Inserts new jobs that differ only in id and payload, in the given order. Each is created `position` microseconds
- * after `similar`. Ids and payloads are sent as delimited strings and all other values once, which cuts the work of
- * server and client to a third. A duplicate key fails the whole statement.
+ * Inserts new jobs that differ only in id, payload and subject, in the given order. Each is created `position`
+ * microseconds after `similar`. Ids and payloads are sent as delimited strings and shared values once, which cuts the
+ * work of server and client to a third. A duplicate key fails the whole statement.
  *
  * With `mayExist`, it inserts nothing if it can see a job with one of the ids, and returns the `count` of inserted jobs.
  * A repeated batch then raises no error, leaves no dead rows and doesn't wait for a job that is being updated. `offset
@@ -102,24 +102,29 @@ const separator = '\x1f';
 export function insertSimilarJobs(
   t: Tables,
   similar: NewJobRow,
-  jobs: ReadonlyArray<{ readonly id: string; readonly payload: string; readonly position: number }>,
+  jobs: ReadonlyArray<Pick<NewJobRow, 'id' | 'payload' | 'subject'> & { readonly position: number }>,
   mayExist: boolean,
 ): Statement<Partial<CountRow>> {
   const ids = jobs.map(({ id }) => id).join(separator);
   const payloads = jobs.map(({ payload }) => payload).join(separator);
   const positions = `{${jobs.map(({ position }) => position).join()}}`;
-  const names = insertedNames.filter(name => similar[name] !== null);
+  // JSON, because a subject can contain the separator. `unnest` pads an empty array with nulls.
+  const subjects = jobs.some(({ subject }) => subject !== null) ? jobs.map(({ subject }) => subject) : [];
   const own: Partial<Record<keyof NewJobRow, Statement>> = {
     id: sql`x.id`,
     payload: sql`x.payload`,
+    subject: sql`x.subject`,
     created_at: sql`${similar.created_at}::bigint + x.position`,
   };
+  const names = insertedNames.filter(name => name in own || similar[name] !== null);
   const selected = names.map(name => own[name] ?? sql`${similar[name]}`);
   const insert = sql`
     insert into ${t.job} (${new Raw(names.join(', '))})
     select ${selected.reduce((all, one) => sql`${all}, ${one}`)}
-    from unnest(string_to_array(${ids}, chr(31)), string_to_array(${payloads}, chr(31)), ${positions}::integer[])
-      as x(id, payload, position)
+    from unnest(
+      string_to_array(${ids}, chr(31)), string_to_array(${payloads}, chr(31)), ${positions}::integer[],
+      array(select json_array_elements_text(${JSON.stringify(subjects)}::json))
+    ) as x(id, payload, position, subject)
   `;
   if (!mayExist) {
     return prepared(insert);
