@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
+import { AsyncResource } from 'node:async_hooks';
 import { defineJob, defineWorkflow, PermanentError, type JobFilter, type Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
@@ -24,7 +25,7 @@ function defineShared(on: { readonly jobs: Jobs }): void {
   const failAll = () => testJobs(on.jobs).drain({ handlers: [on.jobs.handler(remind, fail)] });
 
   test.each(['in one call', 'concurrently'])('jobs submitted %s keep their exact subjects', async how => {
-    const subjects = [subject, 'Order:42', 'order:42 ', 'order:4', 'ördér:42', `%_'"\\?$1🙂`, '語'.repeat(255)];
+    const subjects = [subject, 'Order:42', 'order:42 ', 'order:4', 'ördér:42', `%_'"\\?$1🙂\x1f`, '語'.repeat(255)];
     const given = [...subjects, null].map(each => remind.create(1, { subject: each }));
 
     const results = await (how === 'concurrently'
@@ -165,6 +166,31 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     expect(await states({ subject: 'order:7' })).toEqual({ other: 'cancelled' });
   });
 
+  test('it skips the job whose handler calls it, but not a job with that id in another scope', async () => {
+    await on.jobs.submit([ship.create(42, { id: 'own' }), ...reminders('a')]);
+    await on.jobs.submit(remind.create(42, { scope: 'acme', id: 'own' }));
+    const handler = on.jobs.handler(ship, async () => {
+      for (const scope of ['', 'acme']) await on.jobs.scope(scope).cancelBySubject(subject);
+    });
+
+    await testJobs(on.jobs).drain({ handlers: [handler] });
+
+    expect(await states({ scope: '' })).toEqual({ own: 'succeeded', a: 'cancelled' });
+    expect(await states({ scope: 'acme' })).toEqual({ own: 'cancelled' });
+  });
+
+  test('async work that outlives an attempt cancels its job too', async () => {
+    await on.jobs.submit(reminders('own'));
+    let cancel!: () => Promise<unknown>;
+    const handler = on.jobs.handler(remind, async () => {
+      cancel = AsyncResource.bind(() => on.jobs.cancelBySubject(subject));
+      throw new Error('try again');
+    });
+    await testJobs(on.jobs).drain({ handlers: [handler] });
+
+    expect(await cancel()).toEqual({ cancelled: 1, requested: 0 });
+  });
+
   test('it cancels 1,000 jobs, but none of 1,001', async () => {
     await on.jobs.submit([ship.create(42), ...Array.from({ length: 1000 }, () => remind.create(42))]);
 
@@ -269,6 +295,22 @@ forEachDriver(driver => {
 
     expect(await states()).toEqual({ own: 'succeeded', a: 'cancelled' });
     expect(await kit.staged(on.orm.em.fork(), ship)).toMatchObject([{ subject }]);
+  });
+
+  test.each([false, true])("it skips the workflow that calls it (in a test's transaction: %s)", async isInside => {
+    const withdraw = defineWorkflow<number>()({ name: 'withdraw', steps: ['cancel', 'again'], subject: ofOrder });
+    await on.jobs.submit([withdraw.create(42, { id: 'own' }), ...reminders('a')]);
+    const kit = testJobs(on.jobs);
+    const handlers = [
+      on.jobs.handler(withdraw, async job => {
+        await job.transactionalStep('cancel', em => on.jobs.in(em).cancelBySubject(subject));
+        await job.step('again', () => job.em.transactional(em => on.jobs.in(em).cancelBySubject(subject)));
+      }),
+    ];
+
+    await (isInside ? on.orm.em.fork().transactional(em => kit.drain({ em, handlers })) : kit.drain({ handlers }));
+
+    expect(await states()).toEqual({ own: 'succeeded', a: 'cancelled' });
   });
 
   if (driver === 'sqlite') return;

@@ -1,9 +1,9 @@
+import { callingAttempt } from '../../core/attempts/calling-attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { emitCancelled } from '../../core/events/event-stream.ts';
 import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
 import { activeStates } from '../../core/job/states.ts';
-import { completingJob } from '../../core/job/successors.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { checkedFilter } from './job-filter.ts';
@@ -36,8 +36,9 @@ export async function cancelBySubject(
   const { names, reason, actor } = checkKnown(options, ['names', 'reason', 'actor']);
   const filter = { scope, subject: checkedText('subject', subject), names, states: activeStates };
   const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
-  // A cancel request for this job would roll back its transaction, and the other cancellations with it.
-  const completing = completingJob.get();
+  // A cancel request for the calling job would stop it, and roll back its transaction with the other cancellations.
+  const caller = callingAttempt.get();
+  const own = caller?.isOver ? undefined : caller?.attempt;
 
   const ids = await jobs.idsOfSubject(filter, maxJobs + 1);
   if (ids.length > maxJobs) {
@@ -46,7 +47,7 @@ export async function cancelBySubject(
     });
   }
 
-  const keys = ids.filter(id => completing?.scope !== scope || completing.id !== id).map(id => ({ scope, id }));
+  const keys = ids.filter(id => own?.scope !== scope || own.id !== id).map(id => ({ scope, id }));
   const answers = await jobs.cancelAtomically(keys, how);
   keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
 

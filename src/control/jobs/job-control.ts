@@ -76,8 +76,8 @@ export interface SingleJobs extends StepControl {
   cancel(id: string, options?: { readonly reason?: string } & ActorOption): Promise<CancelAnswer>;
 
   /**
-   * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. Inside
-   * `job.transactional()`, it skips that job. It can't see jobs that other transactions haven't committed.
+   * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. In a handler,
+   * it skips that handler's job. It can't see jobs that other transactions haven't committed.
    *
    * @throws InvalidOptionError for an invalid argument, or if more than 1,000 jobs match; nothing is cancelled then
    */
