@@ -19,6 +19,7 @@ const keywords = {
   'graceful-shutdown': ['worker.close', 'SIGTERM'],
   handlers: ['worker', 'processor', 'sandboxed processors'],
   'job-dependencies': ['flows', 'FlowProducer', 'parent', 'children'],
+  'job-logs': ['job.log', 'getJobLogs', 'keepLogs'],
   jobs: ['queue.add', 'addBulk', 'producer', 'priority', 'prioritized', 'defaultJobOptions'],
   monitoring: ['metrics', 'health check'],
   nestjs: ['BullModule', 'InjectQueue', 'WorkerHost', 'registerQueue'],
