@@ -140,16 +140,17 @@
   function addCopyButtons() {
     if (!navigator.clipboard) return;
     for (const container of find('[data-copy]:not(:has(.copy))')) {
+      const label = container.matches('h1') ? 'Copy ID' : 'Copy';
       const button = Object.assign(document.createElement('button'), {
         type: 'button',
         className: 'copy',
-        textContent: 'Copy',
+        textContent: label,
       });
       button.addEventListener('click', async () => {
         const texts = find('[data-text]', container).map(element => element.textContent);
         await navigator.clipboard.writeText(texts.join('\n'));
         button.textContent = 'Copied';
-        setTimeout(() => (button.textContent = 'Copy'), 1500);
+        setTimeout(() => (button.textContent = label), 1500);
       });
       (container.querySelector('h1, h2') ?? container).append(button);
     }

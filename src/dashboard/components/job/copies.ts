@@ -10,13 +10,13 @@ import { age } from '../time.ts';
 /** The form carries the copy's id, so sending it twice makes one copy. */
 export function runAgainForm(
   { access, now }: Pick<Context, 'access' | 'now'>,
-  { state }: JobDetails,
+  { name, state }: JobDetails,
   { audit, hasSteps }: { readonly audit: readonly AuditEntry[]; readonly hasSteps: boolean },
 ): Html {
   const last = audit.find(({ action }) => action === 'run_again');
   const content = html`<p>
-      Enqueues a copy with the same payload and a new ID. <strong>The job’s effects repeat:</strong> an email is sent
-      again, and a card is charged again, unless the handler prevents that.
+      Enqueues a copy with the same payload and a new ID. <strong>The job’s effects repeat:</strong> whatever
+      <code>${untrustedText(name)}</code> did is done again, unless its code prevents that.
     </p>
     ${hasSteps && html`<p>All steps run again, and the copy needs its own signals.</p>`}
     ${last && html`<p><strong>${untrustedText(last.actor)} already ran it again ${age(last.at, now)}.</strong></p>`}
