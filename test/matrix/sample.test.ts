@@ -24,10 +24,10 @@ test('isolated workflows keep the invariants under a kill and an outage', async 
 
 if (drivers.includes('postgresql')) {
   test('late jobs never run and get one failure job each, under a kill and lost commits', async () => {
-  expect(await runMatrix(['^late jobs on postgresql'])).toMatch(/^2 passed, 0 failed/m);
-}, 300_000);
+    expect(await runMatrix(['^late jobs on postgresql'])).toMatch(/^2 passed, 0 failed/m);
+  }, 300_000);
 
-test('watchers see the end of each job after the database was silent', async () => {
+  test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);
 }
