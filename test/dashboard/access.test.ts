@@ -42,7 +42,7 @@ const needs: Readonly<
 > = {
   retry: { permission: 'retry' },
   'run-now': { permission: 'retry' },
-  'run-again': { permission: 'runAgain', form: { copy: 'copy-1', force: 'yes' } },
+  'run-again': { permission: 'runAgain', form: { copy: '3f2b8c1e-7a4d-4e9b-8c55-0d6f1a2b3c4d', force: 'yes' } },
   cancel: { permission: 'cancel' },
   'cancel-workflow': { permission: 'cancel' },
   signal: { permission: 'signal' },

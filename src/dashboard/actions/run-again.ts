@@ -3,6 +3,8 @@ import { BadRequestError } from '../http/http-errors.ts';
 import { jobKeyFromUrl } from '../queries/job.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice } from './action.ts';
 
+const randomUuid = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
+
 /** Continues on the page of the copy, if there is one. */
 export const runAgain: Action = {
   notices: {
@@ -21,9 +23,10 @@ export const runAgain: Action = {
   run: async (context, form) => {
     const { scope, id } = jobKeyFromUrl(context);
     const jobs = context.authorized.in(scope);
-    const copyId = form.get('copy');
-    if (!copyId) {
-      throw new BadRequestError('The form has no ID for the copy. Use “Run again” on the job’s page.');
+    const copyId = form.get('copy') ?? '';
+    // Any other id could be one that the application submits later, such as `order-2:receipt`.
+    if (!randomUuid.test(copyId)) {
+      throw new BadRequestError('The form has no valid ID for the copy. Use “Run again” on the job’s page.');
     }
 
     const options = { copyId, force: form.get('force') === 'yes', actor: context.access.actor };
