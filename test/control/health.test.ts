@@ -227,6 +227,15 @@ forEachDriver(driver => {
       });
     });
 
+    test('a role without access to executors can move an overdue job', () => {
+      return withRole('all on durable_executor', async jobs => {
+        const { job } = await jobs.submit(work.create({}, { notBefore: new Date(0) }));
+
+        expect(await jobs.runNow(job.id)).toBe('due');
+        expect(await jobs.reschedule(job.id, new Date(0))).toBe('rescheduled');
+      });
+    });
+
     test('a role without access to recurring jobs and messages is healthy, and still sees the jobs', () => {
       return withRole('all on durable_recurring_job, durable_inbox_message, durable_outbox_message', async jobs => {
         expect((await jobs.health({ timeout: '1m' })).status).toBe('ok');

@@ -3,7 +3,6 @@ import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { expirySettlementFor } from '../../src/core/contracts/expiry.ts';
 import { jobStates } from '../../src/core/job/states.ts';
 import { expire, settle } from '../../src/core/transitions/executor-transitions.ts';
-import { requeue, reschedule, runNow } from '../../src/core/transitions/operator-actions.ts';
 import type { JobRecord, Transition } from '../../src/core/transitions/transition.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 
@@ -39,25 +38,4 @@ test('only a late queued job expires, and it ends the same with and without a cl
     expect(settlement ? after(running, settle(running, settlement, now)) : job).toEqual(
       after(job, expire(job, expiry, now)),
     );
-  }));
-
-test('a job that an operator has just made due does not expire', () =>
-  forSeeds(500, random => {
-    const { job, expiry, isLate } = caseOf(random);
-    const hasExpired = isLate && random.chance(0.5);
-    const before = hasExpired ? after(job, expire(job, expiry, now)) : job;
-    const action = hasExpired
-      ? random.oneOf([requeue({ budget: 'rest' }), requeue({ budget: 'fresh' })])
-      : random.chance(0.5)
-        ? runNow({})
-        : reschedule({ at: random.oneOf([0, now]) });
-
-    const due = after(
-      before,
-      action.decide(before, { now, parents: 'ready', ...(action.needsExpiry?.(before, now) && { expiry }) }),
-    );
-
-    expect(due.state).toBe('queued');
-    expect(due.nextRunAt).toBeLessThanOrEqual(now);
-    expect(expire(due, expiry, now)).toEqual({ result: null });
   }));

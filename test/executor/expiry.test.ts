@@ -138,21 +138,19 @@ forEachStore(app => {
     );
   });
 
-  test('retry() and resurrect() run an expired job, and runNow() and reschedule() a late one', async () => {
+  test('retry(), resurrect() and a new due time begin a new period, but runNow() on a due job does not', async () => {
     await submitLate(code, 'a b', { maxAttempts: 1 });
     await run();
     await submitLate(code, 'c d');
-    const [inTime] = await submit(code, 'e');
-    app.clock.advance(period);
 
     await app.jobs.retry('a');
     await app.jobs.resurrect('b');
-    await app.jobs.runNow('c');
-    await app.jobs.reschedule('d', new Date(0));
-    await app.jobs.runNow('e');
+    await app.jobs.reschedule('c', dateOf(app.clock.now() + 1_000_000));
+    await app.jobs.runNow('d');
+    app.clock.advance(1000);
 
-    expect(await get('e')).toMatchObject([{ nextRunAt: inTime!.job.nextRunAt }]);
-    expect(await run()).toMatchObject({ succeeded: 5, failed: 0 });
+    expect(await run()).toMatchObject({ succeeded: 3, failed: 1 });
+    expect(await get('d')).toMatchObject([expired]);
   });
 
   test('a missed cron occurrence expires, and the next one runs', async () => {

@@ -107,10 +107,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     const lane = (await jobs.get('due-500'))!;
     const { queue, priority } = lane;
     for (const hasSteps of [false, true]) {
-      const late = await jobs.submit(
-        [1, 2, 3, 4].map(() => sendMail.create({}, { queue, priority, notBefore: new Date(0) })),
-      );
-      await jobs.runNow(late[0]!.job.id);
+      await jobs.submit([1, 2, 3, 4].map(() => sendMail.create({}, { queue, priority, notBefore: new Date(0) })));
       const request = { executorId: 'executor-1', lane, expiry: { afterMs: 1000, hasSteps }, limit: 4 };
       expect(await completeStore(jobs.store).expireLane(request)).toHaveLength(4);
     }

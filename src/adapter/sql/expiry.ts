@@ -17,11 +17,3 @@ export function lateJobs(t: Tables, { lane, expiry, limit }: LaneExpiry, now: Mi
     limit ${t.syntax.limit(limit)}
   `;
 }
-
-/** The newest executors that declare an `expiresAfter`. Stopped ones count, because jobs become late while none runs. */
-export function executorsWithExpiry(t: Tables) {
-  return sql`
-    select ${columnsOf('executor', ['metadata'])} from ${t.executor}
-    where metadata like '%"expiries":%' order by started_at desc limit 100
-  `;
-}

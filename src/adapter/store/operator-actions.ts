@@ -111,10 +111,9 @@ export class JobActions {
 function requestFor<Result>({
   decide,
   needsParents,
-  needsExpiry,
   options,
 }: OperatorAction<Result>): TransitionRequest<JobKey, Result> {
-  return { decide, needsParents, needsExpiry, onlyIf: options.onlyIf, onConflict: 'wait' };
+  return { decide, needsParents, onlyIf: options.onlyIf, onConflict: 'wait' };
 }
 
 type Requeued = FamilyAnswer['children'][number];

@@ -5,7 +5,7 @@ import { UpdateRefusedError, type Conditional } from '../../core/contracts/opera
 import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import type { FailureJobOptions, JobFailure } from '../../core/job/failure-job.ts';
 import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
-import { expiryLookup, failureJobLookup, type FailureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { failureJobLookup, type FailureJobLookup } from '../../core/stores/executor-metadata.ts';
 import { creationTimeOf, orderedKeysOf } from '../../core/stores/insert-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { failureOf, failureSubmission } from '../../core/transitions/executor-transitions.ts';
@@ -14,7 +14,6 @@ import { isLockTimeout } from '../sql/database-errors.ts';
 import { parentsState } from '../sql/dependencies.ts';
 import type { JobsRead, TransitionedRow } from '../sql/dialect.ts';
 import { readExecutorMetadata } from '../sql/executors.ts';
-import { executorsWithExpiry } from '../sql/expiry.ts';
 import { patchBatch, recordColumns, toRecord, type RecordRow } from '../sql/job-patch.ts';
 import { hashedKey, newJobRow, rowKey, type RowKey } from '../sql/job-row.ts';
 import { insertFailureJobs } from '../sql/jobs.ts';
@@ -29,7 +28,6 @@ export interface TransitionRequest<Item, Result> extends Conditional {
   /** Must be pure: it is called again if the job changes before the write. At most one item may change each job. */
   readonly decide: (job: JobRecord, context: TransitionContext, item: Item) => Transition<Result>;
   readonly needsParents?: boolean | undefined;
-  readonly needsExpiry?: ((job: JobRecord, now: Micros) => boolean) | undefined;
   /** @default the hash of the item's scope, and its id */
   readonly primaryKeyOf?: (item: Item) => RowKey;
   /**
@@ -176,7 +174,7 @@ async function readAndDecide<Item extends JobKey, Result>(
   request: TransitionRequest<Item, Result>,
   lock: JobsRead['lock'],
 ): Promise<Array<Planned<Item, Result>>> {
-  const { decide, needsParents, needsExpiry, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
+  const { decide, needsParents, onlyIf, primaryKeyOf = hashedKey, isFrequent = false } = request;
   // `onlyIf` is selected, not filtered by, so that it can't change the plan of the key lookup.
   const columns = sql<RecordRow>`
     ${recordColumns}, (1 = 1 ${conditionOf(tables, onlyIf, dialect)}) as is_match
@@ -185,17 +183,11 @@ async function readAndDecide<Item extends JobKey, Result>(
   const read = await dialect.readJobs(run, tables, { keys: items.map(primaryKeyOf), columns, lock, isFrequent });
   const rows = new Map(read.map(row => [rowKey(row), row]));
   const now = clock.now();
-  const expiryOf =
-    needsExpiry && read.some(row => needsExpiry(toRecord(row), now))
-      ? expiryLookup((await run(executorsWithExpiry(tables))).map(({ metadata }) => metadata))
-      : undefined;
 
   const planned = items.flatMap(item => {
     const [hash, id] = primaryKeyOf(item);
     const row = rows.get(rowKey({ scope_hash: hash, id }));
-    return row?.is_match
-      ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents, expiry: expiryOf?.(row) }, item) }]
-      : [];
+    return row?.is_match ? [{ item, row, ...decide(toRecord(row), { now, parents: row.parents }, item) }] : [];
   });
 
   const failureJobs = await request.failureJobs?.plan(run, planned, request.executorId);

@@ -11,7 +11,7 @@ export interface Expiry {
 }
 
 /** Below this, the latency of a healthy executor would expire jobs. */
-export const shortestExpiry: Expiry = { afterMs: 1000, hasSteps: false };
+const shortestMs = 1000;
 
 /**
  * Expiry shares the reason of the other deadline, `retry.lifetime`. `FailureReason` can't grow: programs enumerate it,
@@ -32,7 +32,7 @@ export function expiryFields(expiresAfter: Duration | undefined, hasSteps: boole
   }
 
   const afterMs = durationMs(expiresAfter, 'expiresAfter');
-  if (afterMs < shortestExpiry.afterMs) {
+  if (afterMs < shortestMs) {
     throw new InvalidOptionError('expiresAfter', "be at least '1s' (a number means milliseconds)", expiresAfter);
   }
 

@@ -1,6 +1,5 @@
 import type { ExecutorProblem, ExecutorSnapshot } from '../contracts/job-queries.ts';
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
-import { expiryOf, type Expiry } from '../job/expiry.ts';
 import {
   checkedKeep,
   checkedMaxAttempts,
@@ -33,8 +32,6 @@ export type ExecutorMetadata = {
   readonly failureJobs?: readonly StoredFailureJob[];
   /** `of` is the position in `definitions` of the one with this `limit`. */
   readonly limits?: ReadonlyArray<Limit & { readonly of: number }>;
-  /** `of` is the position in `definitions` of the one with this `expiresAfter`. */
-  readonly expiries?: ReadonlyArray<Expiry & { readonly of: number }>;
   /** The ids of the recurring jobs that its handlers declare. */
   readonly schedules?: readonly string[];
 };
@@ -56,7 +53,7 @@ const omitted: Omit<FailureJobOptions, 'name'> = {
 /** The part of an executor's metadata that describes its handlers' definitions, as `defineJob` returned them. */
 export function definitionsMetadata(
   definitions: readonly DefinitionKey[],
-): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'limits' | 'expiries'> {
+): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'limits'> {
   const failureJobs = new Map<FailureJobOptions, number[]>();
   definitions.forEach((definition, position) => {
     const options = failureJobOptionsOf(definition);
@@ -64,8 +61,10 @@ export function definitionsMetadata(
       failureJobs.set(options, [...(failureJobs.get(options) ?? []), position]);
     }
   });
-  const limits = withPositions(definitions.map(limitOf));
-  const expiries = withPositions(definitions.map(expiryOf));
+  const limits = definitions.flatMap((definition, of) => {
+    const limit = limitOf(definition);
+    return limit === undefined ? [] : [{ ...limit, of }];
+  });
 
   return {
     definitions: definitions.map(({ name, version }) => ({ name, version })),
@@ -73,12 +72,7 @@ export function definitionsMetadata(
       failureJobs: [...failureJobs].map(([options, of]) => ({ ...withoutOmitted(options), of })),
     }),
     ...(limits.length > 0 && { limits }),
-    ...(expiries.length > 0 && { expiries }),
   };
-}
-
-function withPositions<T>(options: ReadonlyArray<T | undefined>): Array<T & { readonly of: number }> {
-  return options.flatMap((option, of) => (option === undefined ? [] : [{ ...option, of }]));
 }
 
 function withoutOmitted(options: FailureJobOptions): Partial<FailureJobOptions> {
@@ -159,19 +153,6 @@ function limitsIn(metadata: unknown): Array<DefinitionKey & { readonly limit: Li
       ordered: ordered === true,
     },
   }));
-}
-
-/** Like `limitLookup`, for the `expiresAfter` option. */
-export function expiryLookup(metadataTexts: readonly unknown[]): (definition: DefinitionKey) => Expiry | undefined {
-  const expiries = new Map(metadataTexts.flatMap(text => readStored(text, expiriesIn) ?? []).toReversed());
-
-  return definition => expiries.get(keyOf(definition));
-}
-
-function expiriesIn(metadata: unknown): Array<[key: string, Expiry]> {
-  const { definitions, expiries = [] } = metadata as ExecutorMetadata;
-
-  return expiries.map(({ of, afterMs, hasSteps }) => [keyOf(definitions[of]!), { afterMs: Number(afterMs), hasSteps }]);
 }
 
 /** Names and versions contain no NUL, so the key is unambiguous. */

@@ -16,7 +16,6 @@ import {
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
 import { limitKeysOf } from '../job/limit.ts';
-import { isTooLate, shortestExpiry } from '../job/expiry.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../stores/audit-note.ts';
@@ -40,8 +39,6 @@ export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional & Redo;
   /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
   readonly needsParents?: boolean;
-  /** Whether `decide` reads `context.expiry` for this job, so that the store must read the executors' metadata. */
-  readonly needsExpiry?: (job: JobRecord, now: Micros) => boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
@@ -71,26 +68,16 @@ export function cancel(
   };
 }
 
-/** Makes a queued job due now. */
+/** Makes a queued job due now. A job that is already due keeps its position in the queue. */
 export function runNow(options: DoneBy & Conditional): OperatorAction<RunNowAnswer> {
   return {
     options,
-    needsExpiry: mayBeTooLate,
-    decide: (job, context) =>
+    decide: (job, { now }) =>
       job.state === 'queued'
-        ? { result: 'due', job: { nextRunAt: dueNow(job, context), ...changedBy(options) } }
+        ? { result: 'due', job: { nextRunAt: Math.min(job.nextRunAt, now), ...changedBy(options) } }
         : { result: 'not_queued' },
     auditNote: (job, result) => noteOf('run_now', job, result),
   };
-}
-
-/** A job that is already due keeps its position in the queue, unless it would expire there. */
-function dueNow(job: JobRecord, { now, expiry }: TransitionContext): Micros {
-  return expiry !== undefined && isTooLate(job, expiry, now) ? now : Math.min(job.nextRunAt, now);
-}
-
-function mayBeTooLate(job: JobRecord, now: Micros): boolean {
-  return job.state === 'queued' && isTooLate(job, shortestExpiry, now);
 }
 
 /**
@@ -100,8 +87,7 @@ function mayBeTooLate(job: JobRecord, now: Micros): boolean {
 export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorAction<RescheduleAnswer> {
   return {
     options,
-    needsExpiry: (job, now) => options.at <= now && mayBeTooLate(job, now),
-    decide(job, { now, expiry }) {
+    decide(job, { now }) {
       if (job.state !== 'queued' && job.state !== 'awaiting') {
         return { result: 'not_waiting' };
       }
@@ -109,7 +95,7 @@ export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorA
       const { nextRunAt, retryUntil } = job.state === 'awaiting' ? withoutWait(job, now) : job;
       const shift = Math.max(options.at, now) - Math.max(nextRunAt, now);
       const times = {
-        nextRunAt: options.at > now ? options.at : dueNow({ ...job, nextRunAt }, { now, expiry }),
+        nextRunAt: options.at > now ? options.at : Math.min(nextRunAt, now),
         retryUntil: retryUntil === null ? null : retryUntil + shift,
       };
       return { result: 'rescheduled', job: { ...times, ...changedBy(options) } };

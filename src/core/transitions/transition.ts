@@ -1,7 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import { isFinished, type AttemptState, type FailureReason, type JobState, type OnInterrupt } from '../job/states.ts';
-import type { Expiry } from '../job/expiry.ts';
 
 /**
  * A change to a job, as decided by a pure function such as `settle` or `cancel`. A store writes both patches
@@ -82,8 +81,6 @@ export interface TransitionContext {
    * it takes further lookups.
    */
   readonly parents?: ParentsState | undefined;
-  /** The `expiresAfter` that executors declare for the job. Read only if the action's `needsExpiry` returns true. */
-  readonly expiry?: Expiry | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;

@@ -25,6 +25,8 @@ export class HandlerList<Em> {
   readonly schedules: readonly DeclaredSchedule[];
   /** The definitions for which the warning `result_dropped` was logged. */
   readonly withDroppedResults = new Set<Definition>();
+  /** The first definition with `expiresAfter`. */
+  readonly #firstExpiring: Definition | undefined;
   readonly #byName = new Map<string, Map<string, RegisteredHandler<Em>>>();
 
   /** @throws InvalidOptionError for an empty list, a non-handler, or two handlers with the same name and version */
@@ -38,6 +40,7 @@ export class HandlerList<Em> {
     }
     const all = [...this.#byName.values()].flatMap(byVersion => [...byVersion.values()]);
     this.hasSteps = all.some(({ definition }) => hasSteps(definition));
+    this.#firstExpiring = all.find(({ definition }) => expiryOf(definition) !== undefined)?.definition;
     this.schedules = declaredBy(all);
     this.metadata = {
       ...definitionsMetadata(all.map(({ definition }) => definition)),
@@ -64,14 +67,13 @@ export class HandlerList<Em> {
 
   /** @throws InvalidOptionError if a definition has `expiresAfter` and the store can't expire jobs */
   checkExpiry(store: ExecutorStore): void {
-    const [expiry] = this.metadata.expiries ?? [];
-    if (expiry !== undefined && !store.supports('expireLane')) {
-      throw new InvalidOptionError('expiresAfter', 'be omitted with a custom store', this.definitions[expiry.of]!.name);
+    if (this.#firstExpiring !== undefined && !store.supports('expireLane')) {
+      throw new InvalidOptionError('expiresAfter', 'be omitted with a custom store', this.#firstExpiring.name);
     }
   }
 
   expiryOf(attempt: Definition): Expiry | undefined {
-    const handler = this.metadata.expiries && this.#find(attempt);
+    const handler = this.#firstExpiring && this.#find(attempt);
     return handler && expiryOf(handler.definition);
   }
 

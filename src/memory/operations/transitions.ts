@@ -10,7 +10,7 @@ import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
 import { isRedone } from '../../core/job/steps.ts';
 import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { expiryLookup, failureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
 import { creationTimeOf } from '../../core/stores/insert-rules.ts';
 import {
   expire,
@@ -75,7 +75,7 @@ export function runActionOnAll<Result>(
 function applyAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
-  { options, decide, needsExpiry, auditNote }: OperatorAction<Result>,
+  { options, decide, auditNote }: OperatorAction<Result>,
   now: Micros,
   onFinish = afterFinish,
 ): Result | 'not_found' {
@@ -84,11 +84,7 @@ function applyAction<Result>(
     return 'not_found';
   }
 
-  const executors = needsExpiry?.(stored, now)
-    ? database.executors.all().sort((a, b) => b.startedAt - a.startedAt)
-    : [];
-  const expiry = expiryLookup(executors.map(({ metadata }) => metadata))(stored);
-  const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored), expiry });
+  const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored) });
   if (job !== undefined) {
     writeJob(database, stored, job, now, onFinish);
     redoSteps(database, key, options, now);
