@@ -8,6 +8,7 @@ export const addresses = {
   search: 'page=jobs&text=77',
   'job-failed': 'page=job&scope=&id=order-77:charge',
   'job-succeeded': 'page=job&scope=&id=order-76:charge',
+  'job-logged': 'page=job&scope=&id=order-63:receipt',
   'job-cancelled': 'page=job&scope=&id=order-77:receipt',
   'job-waiting': 'page=job&scope=&id=report-2026-11',
   'job-limited': 'page=job&scope=&id=catalog-globex',

@@ -14,8 +14,9 @@ const browser = await openBrowser();
 try {
   for (const colorScheme of ['light', 'dark']) {
     if (folder === undefined) {
-      await take({ colorScheme, file: path.join(forDocs, `dashboard-${colorScheme}.png`), query: addresses.overview });
-      await take({ colorScheme, file: path.join(forDocs, `timeline-${colorScheme}.png`), query: addresses['workflow-failed'] });
+      await take({ colorScheme, file: path.join(forDocs, `dashboard-${colorScheme}.png`), query: addresses.overview, height: 720 });
+      await take({ colorScheme, file: path.join(forDocs, `timeline-${colorScheme}.png`), query: addresses['workflow-failed'], height: 820 });
+      await take({ colorScheme, file: path.join(forDocs, `job-${colorScheme}.png`), query: addresses['job-logged'], height: 745 });
       continue;
     }
     for (const [name, query] of Object.entries(addresses)) {
@@ -28,9 +29,9 @@ try {
   closeSites();
 } // prettier-ignore
 
-async function take({ colorScheme, file, query, fullPage = false, width = 1200 }) {
+async function take({ colorScheme, file, query, fullPage = false, width = 1200, height = 760 }) {
   fs.mkdirSync(path.dirname(file), { recursive: true });
-  const context = await browser.newContext({ colorScheme, timezoneId: 'UTC', locale: 'en', viewport: { width, height: 760 } }); // prettier-ignore
+  const context = await browser.newContext({ colorScheme, timezoneId: 'UTC', locale: 'en', viewport: { width, height } }); // prettier-ignore
   const page = await context.newPage();
   await page.goto(`${address}?${query}`);
   await page.screenshot({ path: file, fullPage, animations: 'disabled' });
