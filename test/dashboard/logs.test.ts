@@ -9,7 +9,7 @@ const on = useJobs('sqlite');
 const visitor = new Visitor(on);
 const operator = new Operator(on);
 const send = defineJob<{ apiKey: string }>()({ name: 'receipt.send' });
-const apiKey = 'zq81-kfj2-09dk-77ab-ppq1';
+const apiKey = 'zq81-"kfj2-09dk-77ab-ppq1';
 const page = { page: 'job', scope: 'acme', id: 'a' };
 
 /** Runs one attempt, which logs these lines and snoozes. */
@@ -45,6 +45,21 @@ test('secrets are masked, also where a line is cut and after a repair', async ()
   for (const text of await outputs()) {
     expect(text).toContain('using ‹hidden›');
     expect(text).not.toMatch(/zq81|hunter/);
+  }
+});
+
+test.each([
+  { credentials: { user: '}', pass: 'hunter2' } },
+  { 'set-cookie': ['sid=hunter2'] },
+  { tokens: Array.from({ length: 500 }, () => 'hunter2') },
+  { cardNumber: 'hunter2' },
+  { body: JSON.stringify({ key: apiKey }) },
+])('the secret in logged object %# is masked', async value => {
+  await run(value, { tokens: [1], status: 'delivered' });
+
+  for (const text of await outputs()) {
+    expect(text).toContain('delivered');
+    expect(text).not.toMatch(/kfj2|hunter/);
   }
 });
 

@@ -133,14 +133,31 @@ function maskAssignments(text: string): string {
 
   for (const { 0: found, 1: key, index } of text.matchAll(assignedKey)) {
     const start = index + found.length;
-    const value = start >= offset && precedesSecret(key!) ? assignedValue.exec(text.slice(start)) : null;
-    if (value !== null) {
+    const isJsonKey = /[{,]\\?"$/.test(text.slice(Math.max(index - 3, 0), index));
+    const isSecret = start >= offset && (isJsonKey ? isSecretKey(key!) : precedesSecret(key!));
+    const length = isSecret ? valueLength(text.slice(start)) : 0;
+    if (length > 0) {
       parts.push(text.slice(offset, start), mask);
-      offset = start + value[0].length;
+      offset = start + length;
     }
   }
 
   return parts.join('') + text.slice(offset);
+}
+
+/** The length of the value with which a text starts. A JSON array or object that was cut takes the rest of the text. */
+function valueLength(text: string): number {
+  if (!/^[[{][\s[{]*["\d]/.test(text)) {
+    return assignedValue.exec(text)?.[0].length ?? 0;
+  }
+
+  let depth = 0;
+  for (const { 0: token, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[[\]{}]/g)) {
+    if ('[{'.includes(token)) depth++;
+    if (']}'.includes(token) && --depth === 0) return index + 1;
+  }
+
+  return text.length;
 }
 
 /**
@@ -241,8 +258,10 @@ function scalarsOf(stored: string): string[] {
     }
   }
 
-  // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it.
+  // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it. A logged
+  // request whose body is JSON has it escaped twice.
+  const escaped = (text: string) => JSON.stringify(text).slice(1, -1);
   return scalars
     .filter(text => text.length >= minSecretLength)
-    .flatMap(text => [text, JSON.stringify(text).slice(1, -1), escapeInvisible(text)]);
+    .flatMap(text => [text, escaped(text), escaped(escaped(text)), escapeInvisible(text)]);
 }
