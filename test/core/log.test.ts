@@ -23,10 +23,43 @@ test('any value becomes a message', () => {
   revoke();
 
   expect([undefined, null, 1n, Symbol('s'), { a: [1] }, { a: 1n }, proxy].map(logMessageOf)).toEqual([
-    'undefined', 'null', '1', 'Symbol(s)', '{"a":[1]}', '{ a: 1n }', '[unprintable value]',
+    'undefined', 'null', '1', 'Symbol(s)', '{"a":[1]}', '{"a":"1"}', '[unprintable value]',
   ]); // prettier-ignore
   expect(logMessageOf(new Error('declined'))).toMatch(/^Error: declined\n +at /);
   expect(logMessageOf('😀'.repeat(1e6))).toBe(`${'😀'.repeat(999)}…`);
+});
+
+test('an object that `JSON.stringify()` refuses or empties is logged, without what `toJSON()` hides', () => {
+  const user = { hash: 'hidden', toJSON: () => ({ id: 1n }) };
+  const value = {
+    users: [user, user],
+    error: new Error('declined'),
+    map: new Map([['ids', new Set([1])]]),
+    pdf: Buffer.alloc(5),
+    get self(): unknown {
+      return value;
+    },
+    get broken() {
+      throw new Error('not loaded');
+    },
+  };
+
+  expect(JSON.parse(logMessageOf(value))).toEqual({
+    users: [{ id: '1' }, { id: '1' }],
+    error: 'Error: declined',
+    map: { ids: [1] },
+    pdf: '[5 bytes]',
+    self: '[circular]',
+    broken: '[unprintable value]',
+  });
+});
+
+test('only the start of a large object is serialized', () => {
+  let calls = 0;
+  const row = { toJSON: () => calls++ };
+
+  expect(logMessageOf(Array.from({ length: 10_000 }, () => row))).toMatch(/^\[0,1,2,.*…$/);
+  expect(calls).toBe(2000);
 });
 
 test('lines that a manual edit has broken are skipped', () => {

@@ -1,8 +1,9 @@
 import { hostname } from 'node:os';
+import { runInNewContext } from 'node:vm';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
-import { logIn } from '../../src/core/contracts/attempt-logs.ts';
+import { logIn, withLog } from '../../src/core/contracts/attempt-logs.ts';
 import { JobAttempt } from '../../src/entities/index.ts';
 import {
   defineJob,
@@ -98,6 +99,17 @@ function onEveryStore(): void {
     expect([await lines('job'), await lines('nothing'), await jobs.get('nothing')]).toEqual([['1 sent'], [], null]);
   });
 
+  test('a progress report with a log is told of a cancel request', async () => {
+    let answers: unknown;
+    await drain(async () => {
+      const [attempt] = await jobs.store.running({ limit: 1 });
+      await jobs.cancel('a');
+      answers = await jobs.store.progress([{ ...attempt!, ...withLog(null, '[0,"line"]') }]);
+    });
+
+    expect(answers).toEqual([{ status: 'cancel_requested', written: true }]);
+  });
+
   test('a running attempt has its lines and its executor, and later progress keeps the lines', async () => {
     const gate = latch();
     const handler = jobs.handler(work, async job => {
@@ -125,6 +137,7 @@ describeInMemory(() => {
 
   test("a copy of the job can log, and an application's context can have its own `log`", async () => {
     const result = await drain(job => {
+      runInNewContext('job.log = null', { job });
       ({ ...job }).log('copied');
       expect(Object.assign(Object.create(job), { log: 'own' }).log).toBe('own');
     });
@@ -147,6 +160,13 @@ forEachDriver(driver => {
     await executor.start();
     return executor;
   }
+
+  test("a logged job doesn't reveal the connection's options", async () => {
+    await drain(job => [job, job.em].forEach(job.log));
+
+    expect((await lines()).join()).toContain('"name":"work"');
+    expect((await lines()).join()).not.toContain('"options"');
+  });
 
   test('jobs that log settle together, without a write of their own', async () => {
     const sizes: number[] = [];
@@ -213,6 +233,19 @@ forEachDriver(driver => {
     await executor.stop();
 
     expect(await lines()).toEqual(['1 stopping']);
+  });
+
+  test("the lines that a shutdown can't store go to the logger", async () => {
+    const began = latch();
+    const executor = await start(
+      job => (job.log('calling'), began.open(), aborted(job.signal)),
+      { ...never, drainTimeout: 10 },
+      { progress: () => Promise.reject(new Error('connection lost')) },
+    );
+    await began.opened;
+    await executor.stop();
+
+    expect(forwarded()).toEqual(['calling']);
   });
 
   test("an abandoned handler's lines are stored, and its later ones go to the logger", async () => {

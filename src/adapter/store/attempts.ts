@@ -59,13 +59,11 @@ export class AttemptWriter {
 
   async progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]> {
     return inDistinctBatches(reports, async once => {
-      const decisions = await this.#applyFenced(once, progress).catch(throwWithoutData);
-      const written = new Set(decisions.filter(isWritten).map(({ item }) => item));
+      const decisions = await this.#applyFenced(once, progressWithStatus).catch(throwWithoutData);
+      const written = new Map(decisions.filter(isWritten).map(({ item, result }) => [item, result]));
       const statuses = await this.status(once.filter(report => !written.has(report)));
 
-      return once.map(report =>
-        written.has(report) ? { status: 'active', written: true } : { status: statuses.shift()!, written: false },
-      );
+      return once.map(report => ({ status: written.get(report) ?? statuses.shift()!, written: written.has(report) }));
     });
   }
 
@@ -278,6 +276,11 @@ export class AttemptWriter {
       attempts.length === 0 ? [] : await this.#deps.session.read(attemptStatuses(this.#deps.session.tables, attempts)),
     );
   }
+}
+
+/** A report with a log is written despite a cancel request, so a write doesn't imply `active`. */
+function progressWithStatus(job: JobRecord, report: ProgressReport): Transition<AttemptStatus> {
+  return { ...progress(job, report), result: job.cancelRequestedAt === null ? 'active' : 'cancel_requested' };
 }
 
 /** A database error may quote its statement, and with it the unmasked lines of a log. */

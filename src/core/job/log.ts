@@ -1,4 +1,4 @@
-import { inspect, types } from 'node:util';
+import { types } from 'node:util';
 import { dateOf, type Micros } from '../basics/clock.ts';
 import { errorText } from '../basics/error-text.ts';
 import { storable } from '../basics/text.ts';
@@ -81,20 +81,63 @@ export function logMessageOf(value: unknown): string {
   return storable(text.length > maxMessageLength ? `${start()}…` : text);
 }
 
+const unprintable = '[unprintable value]';
+
 function textOf(value: unknown): string {
   try {
     if (typeof value !== 'object') return String(value as string);
-    return types.isNativeError(value) || value instanceof Error ? errorText(value) : objectText(value);
+    return isError(value) ? errorText(value) : jsonOf(value);
   } catch {
-    return '[unprintable value]';
+    return unprintable;
   }
 }
 
-/** Prefers JSON, which leaves out an entity's hidden properties, and whose escapes the dashboard's masking knows. */
-function objectText(value: object | null): string {
-  try {
-    return String(JSON.stringify(value));
-  } catch {
-    return inspect(value, { breakLength: Infinity });
-  }
+/**
+ * JSON of any object, with no more values than a line can show. `inspect()` would print an entity's hidden properties,
+ * and the dashboard's masking doesn't know its escapes.
+ */
+function jsonOf(root: unknown): string {
+  let valuesLeft = maxMessageLength;
+
+  const copyOf = (read: () => unknown, parents: readonly unknown[]): unknown => {
+    try {
+      const given = read();
+      if (parents.includes(given)) return '[circular]';
+      const value = simplified(given);
+      if (typeof value !== 'object' || value === null) return value;
+      // Throws for a circular service, such as `job.em`, whose internals hold the database's password.
+      if (parents.length > 0 && isClassInstance(value)) JSON.stringify(value);
+
+      const path = [...parents, given];
+      const entries: Array<[string | number, unknown]> = [];
+      for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+        if (valuesLeft-- <= 0) break;
+        entries.push([key, copyOf(() => Reflect.get(value, key), path)]);
+      }
+      return Array.isArray(value) ? entries.map(([, item]) => item) : Object.fromEntries(entries);
+    } catch {
+      return unprintable;
+    }
+  };
+
+  return String(JSON.stringify(copyOf(() => root, [])));
+}
+
+/** Applies `toJSON()`, and replaces what `JSON.stringify()` would refuse, print as `{}` or list byte by byte. */
+function simplified(value: unknown): unknown {
+  if (typeof value === 'bigint' || isError(value)) return String(value);
+  if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`;
+  if (types.isMap(value)) return Object.fromEntries(value as Map<string, unknown>);
+  if (types.isSet(value)) return [...value];
+
+  const custom = value as { toJSON?: () => unknown } | null | undefined;
+  return typeof custom?.toJSON === 'function' ? custom.toJSON() : value;
+}
+
+function isClassInstance(value: object): boolean {
+  return !Array.isArray(value) && (value.constructor?.name ?? 'Object') !== 'Object';
+}
+
+function isError(value: unknown): value is Error {
+  return types.isNativeError(value) || value instanceof Error;
 }

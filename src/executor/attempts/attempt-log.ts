@@ -100,6 +100,7 @@ export class AttemptLog {
     if (unsent !== null) {
       const lines = parseLog(this.#run.attempt.attempt, unsent.text).slice(this.#storedLines - unsent.lines);
       lines.forEach(({ message }) => this.#forward(message));
+      this.markSent(unsent);
     }
   }
 

@@ -91,6 +91,7 @@ export class AttemptWatcher {
     this.#closing.abort();
     await this.#watching;
     await this.#reportProgress(unsettled);
+    unsettled.forEach(run => run.log?.forwardUnsent());
   }
 
   #readStatusNow(): void {
@@ -204,8 +205,8 @@ interface Change {
   readonly log: LogVersion | null;
 }
 
-/** Bounds the size of a statement. Further logs wait for the next tick. */
-const maxLogBytesPerWrite = 16_000_000;
+/** Bounds a write, which a shutdown waits for before it recovers its jobs. Further logs wait for the next tick. */
+const maxLogBytesPerWrite = 4_000_000;
 
 function changesOf(runs: readonly RunningAttempt[]): Change[] {
   let logBytes = 0;

@@ -74,9 +74,12 @@ const logProperty = {
     const { run, host } = this[source]();
     return (run.log ??= new AttemptLog(run, host)).write;
   },
-  /** An application's context that inherits from the frozen job may have a `log` of its own. */
+  /**
+   * An application's context that inherits from the job may have a `log` of its own. The frozen job itself ignores the
+   * assignment, as code outside strict mode expects.
+   */
   set(this: object, value: unknown) {
-    Object.defineProperty(this, 'log', { value, enumerable: true, writable: true, configurable: true });
+    Reflect.defineProperty(this, 'log', { value, enumerable: true, writable: true, configurable: true });
   },
 };
 
