@@ -1,4 +1,5 @@
 import type { PageName } from './access/access.ts';
+import { withGuard } from './version-guard.ts';
 
 /** The query parameters of a dashboard URL. Null and undefined values are omitted. */
 export type Query = { readonly page: PageName } & Readonly<Record<string, string | number | null | undefined>>;
@@ -8,7 +9,7 @@ export function linkTo(query: Query): string {
   const entries = Object.entries(query).flatMap(([name, value]) => {
     return value == null ? [] : [[name, String(value)] as [string, string]];
   });
-  return `?${new URLSearchParams(entries).toString()}`;
+  return `?${withGuard(new URLSearchParams(entries)).toString()}`;
 }
 
 /** Builds a URL from `query` with some parameters changed. Null removes a parameter. */
@@ -22,5 +23,5 @@ export function linkWith(query: URLSearchParams, changes: Readonly<Record<string
     }
   }
 
-  return `?${changed.toString()}`;
+  return `?${withGuard(changed).toString()}`;
 }

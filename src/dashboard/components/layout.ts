@@ -1,5 +1,6 @@
 import { assetLink } from '../asset-registry.ts';
 import { html, untrustedPlainText, untrustedText, type Content, type Html } from '../html.ts';
+import { linkWith } from '../links.ts';
 import type { Context, View } from '../pages/page.ts';
 import { clockTime } from './time.ts';
 import { notice, type Notice } from './elements.ts';
@@ -49,7 +50,7 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
           <span class="actor" title="Your changes are recorded under this name">${untrustedText(access.actor)}</span>
           <span data-polling></span>
           <span data-live="time"><span class="sr">Updated at </span>${clockTime(now)}</span>
-          <a class="refresh button quiet" href="?${query.toString()}">Refresh</a>
+          <a class="refresh button quiet" href="${linkWith(query, {})}">Refresh</a>
         </div>
         <button class="menu-button button quiet" type="button" popovertarget="menu">Menu</button>
       </header>

@@ -6,11 +6,12 @@ import { actions } from '../actions/all-actions.ts';
 import { layout, type MenuEntry } from '../components/layout.ts';
 import { notice, numberText, type Notice } from '../components/elements.ts';
 import { html } from '../html.ts';
-import { linkTo } from '../links.ts';
+import { linkTo, linkWith } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { pages } from '../pages/all-pages.ts';
 import type { Context, Page, View } from '../pages/page.ts';
 import { forgetStateCounts } from '../queries/state-counts.ts';
+import { hasGuard, needsGuard, withoutGuard } from '../version-guard.ts';
 import { BadRequestError, BusyError, ForbiddenError, HttpError, NotFoundError } from './http-errors.ts';
 import { isSameOrigin, readForm } from './request.ts';
 import { pageResponse, redirectTo } from './responses.ts';
@@ -31,7 +32,8 @@ export async function handleRequest({
   nonce,
   semaphore,
 }: DashboardRequest): Promise<Response> {
-  const query = new URL(request.url).searchParams;
+  const { searchParams } = new URL(request.url);
+  const query = withoutGuard(searchParams);
   const now = new Date(options.clock.now() / 1000);
   const authorized = new AuthorizedJobs(options.jobs, access);
   const context: Context = { query, access, options, now, authorized, receivedAt: performance.now() };
@@ -56,6 +58,10 @@ export async function handleRequest({
     }
 
     const page = pageIn(context);
+    // A page's forms and its auto-refresh use its URL, which a user or an application may have written.
+    if (hasGuard(searchParams) !== needsGuard(query)) {
+      return redirectTo(linkWith(query, {}));
+    }
     const result = await semaphore.run(() => page.show(context));
     return 'to' in result ? redirectTo(linkTo(result.to)) : render({ above: page.description, ...result });
   } catch (error) {

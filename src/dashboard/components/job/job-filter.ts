@@ -3,6 +3,7 @@ import { html, untrustedPlainText, untrustedText, type Content, type Html } from
 import { listFields, periods, type JobList, type ListField } from '../../queries/job-list.ts';
 import { linkWith } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
+import { guardPrefix } from '../../version-guard.ts';
 import { field } from '../form.ts';
 import { reasonText } from './job-summary.ts';
 
@@ -80,7 +81,8 @@ function fieldsOf(
   return html`
     <input type="hidden" name="page" value="jobs" />
     <input type="hidden" name="view" value="${current}" />
-    ${['from', 'before', 'recurring', 'batch', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
+    <input type="hidden" name="before" value="${guardPrefix}${query.get('before')}" />
+    ${['from', 'recurring', 'batch', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
     ${field({ label: 'Text', hint: 'Any text, or a field such as orderId=77', input: input('text', query) })}
     ${field({ label: 'Subject', hint: 'The whole subject, such as order:77', input: input('subject', query) })}
     ${field({ label: 'Queue', input: inputWithSuggestions('queue', query, queues) })}
