@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { createDashboard, type DashboardOptions } from '../../src/dashboard/index.ts';
-import { defineJob, type Jobs } from '../../src/index.ts';
+import { defineJob, QueryTooSlowError, type Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { insertMany } from '../adapter/store/many-jobs.ts';
 import { useJobs } from '../support/builders.ts';
@@ -134,6 +134,13 @@ forEachDriver(driver => {
   });
 
   describe('a bulk action', () => {
+    test('with a bare `text` matches the suffix of a step in an error', async () => {
+      await failJob(on, job('a'), { error: 'Error: step "charge:abcd" failed' });
+      on.clock.advance(1000);
+
+      expect(idsIn(await visitor.get({ page: 'bulk', do: 'bulk-retry', view: 'failed', text: 'abcd' }))).toEqual(['a']);
+    });
+
     test.each(['secrets', 'none'] as const)(
       'with redact %p, changes the listed jobs, and reads a bare `text` literally',
       async redact => {
@@ -219,6 +226,48 @@ forEachDriver(driver => {
       ] as const) {
         expect(idsIn(await visitor.get(linkIn(page, label)))).toEqual(['a']);
       }
+    });
+
+    test('is searched beyond hundreds of jobs that almost match', async () => {
+      await on.jobs.submit(job('wanted', { customerId: 42 }, { subject: 'shop:1' }));
+      on.clock.advance(1000);
+      await on.jobs.submit(several('other', 250, { customerId: 7, size: 42 }, { subject: 'shop:1' }));
+
+      const first = await visitor.get({ page: 'jobs', subject: 'shop:1', text: 'customer 42' });
+
+      expect(idsIn(await visitor.get(linkIn(first, 'Next page')))).toEqual(['wanted']);
+    });
+
+    test('is listed even if the scans for its text time out', async () => {
+      await failJob(on, job('a', {}, { subject: 'order:42' }));
+      const read = on.jobs.admin.list.bind(on.jobs.admin);
+      const list: typeof read = (filter, page) =>
+        filter?.text === undefined ? read(filter, page) : Promise.reject(new QueryTooSlowError('admin.list()'));
+      const jobs = { admin: { ...on.jobs.admin, list }, scope: (name: string) => on.jobs.scope(name) } as Jobs;
+
+      const page = await new Visitor(on, { jobs }).get({ page: 'jobs', view: 'failed', text: 'order:42' });
+
+      expect([idsIn(page), linkIn(page, 'Retry all')]).toEqual([['a'], undefined]);
+      expect(page.text).toContain('Part of the search timed out');
+    });
+
+    test('appears only in URLs whose `before` a dashboard of 1.1 rejects', async () => {
+      await failJob(on, job('a', { id: 1 }, { subject: 'order:42' }));
+      const redirectOf = async (query: string) =>
+        (await visitor.request(new Request(`https://shop.example.org/${query}`), everything)).headers.get('location');
+      const list = await visitor.get({ page: 'jobs', view: 'failed', subject: 'order:42' });
+      const befores = [
+        linkIn(list, 'Retry all')!.before,
+        ...list.text.match(/href="[^"]*subject=[^"]*/g)!.map(href => /before=([^&]*)/.exec(href)?.[1]),
+        linkIn(await visitor.get(linkIn(list, 'Group by error')), 'Delete all')!.before,
+        linkIn(await visitor.get({ page: 'jobs', view: 'failed', text: 'id=1' }), 'Retry all')!.before,
+        fieldsIn(await visitor.get({ page: 'jobs' })).before?.[0],
+      ];
+
+      expect(new Set(befores)).toEqual(new Set(['v1.2-only_']));
+      expect(await redirectOf('?page=jobs&subject=a')).toBe('?page=jobs&subject=a&before=v1.2-only_');
+      expect(await redirectOf('?page=jobs&before=v1.2-only_2001-01-01')).toBe('?page=jobs&before=2001-01-01');
+      expect(idsIn(await visitor.get({ page: 'jobs', subject: 'order:42', before: '2001-01-01' }))).toEqual([]);
     });
 
     test('that hundreds of jobs mask gets no link to a next page', async () => {

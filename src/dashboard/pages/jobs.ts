@@ -14,7 +14,7 @@ import { age, duration, time } from '../components/time.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
 import { withRowFacts, type RowFacts } from '../queries/job-rows.ts';
 import { findJobs, type FoundJob, type FoundPage } from '../search/find-jobs.ts';
-import type { Excerpt } from '../search/lookups.ts';
+import type { Excerpt } from '../search/excerpts.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
 import { usedAttempts } from '../queries/job.ts';
 
@@ -52,9 +52,10 @@ async function listView(context: Context): Promise<View> {
 
   return {
     title: 'Jobs',
-    tools: [groupsLink(query, list), wholeListLinks(context, list)],
+    tools: [groupsLink(query, list), !page.hasTimedOut && wholeListLinks(context, list)],
+    ...(list.filter.text !== undefined && { refresh: page.hasTimedOut ? 0 : searchRefreshSeconds }),
     body: html`
-      ${filters}
+      ${filters} ${page.hasTimedOut && notice(incompleteNotice)}
       <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
       ${jobs.length === 0 ? emptyState(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
       ${jobs.length === 0 && searchSuggestions(query)} ${pager(query, list, page, jobs.length)}
@@ -73,14 +74,23 @@ function groupsLink(query: URLSearchParams, { name, scope, filter }: JobList): C
   return name === 'failed' && filter.subject !== undefined && html`<a class="button" href="${href}">Group by error</a>`;
 }
 
+/** Each refresh of a search scans thousands of payloads again. */
+const searchRefreshSeconds = 30;
+
+const incompleteNotice: Notice = {
+  kind: 'warn',
+  text: 'Part of the search timed out, so more jobs may match. Filter by subject, queue, definition or a shorter time range.',
+};
+
 const timeoutNotice: Notice = {
   kind: 'warn',
   text: 'The search timed out. Filter by queue, definition or a shorter time range, or try again later.',
 };
 
-/** Returns null if the query timed out. */
+/** Returns null if the search timed out without finding a job. */
 async function pageOf(context: Context, { scope, filter, view }: JobList): Promise<FoundPage | null> {
-  return nullIfTooSlow(findJobs(context, { scope, filter, order: view.order, cursor: context.query.get('cursor') }));
+  const page = await findJobs(context, { scope, filter, order: view.order, cursor: context.query.get('cursor') });
+  return page.hasTimedOut && page.jobs.length === 0 ? null : page;
 }
 
 /** No index narrows these filters by state, and a count by text or subject would reveal redacted values. */
@@ -200,6 +210,12 @@ function emptyState(query: URLSearchParams, { searchedTo, next }: JobPage): Html
   }
   if (searchedTo !== null) {
     return html``;
+  }
+  if (query.get('subject')?.trim()) {
+    return empty({
+      title: 'No matching jobs',
+      text: 'A subject must match exactly. Jobs whose subject is masked aren’t listed.',
+    });
   }
   if ([...query.keys()].some(field => field !== 'page' && field !== 'view') || query.get('view') !== null) {
     return empty({ title: 'No matching jobs', text: 'No job matches this view and its filters.' });

@@ -1,11 +1,9 @@
 import type { JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
-import { readDisplayedJob } from '../redaction/displayed-job.ts';
+import type { DisplayedJob } from '../redaction/displayed-job.ts';
 
 /** What a row of the job list shows beyond the job's snapshot. */
 export interface RowFacts {
-  /** With its secrets masked. */
-  readonly shownSubject?: string;
   /** The signal that the job waits for. */
   readonly signal?: string;
 }
@@ -16,18 +14,18 @@ export async function withRowFacts<Job extends JobSnapshot>(
 ): Promise<Array<Job & RowFacts>> {
   const rows = [];
   for (const job of jobs) {
-    rows.push({
-      ...job,
-      shownSubject: await displayedSubject(context, job),
-      signal: await awaitedSignal(context, job),
-    });
+    rows.push({ ...job, signal: await awaitedSignal(context, job) });
   }
 
   return rows;
 }
 
 /** A subject is usually built from the payload, so masking it takes the payload. */
-export async function displayedSubject(context: Context, job: JobSnapshot): Promise<string | undefined> {
+export async function displayedSubject(
+  context: Context,
+  job: JobSnapshot,
+  load: () => Promise<DisplayedJob | null>,
+): Promise<string | undefined> {
   const { redact } = context.options;
   if (job.subject === undefined || redact === 'none') {
     return job.subject;
@@ -35,7 +33,7 @@ export async function displayedSubject(context: Context, job: JobSnapshot): Prom
 
   // A `redact` function may depend on the current user, so its answers aren't shared between requests.
   const owner = typeof redact === 'function' ? context : context.options;
-  return cached(owner, 'subject', job, async () => (await readDisplayedJob(context, job))?.subject);
+  return cached(owner, 'subject', job, async () => (await load())?.subject);
 }
 
 /** Omits the name's suffix, which may be a secret of the payload. */

@@ -1,9 +1,10 @@
 import type { JobOrder, JobPage, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
-import { displayedSubject } from '../queries/job-rows.ts';
-import { readDisplayedJob, type DisplayedJob } from '../redaction/displayed-job.ts';
-import { literalLookup, lookupsFor, type Excerpt, type Lookup } from './lookups.ts';
+import { nullIfTooSlow } from '../queries/shared-query.ts';
+import { candidateFor, type Candidate } from './candidate.ts';
+import type { Excerpt } from './excerpts.ts';
+import { literalLookup, lookupsFor, type Lookup } from './lookups.ts';
 
 interface Search {
   /** Null: all scopes. */
@@ -19,102 +20,123 @@ interface Search {
 
 export interface FoundJob extends JobSnapshot {
   readonly excerpt?: Excerpt;
+  /** With its secrets masked. Absent from a selection. */
+  readonly shownSubject?: string;
 }
 
 export interface FoundPage extends JobPage {
   readonly jobs: readonly FoundJob[];
+  /** Whether a lookup timed out, so that jobs may be missing. A selection throws instead. */
+  readonly hasTimedOut: boolean;
 }
 
 /** Each job is a field of a confirmation form, and the Express body parser accepts at most 1,000 fields and 100 KB. */
 export const maxSelection = 500;
+const pageSize = 50;
 /** The pages of candidates that one lookup may read. */
 const maxReads = 5;
-/** A cursor has a part for each lookup: its position, this mark, or nothing once it has ended. */
+/** A cursor has a part for each lookup: its position, or one of these marks. */
 const notStarted = '-';
+const ended = '';
 
 /**
  * Reads one page of a list, for the list itself and for its bulk actions. Every page advances each lookup, so that a
  * long scan for one meaning of the text doesn't hold up another. A job is listed by the first lookup that it matches.
  */
 export async function findJobs(context: Context, search: Search): Promise<FoundPage> {
-  const { scope, filter, order, isLiteral = false, isSelection = false } = search;
-  const given = search.cursor?.split('.');
+  const { filter, order, isLiteral, isSelection } = search;
+  const positions = search.cursor?.split('.');
+  // A cursor with one part continues a literal search.
   const lookups =
-    isLiteral || given?.length === 1 ? [literalLookup(filter, context.options)] : lookupsFor(filter, context.options);
-  const matchOf = createMatcher(context, lookups, filter.subject);
-  const limit = isSelection ? maxSelection / maxReads : 50;
+    isLiteral || positions?.length === 1
+      ? [literalLookup(filter, context.options)]
+      : lookupsFor(filter, context.options);
+  const answered: Lookup[] = [];
   const jobs: FoundJob[] = [];
-  const cursors: string[] = [];
+  const next: string[] = [];
   const scanEnds: number[] = [];
 
   for (const [index, lookup] of lookups.entries()) {
-    let cursor = given === undefined ? notStarted : (given[index] ?? '');
-    let [candidates, matches] = [0, 0];
-    // Reading on after masked matches keeps them from showing as a short page with a link to the next.
-    const wantsMore = () => (isSelection ? jobs.length + limit <= maxSelection : matches < limit);
+    const position = positions === undefined ? notStarted : (positions[index] ?? ended);
+    const reading = readLookup(context, search, { lookup, position, earlier: answered, listed: jobs });
+    // A scan of large payloads can time out, which must not discard what an index or a quicker scan finds.
+    const found = await (isSelection ? reading : nullIfTooSlow(reading));
 
-    for (let reads = 0; reads < maxReads && cursor !== '' && wantsMore(); reads++) {
-      const page = await context.authorized.list(scope, lookup.filter, {
-        order,
-        limit,
-        ...(cursor !== notStarted && { cursor }),
-      });
-      for (const job of page.jobs) {
-        const match = await matchOf(job, lookup);
-        if (match !== null) matches++;
-        if (match?.lookup === lookup) jobs.push({ ...job, excerpt: match.excerpt });
-      }
-      candidates += page.jobs.length;
-      cursor = page.next ?? '';
-      if (page.searchedTo !== null && !isSelection) {
-        scanEnds.push(page.searchedTo.getTime());
-        break;
-      }
+    next.push(found?.position ?? position);
+    if (found !== null) {
+      answered.push(lookup);
+      jobs.push(...found.jobs);
+      if (found.searchedTo !== undefined) scanEnds.push(found.searchedTo.getTime());
     }
-    // A subject that so many jobs mask is a secret, which a link to the next page would confirm.
-    const isSecret = lookup.filter.subject !== undefined && matches === 0 && candidates === maxReads * limit;
-    cursors.push(isSecret ? '' : cursor);
   }
 
+  const shortestScan = order === 'due' ? Math.min(...scanEnds) : Math.max(...scanEnds);
   return {
     jobs,
-    next: cursors.some(Boolean) ? cursors.join('.') : null,
-    searchedTo: scanEnds.length === 0 ? null : new Date((order === 'due' ? Math.min : Math.max)(...scanEnds)),
+    next: next.every(position => position === ended) ? null : next.join('.'),
+    searchedTo: scanEnds.length === 0 ? null : new Date(shortestScan),
+    hasTimedOut: answered.length < lookups.length,
   };
 }
 
-interface Match {
+interface LookupRead {
   readonly lookup: Lookup;
-  readonly excerpt: Excerpt | undefined;
+  readonly position: string;
+  /** The lookups whose matches this one leaves out. */
+  readonly earlier: readonly Lookup[];
+  /** What those lookups have found for this page. */
+  readonly listed: readonly FoundJob[];
 }
 
-/**
- * Returns a function that finds a job's first match, up to the lookup that has proposed the job.
- *
- * @param subject the list's subject filter, which a job with a masked subject doesn't pass
- */
-function createMatcher(context: Context, lookups: readonly Lookup[], subject: string | undefined) {
-  const known = new Map<string, Match>();
+/** Advances one lookup until it has filled a page, its scan has reached its bound, or it has used its reads. */
+async function readLookup(
+  context: Context,
+  { scope, order, isSelection }: Search,
+  { lookup, position, earlier, listed }: LookupRead,
+): Promise<{ jobs: FoundJob[]; position: string; searchedTo?: Date }> {
+  const { subject } = lookup.filter;
+  const limit = isSelection ? maxSelection / maxReads : pageSize;
+  const jobs: FoundJob[] = [];
+  let duplicates = 0;
+  let maskedSubjects = 0;
+  // Reading on after masked matches keeps them from showing as a short page with a link to the next.
+  const hasRoom = () =>
+    isSelection ? listed.length + jobs.length + limit <= maxSelection : jobs.length + duplicates < limit;
 
-  return async (job: JobSnapshot, last: Lookup): Promise<Match | null> => {
-    const key = JSON.stringify([job.scope, job.id]);
-    if (known.has(key)) {
-      return known.get(key)!;
-    }
+  for (let reads = 0; reads < maxReads && position !== ended && hasRoom(); reads++) {
+    const cursor = position === notStarted ? {} : { cursor: position };
+    const page = await context.authorized.list(scope, lookup.filter, { order, limit, ...cursor });
 
-    let loaded: Promise<DisplayedJob | null> | undefined;
-    const load = () => (loaded ??= readDisplayedJob(context, job));
-    if (subject !== undefined && (await displayedSubject(context, job)) !== subject) {
-      return null;
-    }
-    for (const lookup of lookups.slice(0, lookups.indexOf(last) + 1)) {
-      const found = lookup.matchRow?.(job) ?? (await load().then(shown => shown !== null && lookup.match(shown)));
-      if (found !== false) {
-        const match = { lookup, excerpt: found === true ? undefined : found };
-        known.set(key, match);
-        return match;
+    for (const row of page.jobs) {
+      const candidate = candidateFor(context, row);
+      const isListed = listed.some(job => job.id === row.id && job.scope === row.scope);
+      if (subject !== undefined && !(await candidate.showsSubject(subject))) {
+        maskedSubjects++;
+      } else if (isListed || (await matchesAny(earlier, candidate))) {
+        duplicates++;
+      } else {
+        const match = await lookup.match(candidate);
+        if (match === false) continue;
+
+        const shownSubject = isSelection ? undefined : await candidate.shownSubject();
+        jobs.push({ ...row, shownSubject, excerpt: match === true ? undefined : match });
       }
     }
-    return null;
-  };
+
+    position = page.next ?? ended;
+    if (page.searchedTo !== null && !isSelection) {
+      return { jobs, position, searchedTo: page.searchedTo };
+    }
+  }
+
+  // A subject that so many jobs mask is a secret, which a link to the next page would confirm.
+  return { jobs, position: maskedSubjects === maxReads * limit ? ended : position };
+}
+
+async function matchesAny(lookups: readonly Lookup[], candidate: Candidate): Promise<boolean> {
+  for (const lookup of lookups) {
+    if (await lookup.match(candidate)) return true;
+  }
+
+  return false;
 }

@@ -1,10 +1,11 @@
-import { jsonContains, textFinder, textMatcher, type JsonCondition } from '../../core/input/search.ts';
-import type { JobSnapshot } from '../../index.ts';
+import { jsonContains, textMatcher, type JsonCondition } from '../../core/input/search.ts';
 import type { CheckedOptions } from '../options.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import type { DisplayedJob } from '../redaction/displayed-job.ts';
 import { valuesIn } from '../redaction/json-text.ts';
 import { withoutSecrets } from '../redaction/secrets.ts';
+import type { Candidate } from './candidate.ts';
+import { excerptFinder, wholeExcerpt, type Excerpt } from './excerpts.ts';
 import { metadataLabel, unquoted } from './quoting.ts';
 import { searchTermsOf, type FieldTerm } from './search-terms.ts';
 
@@ -15,17 +16,7 @@ import { searchTermsOf, type FieldTerm } from './search-terms.ts';
 export interface Lookup {
   readonly filter: ListFilter & JsonCondition;
   /** Returns the excerpt for the job's row, or true for a match without one. */
-  match(job: DisplayedJob): Excerpt | boolean;
-  /** Decides without loading the payload where the row alone can, and otherwise returns undefined. */
-  matchRow?(job: JobSnapshot): Excerpt | boolean | undefined;
-}
-
-/** A match with its surroundings, cut from masked text. */
-export interface Excerpt {
-  readonly label: string;
-  readonly before: string;
-  readonly found: string;
-  readonly after: string;
+  match(job: Candidate): Promise<Excerpt | boolean>;
 }
 
 /** The lookups for a filter's `text`, the most exact first. */
@@ -47,8 +38,7 @@ export function lookupsFor(filter: ListFilter, options: CheckedOptions): Lookup[
 function subjectLookup(filter: ListFilter, subject: string): Lookup {
   return {
     filter: { ...filter, subject },
-    match: job => job.stored.subject === subject && job.subject === subject && whole('Subject', subject),
-    matchRow: job => (job.subject === subject ? undefined : false),
+    match: async job => (await job.showsSubject(subject)) && wholeExcerpt('Subject', subject),
   };
 }
 
@@ -58,30 +48,35 @@ function fieldLookup(filter: ListFilter, { keys, values }: FieldTerm): Lookup {
       each.startsWith('"') ? isSame(unquoted(each), key) : key.toLowerCase().includes(each.toLowerCase()),
     );
   const isValue = (json: string) => values.some(each => isSame(each, json));
-  // The character after a number tells 42 from 420. JSON that was stored with spaces is left to `isValue()`.
-  const ends = values.flatMap(value => [
-    ...(value.startsWith('"') ? [`:${value}`] : [`:${value},`, `:${value}}`]),
-    `: ${value}`,
-  ]);
-  const groups = keys[0]!.startsWith('"')
-    ? [keys.flatMap(key => ends.map(end => key + end))]
-    : keys[0] === ''
-      ? [ends]
-      : [keys, ends];
+  const groups = storedSpellings({ keys, values });
 
   return jsonLookup({ ...filter, text: commonWord(values) ?? ':' }, groups, ({ stored, payload, redact }) => {
     for (const [key, value] of Object.entries(stored.metadata)) {
       if (isKey(key) && isValue(JSON.stringify(value)) && redact(`${key}=${value}`) === `${key}=${value}`) {
-        return whole('Metadata', metadataLabel(key, value, redact));
+        return wholeExcerpt('Metadata', metadataLabel(key, value, redact));
       }
     }
     for (const { key, start, end } of valuesIn(payload)) {
       if (key !== null && isKey(key) && isValue(payload.slice(start, end))) {
-        return whole('Payload', `${JSON.stringify(key)}: ${payload.slice(start, end)}`);
+        return wholeExcerpt('Payload', `${JSON.stringify(key)}: ${payload.slice(start, end)}`);
       }
     }
     return false;
   });
+}
+
+/** The strings that stored JSON contains if it has the field: one of each group. */
+function storedSpellings({ keys, values }: FieldTerm): ReadonlyArray<readonly string[]> {
+  // The character after a number tells 42 from 420. In JSON that was stored with spaces, only `match()` does.
+  const endings = values.flatMap(value =>
+    value.startsWith('"') ? [`:${value}`, `: ${value}`] : [`:${value},`, `:${value}}`, `: ${value}`],
+  );
+  if (keys[0] === '') {
+    return [endings];
+  }
+
+  const isWholeKey = keys[0]!.startsWith('"');
+  return isWholeKey ? [keys.flatMap(key => endings.map(ending => key + ending))] : [keys, endings];
 }
 
 function isSame(a: string, b: string): boolean {
@@ -103,82 +98,67 @@ function commonWord(spellings: readonly string[]): string | undefined {
 }
 
 /** Repeats the database's condition, because later lookups leave out each job that this one matches. */
-function jsonLookup(filter: ListFilter, groups: ReadonlyArray<readonly string[]>, match: Lookup['match']): Lookup {
+function jsonLookup(
+  filter: ListFilter,
+  groups: ReadonlyArray<readonly string[]>,
+  find: (job: DisplayedJob) => Excerpt | false,
+): Lookup {
   const matchers = groups.map(group => group.map(textMatcher));
-  const isCandidate = ({ stored }: DisplayedJob) => {
+  const meetsCondition = ({ stored }: DisplayedJob) => {
     const texts = [JSON.stringify(stored.metadata), stored.repairedPayload ?? stored.payload];
     return matchers.every(group => group.some(matches => texts.some(matches)));
   };
 
-  return { filter: { ...filter, [jsonContains]: groups }, match: job => isCandidate(job) && match(job) };
+  return {
+    filter: { ...filter, [jsonContains]: groups },
+    match: async candidate => {
+      const job = await candidate.displayed();
+      return job !== null && meetsCondition(job) && find(job);
+    },
+  };
 }
 
 /** The filter as the admin API reads it: `text` is a substring of what is stored. */
 export function literalLookup(filter: ListFilter, options: CheckedOptions): Lookup {
   if (filter.text === undefined) {
-    return { filter, match: () => true, matchRow: () => true };
+    return { filter, match: async () => true };
   }
 
-  const [hasText, find] = [textMatcher(filter.text), excerptFinder(filter.text)];
+  const hasText = textMatcher(filter.text);
+  const findExcerpt = excerptFinder(filter.text);
   const shows = (text?: string | null) => hasText(withoutSecrets(text ?? '', options));
 
   return {
     filter,
-    matchRow: ({ id, lastError, lastErrorMessage, state }) => {
-      return (
-        find([['ID', withoutSecrets(id, options)]]) ??
-        ((state === 'failed' && [lastError, lastErrorMessage].every(shows)) || undefined)
-      );
-    },
-    match: ({ stored: { uniqueKey, metadata, lastError }, payload, redact }) => {
-      const error = redact(lastError ?? '');
+    match: async candidate => {
+      const { id, state, uniqueKey, metadata, lastError, lastErrorMessage } = candidate.row;
+      const inId = findExcerpt([['ID', withoutSecrets(id, options)]]);
+      if (inId !== undefined) {
+        return inId;
+      }
+      // The row of a failed job displays its error, so it needs no excerpt.
+      if (state === 'failed' && shows(lastError) && shows(lastErrorMessage)) {
+        return true;
+      }
+
+      const job = await candidate.displayed();
+      if (job === null) {
+        return false;
+      }
       const isMatch =
         options.redact === 'none' ||
         [uniqueKey, JSON.stringify(metadata), lastError].some(shows) ||
-        [payload, error].some(hasText);
-      const labels = Object.entries(metadata).map(
-        ([key, value]) => ['Metadata', metadataLabel(key, value, redact)] as const,
-      );
-
-      return (
-        isMatch &&
-        (find([...labels, ['Payload', payload], ['Unique key', redact(uniqueKey ?? '')], ['Error', error]]) ?? true)
-      );
+        [job.payload, job.redact(lastError ?? '')].some(hasText);
+      return isMatch && (findExcerpt(displayedFields(job)) ?? true);
     },
   };
 }
 
-const contextLength = 30;
-const maxFoundLength = 120;
-
-/** Returns a function that cuts an excerpt from the first field that contains `text`. */
-function excerptFinder(text: string) {
-  const indexIn = textFinder(text);
-
-  return (fields: ReadonlyArray<readonly [label: string, shown: string]>): Excerpt | undefined => {
-    for (const [label, shown] of fields) {
-      const start = indexIn(shown);
-      const end = start + text.length;
-      if (start >= 0) {
-        return {
-          ...whole(label, shown.slice(start, end)),
-          before: tail(shown.slice(0, start)),
-          after: head(shown.slice(end), contextLength),
-        };
-      }
-    }
-    return undefined;
-  };
-}
-
-function whole(label: string, found: string): Excerpt {
-  return { label, before: '', found: head(found, maxFoundLength), after: '' };
-}
-
-function head(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length).replace(/\p{Cs}$/u, '')}…` : text;
-}
-
-function tail(text: string): string {
-  return text.length > contextLength ? `…${text.slice(-contextLength).replace(/^\p{Cs}/u, '')}` : text;
+function displayedFields({ stored, payload, redact }: DisplayedJob): Array<readonly [label: string, shown: string]> {
+  return [
+    ...Object.entries(stored.metadata).map(([key, value]) => ['Metadata', metadataLabel(key, value, redact)] as const),
+    ['Payload', payload],
+    ['Unique key', redact(stored.uniqueKey ?? '')],
+    ['Error', redact(stored.lastError ?? '')],
+  ];
 }

@@ -32,6 +32,7 @@ export const postgresqlSearch: SearchStatements = {
   maxSmallSetSize: 5000,
   positionOf: new Raw('strpos'),
   containsText: (column, text) => sql`lower(${column} collate "C") ~ ${regExpSource(text)}`,
+  containsAny: (column, texts) => sql`lower(${column} collate "C") ~ ${texts.map(regExpSource).join('|')}`,
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastIdCharacter());
     const last = row!.last_character;

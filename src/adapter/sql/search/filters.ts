@@ -15,6 +15,8 @@ export interface TextFunctions {
   readonly positionOf: Raw;
   /** The condition that the column contains the text, ignoring case under any locale. */
   containsText(column: Raw, text: string): Statement;
+  /** `containsText()` for several texts, if the database can find them in one pass over the column. */
+  containsAny?(column: Raw, texts: readonly string[]): Statement;
 }
 
 /**
@@ -67,14 +69,14 @@ function hasText(filter: JobFilter & JsonCondition, search: TextFunctions): Stat
     return sql``;
   }
   const isIn = (column: Raw, searched: string) => sql`or ${search.containsText(column, searched)}`;
+  const anyIsIn = (column: Raw, texts: readonly string[]) =>
+    search.containsAny ? [sql`or ${search.containsAny(column, texts)}`] : texts.map(each => isIn(column, each));
   const escaped = JSON.stringify(text).slice(1, -1);
   const searches = textIn.flatMap(where => {
     const { column, isJson } = textColumns[where];
     return [isIn(column, text), ...(isJson && escaped !== text ? [isIn(column, escaped)] : [])];
   });
-  const spellings = groups.map(group =>
-    textIn.flatMap(where => group.map(each => isIn(textColumns[where].column, each))),
-  );
+  const spellings = groups.map(group => textIn.flatMap(where => anyIsIn(textColumns[where].column, group)));
 
   return all([searches, ...spellings].map(alternatives => sql`and (1 = 0 ${all(alternatives)})`));
 }
