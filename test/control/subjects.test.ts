@@ -4,9 +4,10 @@ import { AsyncResource } from 'node:async_hooks';
 import { defineJob, defineWorkflow, PermanentError, type JobFilter, type Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { anExecutor, ManualClock, useJobs } from '../support/builders.ts';
+import { anExecutor, ManualClock, openJobs, useJobs } from '../support/builders.ts';
 import { untilBlocked } from '../support/lock-waits.ts';
-import { forEachDriver } from '../support/orm.ts';
+import { onMysqlServer } from '../support/mysql.ts';
+import { closeOrm, dbNameOf, forEachDriver } from '../support/orm.ts';
 
 const ofOrder = (id: number) => `order:${id}`;
 const remind = defineJob<number>()({ name: 'remind', subject: ofOrder });
@@ -164,6 +165,9 @@ function defineShared(on: { readonly jobs: Jobs }): void {
 
     expect(await states({ reasons: ['cancel_requested'] })).toEqual({ parent: 'cancelled', same: 'cancelled' });
     expect(await states({ subject: 'order:7' })).toEqual({ other: 'cancelled' });
+
+    await on.jobs.retry('parent', { children: true });
+    expect(await states()).toEqual({ parent: 'queued', same: 'cancelled', other: 'awaiting' });
   });
 
   test('it skips the job whose handler calls it, but not a job with that id in another scope', async () => {
@@ -358,5 +362,32 @@ forEachDriver(driver => {
     }
 
     expect(await states()).toEqual({ old: 'cancelled', finished: 'cancelled', new: 'cancelled', later: 'queued' });
+  });
+
+  if (driver === 'postgresql') return;
+
+  test('it also finds them if the server allows no second connection', async () => {
+    const user = dbNameOf(on.orm);
+    await onMysqlServer(driver, `create user ${user} identified by 'one' with max_user_connections 1`);
+    try {
+      await onMysqlServer(driver, `grant all on ${user}.* to ${user}`);
+      const { orm, jobs } = await openJobs(on, { user, password: 'one', pool: { min: 0, max: 1 } });
+      await on.jobs.submit(reminders('old', 'finished'));
+      const em = orm.em.fork();
+      await em.begin({ isolationLevel: IsolationLevel.REPEATABLE_READ });
+      await em.execute('select id from durable_job');
+      await on.jobs.submit(reminders('new'));
+      await on.jobs.cancel('finished');
+
+      const result = await jobs
+        .in(em)
+        .cancelBySubject(subject)
+        .finally(() => em.commit());
+
+      expect(result).toEqual({ cancelled: 2, requested: 0 });
+      await closeOrm(orm);
+    } finally {
+      await onMysqlServer(driver, `drop user ${user}`);
+    }
   });
 });
