@@ -221,6 +221,17 @@ forEachDriver(driver => {
       },
     );
 
+    test('without delete on attempts, only an executor with `expiresAfter` fails to start', () => {
+      return withRole('delete on durable_job_attempt', async jobs => {
+        const expiring = defineJob()({ name: 'code.send', expiresAfter: '5m' });
+
+        await expect(jobs.executor({ handlers: [jobs.handler(expiring, () => {})] }).start()).rejects.toThrow(
+          /Grant it delete on "?durable_job_attempt/,
+        );
+        expect(await startAll(jobs)).toMatchObject({ executor: 'started' });
+      });
+    });
+
     test('a read-only role is healthy in a process that starts no worker', () => {
       return withRole('insert, update, delete on all tables in schema public', async jobs => {
         expect((await jobs.health({ timeout: '1m' })).status).toBe('ok');

@@ -15,7 +15,7 @@ import { poolSizeOf } from '../patches/client-pool.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { yieldToTimers } from '../patches/yield-to-timers.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import type { SchemaCheck } from '../sql/schema-check.ts';
+import { assertMayDeleteAttempts, type SchemaCheck } from '../sql/schema-check.ts';
 import type { Tables } from '../sql/tables.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/open-transaction.ts';
 import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
@@ -62,10 +62,13 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     this.#context = context;
   }
 
-  async check({ hasLimits = false, hasSteps = false } = {}): Promise<{ readonly connections: number | null }> {
+  async check({ hasLimits = false, hasSteps = false, hasExpiry = false } = {}): Promise<{
+    readonly connections: number | null;
+  }> {
     assertNoAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
     const features = [...(hasLimits ? (['limits'] as const) : []), ...(hasSteps ? (['steps'] as const) : [])];
     await this.#schema.beforeStart(this.#session, 'executor', ...features);
+    if (hasExpiry) await assertMayDeleteAttempts(this.#session);
     if (this.hasOneConnection) {
       yieldToTimers(this.#em);
     } else {

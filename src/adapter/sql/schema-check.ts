@@ -1,7 +1,9 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { isPermissionDenied } from './database-errors.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { Session } from './session.ts';
+import { sql } from './statement.ts';
 import { definitionsOf, type TableDefinition, type TableNames } from './tables.ts';
 
 type Privilege = 'select' | 'insert' | 'update';
@@ -74,6 +76,18 @@ export class SchemaCheck {
 
     return definitions.filter(table => deniedOn(table).includes('select')).map(({ key }) => key);
   }
+}
+
+/**
+ * Checks that an executor can undo a claim, as it does for an expired job. `delete` isn't among the column privileges
+ * that the catalog reports.
+ *
+ * @throws SchemaMissingError
+ */
+export async function assertMayDeleteAttempts({ write, tables }: Session): Promise<void> {
+  await write(sql`delete from ${tables.attempt} where 1 = 0`).catch((error: unknown) => {
+    throw isPermissionDenied(error) ? new SchemaMissingError({ grants: [`delete on ${tables.attempt.sql}`] }) : error;
+  });
 }
 
 function listOf(commaSeparated: unknown): string[] {

@@ -21,7 +21,8 @@ export interface ExecutorEnvironment<Em> {
   /**
    * Checks that an executor may start.
    *
-   * @param executor `hasLimits`: one of its definitions has the `limit` option. `hasSteps`: one has steps or signals
+   * @param executor `hasLimits`: one of its definitions has the `limit` option. `hasSteps`: one has steps or signals.
+   *   `hasExpiry`: one has `expiresAfter`
    * @throws AmbientTransactionError inside a transaction, because the executor's background loops would keep using that
    *   transaction's context after it has ended
    * @throws SchemaMissingError if the tables are missing
@@ -30,6 +31,7 @@ export interface ExecutorEnvironment<Em> {
   check(executor?: {
     readonly hasLimits: boolean;
     readonly hasSteps?: boolean;
+    readonly hasExpiry?: boolean;
   }): Promise<{ readonly connections: number | null }>;
 
   /** Whether the database is closed: nothing can be written, and pending calls may never settle. @default false */

@@ -65,6 +65,10 @@ export class HandlerList<Em> {
     }
   }
 
+  get hasExpiry(): boolean {
+    return this.#firstExpiring !== undefined;
+  }
+
   /** @throws InvalidOptionError if a definition has `expiresAfter` and the store can't expire jobs */
   checkExpiry(store: ExecutorStore): void {
     if (this.#firstExpiring !== undefined && !store.supports('expireLane')) {
