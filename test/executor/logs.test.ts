@@ -165,7 +165,7 @@ forEachDriver(driver => {
     await drain(job => [job, job.em].forEach(job.log));
 
     expect((await lines()).join()).toContain('"name":"work"');
-    expect((await lines()).join()).not.toContain('"options"');
+    expect((await lines()).join()).not.toMatch(/dbName|clientUrl|password/);
   });
 
   test('jobs that log settle together, without a write of their own', async () => {
