@@ -1,4 +1,4 @@
-import { callingAttempt } from '../../core/attempts/calling-attempt.ts';
+import { callingAttempt } from '../../core/job/calling-attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { emitCancelled } from '../../core/events/event-stream.ts';
