@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
@@ -354,13 +355,16 @@ forEachDriver(driver => {
   });
 
   test('a completed health() leaves no timer', async () => {
-    const timers = () => process.getActiveResourcesInfo().filter(resource => resource === 'Timeout').length;
-    await world.jobs.health();
-    const before = timers();
+    // Counting all timers would include the pool's, which depend on how many connections are idle.
+    const timers: Array<{ _idleTimeout: number; _destroyed: boolean }> = [];
+    const init = (_id: number, type: string, _trigger: number, timer: (typeof timers)[number]) => {
+      if (type === 'Timeout' && timer._idleTimeout > 86_400_000) timers.push(timer);
+    };
+    const hook = createHook({ init }).enable();
 
-    await world.jobs.health({ timeout: '20d' });
+    await world.jobs.health({ timeout: '20d' }).finally(() => hook.disable());
 
-    expect(timers()).toBeLessThanOrEqual(before);
+    expect(new Set(timers.map(timer => timer._destroyed))).toEqual(new Set([true]));
   });
 });
 
