@@ -57,8 +57,11 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
     return answers;
   }
 
-  async idsOfSubject(filter: JobFilter, limit: number): Promise<string[]> {
-    return (await this.list(filter, { after: null, limit })).map(({ job }) => job.id);
+  async idsOfSubject(filter: JobFilter): Promise<string[]> {
+    const listed = await this.list(filter, { after: null, limit: Infinity });
+    const isFailureJob = (key: JobKey) => this.#database.jobs.get(key)?.failure !== undefined;
+
+    return listed.filter(({ job }) => filter.names !== undefined || !isFailureJob(job)).map(({ job }) => job.id);
   }
 
   async cancelAtomically(...[keys, how]: Parameters<Store['cancelAtomically']>): Promise<CancelAnswer[]> {

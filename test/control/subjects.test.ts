@@ -118,6 +118,16 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     expect(seen).toEqual(['cart:1', undefined]);
   });
 
+  test('cancelBySubject() cancels a failure job only by its name', async () => {
+    const charge = defineJob<number>()({ name: 'charge', subject: ofOrder, onFailure: ship });
+    await on.jobs.submit([charge.create(42), remind.create(42)]);
+    await testJobs(on.jobs).drain({ handlers: [on.jobs.handler(charge, fail)] });
+
+    expect(await on.jobs.cancelBySubject(subject)).toEqual({ cancelled: 1, requested: 0 });
+    expect(Object.values(await states({ names: ['ship'] }))).toEqual(['queued']);
+    expect(await on.jobs.cancelBySubject(subject, { names: ['ship'] })).toEqual({ cancelled: 1, requested: 0 });
+  });
+
   test('occurrences get the current subject of their schedule', async () => {
     const kit = testJobs(on.jobs);
     const { recurring } = on.jobs.scope('');

@@ -77,7 +77,8 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. In a handler,
-   * it skips that handler's job. It can't see jobs that other transactions haven't committed.
+   * it skips that handler's job. It skips failure jobs (`onFailure`) unless `names` lists them, and can't see jobs that
+   * other transactions haven't committed.
    *
    * @throws InvalidOptionError for an invalid argument, or if more than 1,000 jobs match; nothing is cancelled then
    */

@@ -39,7 +39,8 @@ export interface Store
   listByKey(key: DedupeKey): Promise<JobSnapshot[]>;
   /**
    * The ids of the matching jobs, or of at least `limit` of them, for a write that checks the filter again: in a
-   * transaction with an old snapshot, some may no longer match.
+   * transaction with an old snapshot, some may no longer match. Failure jobs match only a filter with `names`: they
+   * inherit their subject, and often compensate, as a refund does.
    */
   idsOfSubject(filter: SubjectFilter, limit: number): Promise<string[]>;
   /** Like `cancelAll`, but in one transaction, which locks the jobs in key order. */

@@ -57,7 +57,8 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
 /** @param lock see `readLatest` */
 export function readIdsOfSubject(t: Tables, filter: SubjectFilter, dialect: SqlDialect, limit: number, lock: Raw) {
   const range = ofSubject(filter, filter.subject);
-  const where = sql`${range.where} ${conditionOf(t, filter, dialect)}`;
+  const noFailureJobs = filter.names === undefined ? sql`and failure is null` : sql``;
+  const where = sql`${range.where} ${conditionOf(t, filter, dialect)} ${noFailureJobs}`;
 
   return sql`select ${columnsOf('job', ['id'])} ${fromRange(t, { ...range, where })} limit ${t.syntax.limit(limit)} ${lock}`;
 }
