@@ -224,13 +224,13 @@ forEachDriver(driver => {
       await other.execute('lock table durable_inbox_message');
       const settled = Promise.allSettled([consume('a'), consume('b')]);
       await untilBlocked(world.orm);
-      const [killed] = await other.execute(
-        'select pid, pg_terminate_backend(pid) from pg_stat_activity where pg_backend_pid() = any(pg_blocking_pids(pid))',
+      await other.execute(
+        'select pg_terminate_backend(pid) from pg_stat_activity where pg_backend_pid() = any(pg_blocking_pids(pid))',
       );
 
       expect((await settled).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
-      // Until its socket closes, the pool would hand the connection out again.
-      await until(async () => !(await other.execute(`select pg_cancel_backend(${killed!.pid}) as lives`))[0]!.lives);
+      // Until its socket closes, the pool hands the connection out again. A query on it waits for that.
+      await Promise.allSettled(Array.from({ length: 10 }, () => execute('select 1')));
       await other.rollback();
       expect(await consumeAll('a', 'b')).toEqual(['processed', 'processed']);
     });
