@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
 import http from 'node:http';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { Operator } from './support/operator.ts';
@@ -64,7 +65,9 @@ test.each([
   [['--act', '--run-again'], 303],
 ])('with %j, "Run again" on a shared database gets the status %d', async (options, status) => {
   await visit({ host: 'laptop' }, options, async url => {
-    expect(await request(`${url}?page=job&id=a`, form, 'action=run-again&copy=b')).toMatchObject({ status });
+    expect(await request(`${url}?page=job&id=a`, form, `action=run-again&copy=${randomUUID()}`)).toMatchObject({
+      status,
+    });
   });
 });
 

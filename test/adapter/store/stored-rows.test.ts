@@ -196,7 +196,7 @@ forEachDriver(driver => {
         {
           ...{ scope_hash: scopeHash(scope), job_id: id, ordinal: 3, token, executor_id: 'executor-1' },
           ...{ state: 'running', progress: 0, progress_message: null, failure_reason: null, error: null },
-          ...{ result_ref: null, started_at: now, ended_at: null, limit_key: null },
+          ...{ result_ref: null, started_at: now, ended_at: null, limit_key: null, log: null },
         },
       ],
     });
@@ -244,6 +244,7 @@ forEachDriver(driver => {
       ...{ trace_parent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', trace_state: 'a=1' },
       ...{ recurring_id: null, changed_by: null, revision: 1, finished_at: null, started_at: null, keep: null },
       ...{ result: null, dedupe_hash: null, dedupe: null, failure: null, limit_key: null, failure_limit_key: null },
+      ...{ subject: null, copy_of: null },
     });
   });
 
