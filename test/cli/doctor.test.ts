@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { addSteps as postgresqlSteps } from '../../migrations/0009-durable-steps/postgresql.ts';
 import { addSteps as sqliteSteps } from '../../migrations/0009-durable-steps/sqlite.ts';
 import { createTables as mysqlTables } from '../../migrations/0010-durable-mysql/mysql.ts';
+import { addColumns as mysqlColumns } from '../../migrations/0011-durable-subjects-logs/mysql.ts';
 import { jobEntities } from '../../src/index.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
 import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
@@ -88,7 +89,9 @@ forEachDriver(driver => {
     // MySQL's statements name the indexes that they use.
     if (isMysql(driver)) {
       await on.orm.em.fork().execute('drop table durable_job');
-      for (const sql of mysqlTables()) await on.orm.em.fork().execute(sql);
+      await on.orm.em.fork().transactional(async em => {
+        for (const sql of [...mysqlTables(), ...mysqlColumns()]) await em.execute(sql);
+      });
     }
   });
 
