@@ -129,6 +129,19 @@ forEachStore(world =>
       expect([state, refunds]).toEqual(['failed', 1]);
     });
 
+    test('a compensation that yields to the event loop still precedes the `transactional()` of a branch', async () => {
+      let refunds = 0;
+      const state = await saga.run(job =>
+        Promise.all([bad(job), afterFailure(job).then(() => complete(job))]).catch(() => {
+          // A step yields first if the handler has blocked the event loop.
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
+          return job.step('b', () => ++refunds).then(refuse);
+        }),
+      );
+
+      expect([state, refunds]).toEqual(['failed', 1]);
+    });
+
     test('a branch does not commit while a failure with a `catch()` is held back', async () => {
       const state = await saga.run(job =>
         Promise.all([

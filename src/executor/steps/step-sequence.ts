@@ -305,6 +305,8 @@ export class StepSequence {
   async #afterHeldFailures(): Promise<void> {
     await this.#heldFailures.released;
     await nextTurn();
+    // A step of the handler's `catch` may be yielding in `beforeWork`. It must begin first, as it does without the yield.
+    if (this.#yielding !== undefined) await nextTurn();
   }
 
   /**
