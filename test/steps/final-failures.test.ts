@@ -1,7 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { PermanentError, SnoozeError, StepFailedError } from '../../src/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
-import { until } from '../support/until.ts';
 import { fail, ignore, type Flow } from './flow.ts';
 import { inBothModes, once } from './saga.ts';
 import { forEachStore, inMemory } from './support.ts';
@@ -109,11 +108,8 @@ inMemory(world =>
 
 forEachStore(world =>
   inBothModes(world, saga => {
-    // `transactional()` is refused beside a step in flight, so this step ends after the other's failure is stored.
-    const afterFailure = (job: Flow) => job.step('c', () => until(() => world.log.of('step_failed').length > 0));
-
     test('`transactional()` in a branch of `Promise.all()` does not complete a job with a failed step', async () => {
-      const state = await saga.run(job => Promise.all([bad(job), afterFailure(job).then(() => complete(job))]));
+      const state = await saga.run(job => Promise.all([bad(job), good(job).then(() => complete(job))]));
 
       expect([state, saga.errors.at(-1)]).toEqual(['failed', expect.any(StepFailedError)]);
     });
@@ -121,7 +117,7 @@ forEachStore(world =>
     test('`transactional()` in a branch does not keep the `catch` from compensating', async () => {
       let refunds = 0;
       const state = await saga.run(job =>
-        Promise.all([bad(job), afterFailure(job).then(() => complete(job))]).catch(() =>
+        Promise.all([bad(job), good(job).then(() => complete(job))]).catch(() =>
           job.step('b', () => ++refunds).then(refuse),
         ),
       );
@@ -132,7 +128,7 @@ forEachStore(world =>
     test('a compensation that yields to the event loop still precedes the `transactional()` of a branch', async () => {
       let refunds = 0;
       const state = await saga.run(job =>
-        Promise.all([bad(job), afterFailure(job).then(() => complete(job))]).catch(() => {
+        Promise.all([bad(job), good(job).then(() => complete(job))]).catch(() => {
           // A step yields first if the handler has blocked the event loop.
           Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
           return job.step('b', () => ++refunds).then(refuse);
@@ -146,7 +142,7 @@ forEachStore(world =>
       const state = await saga.run(job =>
         Promise.all([
           bad(job).catch(refuse),
-          new Promise(resolve => void afterFailure(job).then(() => resolve(complete(job)))),
+          new Promise(resolve => void good(job).then(() => resolve(complete(job)))),
         ]),
       );
 
@@ -159,7 +155,7 @@ forEachStore(world =>
         const state = await saga.run(async job => {
           const ended = latch();
           const book = async () => {
-            await afterFailure(job);
+            await good(job);
             await job.transactional(async () => void effects.push('book')).finally(() => ended.open());
           };
 
