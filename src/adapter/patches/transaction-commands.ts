@@ -131,7 +131,8 @@ function sendRelease(record: TransactionRecord, send: Send, name: string): Promi
   const isOwn = name === record.transaction.savepointName;
 
   return inTurn(record, async () => {
-    assertNotLate(record);
+    // If a callback calls `em.rollback()` and returns, MikroORM still releases its savepoint, which is empty by then.
+    assertNotLate(record, isOwn && record.isRollbackRequested ? record.parent : record);
     record.hasBegunCommit ||= isOwn;
     const result = await send();
     if (isOwn) record.shared.savepointLog?.release(name);
@@ -195,9 +196,10 @@ export function disconnect(transaction: KyselyTransaction, reason: unknown): voi
   Object.defineProperty(transaction, 'isRolledBack', { value: false });
 }
 
-function assertNotLate(record: TransactionRecord): void {
+/** @param within the transaction or savepoint whose rollback makes the command late */
+function assertNotLate(record: TransactionRecord, within = record): void {
   if (record.refusesLateStatements) {
-    assertNotRolledBack(record);
+    assertNotRolledBack(within);
     assertNotCommitted(record);
   }
 }
