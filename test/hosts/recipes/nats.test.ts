@@ -23,7 +23,7 @@ after(() => client.close());
 
 test('a burst of 4,000 events becomes jobs that run once, despite a SIGTERM before all are stored', async () => {
   const ids = orderIds(4000);
-  await database.block('durable_job', ids.at(-100)!);
+  await database.block('durable_job', `${ids.at(-100)}:book`);
 
   const app = await startWithBurst('order.paid', [...ids, ...ids.slice(0, 100)]);
   await app.terminateWhileBlocked(database);
