@@ -5,6 +5,7 @@ import { messagingProblemsOf } from '../core/events/problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { Backoff, settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { runDetached } from '../core/loops/async-context.ts';
+import { consumerLoggerOf } from '../core/messages/consumer-logger.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
@@ -103,7 +104,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     });
     this.#handle = handle;
     this.#options = options;
-    this.#status = new ConsumerStatus(source, messagingProblemsOf(jobs).reporter());
+    const { broker, queue, logger = consumerLoggerOf(jobs) } = source;
+    this.#status = new ConsumerStatus({ broker, queue, logger }, messagingProblemsOf(jobs).reporter());
     this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, inbox: this.#inbox });
     // Every message that waits for a database connection adds a listener to this signal.
     setMaxListeners(0, this.#stopping.signal);

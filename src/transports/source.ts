@@ -6,7 +6,8 @@ import type { Connection } from './lazy-connection.ts';
 export interface Source<Delivery> {
   readonly broker: string;
   readonly queue: string;
-  readonly logger: Logger;
+  /** The broker's `logger` option. */
+  readonly logger: Logger | undefined;
   readonly idOf: (delivery: Delivery) => unknown;
   /** The trace context in the delivery's headers, unvalidated. */
   readonly traceOf: (delivery: Delivery) => Partial<TraceContext>;

@@ -3,11 +3,14 @@ import { propagation } from '@opentelemetry/api';
 import { jetstreamManager, type ConsumerInfo, type JetStreamManager, type JsMsg } from '@nats-io/jetstream';
 import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
 import type { EntityManager } from '@mikro-orm/sqlite';
+import { Test } from '@nestjs/testing';
 import { Jobs, PermanentError } from '../../src/index.ts';
+import { ConsumeMessage, JobsModule } from '../../src/nestjs/index.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { nats, type Nats, type RunningConsumer } from '../../src/transports/nats/index.ts';
 import { aMessage, ids, World } from '../relay/world.ts';
 import { Log } from '../executor/support/log.ts';
+import { decorate, ormModule } from '../nestjs/shop.ts';
 import { placeOf, Recording } from '../opentelemetry/support/recording.ts';
 import { dropOrm } from '../support/orm.ts';
 import { describeWith } from '../support/describe-with.ts';
@@ -86,6 +89,26 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
       '{"id":"order-1:placed","name":"order.placed","version":"1","content":"{\\"cents\\":90071992547409931}"}',
     );
     expect((await world.message('order-1:placed')).receipt).toBe('events:1');
+  });
+
+  test.each([
+    ["the module's logger by default", false],
+    ["its broker's logger, if it has one", true],
+  ])('a consumer of `JobsModule` logs to %s', async (_, hasLogger) => {
+    class Billing {
+      async placed(): Promise<void> {}
+    }
+    decorate(Billing, 'placed', ConsumeMessage({ stream: 'events', durable: 'billing' }));
+    const moduleLog = new Log();
+    const options = { broker: hasLogger ? broker : nats({ connection: { servers: server.url } }), logger: moduleLog };
+    const imports = [ormModule(world.orm), JobsModule.forRoot({ ...options, start: true })];
+    const app = await (await Test.createTestingModule({ imports, providers: [Billing] }).compile()).init();
+
+    connection.publish('order.placed', 'not JSON');
+    await until(async () => (await billing()).ack_floor.consumer_seq === 1);
+    await app.close();
+
+    expect([log, moduleLog].map(each => each.troubles.includes('message_rejected'))).toEqual([hasLogger, !hasLogger]);
   });
 
   test('a resent message is stored once, and ids that differ only in spaces are distinct', async () => {

@@ -7,7 +7,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Connection } from '../lazy-connection.ts';
 import { clientOf } from '../missing-package-error.ts';
-import type { ResolvedNatsOptions } from './options.ts';
+import type { NatsOptions } from './options.ts';
 
 export interface OpenJetStream extends Connection {
   readonly client: NatsConnection;
@@ -25,7 +25,7 @@ const socketChannel = 'net.client.socket';
 const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;
 
-export async function openJetStream({ connection }: ResolvedNatsOptions): Promise<OpenJetStream> {
+export async function openJetStream({ connection }: NatsOptions): Promise<OpenJetStream> {
   // Imported lazily, so that a missing package gets an error that names the fix.
   const { connect, createInbox, headers } = await clientOf(
     '@nats-io/transport-node',

@@ -11,7 +11,7 @@ import { keyHeader, readDocument } from '../read-document.ts';
 import { traceIn, type Answer, type Deliveries, type DeliveryHandle, type Intake } from '../source.ts';
 import { openJetStream, type OpenJetStream } from './connection.ts';
 import { Durable } from './durable.ts';
-import type { ResolvedNatsOptions } from './options.ts';
+import type { NatsOptions } from './options.ts';
 
 /** The options of a NATS consumer. */
 export interface NatsConsumerOptions extends ConsumerOptions<JsMsg> {
@@ -23,7 +23,7 @@ export interface NatsConsumerOptions extends ConsumerOptions<JsMsg> {
 
 /** @throws InvalidOptionError */
 export function natsConsumer<Em extends EntityManager>(
-  connecting: ResolvedNatsOptions,
+  connecting: NatsOptions,
   jobs: HandlesMessages<Em>,
   options: NatsConsumerOptions,
   handle: HandleMessage<Em>,
@@ -44,7 +44,7 @@ export function natsConsumer<Em extends EntityManager>(
 }
 
 async function openDurable(
-  connecting: ResolvedNatsOptions,
+  connecting: NatsOptions,
   stream: string,
   durable: string,
   intake: Intake<JsMsg>,

@@ -1,7 +1,7 @@
 import type { NodeConnectionOptions } from '@nats-io/transport-node';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnownRedacted } from '../../core/basics/known-options.ts';
-import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
+import type { Logger } from '../../core/basics/logger.ts';
 
 /** The options of `nats()`. */
 export interface NatsOptions {
@@ -10,15 +10,13 @@ export interface NatsOptions {
    * The connect `timeout` defaults to 10 s.
    */
   readonly connection: Omit<NodeConnectionOptions, 'reconnect' | 'waitOnFirstConnect'>;
-  /** @default warnings and errors go to the console */
+  /** Receives the consumers' log entries. @default the logger of `JobsModule`, or else the console */
   readonly logger?: Logger;
 }
 
-export type ResolvedNatsOptions = Required<NatsOptions>;
-
 /** @throws InvalidOptionError */
-export function resolveNatsOptions(options: NatsOptions): ResolvedNatsOptions {
-  const { connection, logger = consoleLogger } = checkKnownRedacted(options, ['connection', 'logger']);
+export function resolveNatsOptions(options: NatsOptions): NatsOptions {
+  const { connection, logger } = checkKnownRedacted(options, ['connection', 'logger']);
   if (typeof connection !== 'object' || connection === null) {
     const rule = "be an object such as `{ servers: 'nats://host:4222' }`";
     throw new InvalidOptionError('connection', rule, typeof connection);

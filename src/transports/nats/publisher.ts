@@ -5,7 +5,7 @@ import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messa
 import { LazyConnection } from '../lazy-connection.ts';
 import { keyHeader } from '../read-document.ts';
 import { openJetStream, type OpenJetStream } from './connection.ts';
-import type { ResolvedNatsOptions } from './options.ts';
+import type { NatsOptions } from './options.ts';
 
 interface Publishing extends OpenJetStream {
   readonly requests: PublishRequests;
@@ -33,7 +33,7 @@ class StreamUnavailableError extends Error {}
 export class NatsPublisher implements Transport {
   readonly #connection: LazyConnection<Publishing>;
 
-  constructor(options: ResolvedNatsOptions) {
+  constructor(options: NatsOptions) {
     this.#connection = new LazyConnection(async () => {
       const open = await openJetStream(options);
       return { ...open, requests: new PublishRequests(open) };

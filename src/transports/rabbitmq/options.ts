@@ -1,7 +1,7 @@
 import type { Options, SocketOptions } from 'amqplib';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnownRedacted } from '../../core/basics/known-options.ts';
-import { consoleLogger, type Logger } from '../../core/basics/logger.ts';
+import type { Logger } from '../../core/basics/logger.ts';
 
 /** The options of `rabbitmq()`. */
 export interface RabbitmqOptions {
@@ -14,11 +14,11 @@ export interface RabbitmqOptions {
   readonly exchange?: string;
   /** Socket options, such as `{ ca }` for TLS. */
   readonly socket?: SocketOptions;
-  /** @default warnings and errors go to the console */
+  /** Receives the consumers' log entries. @default the logger of `JobsModule`, or else the console */
   readonly logger?: Logger;
 }
 
-export type ResolvedRabbitmqOptions = Required<RabbitmqOptions>;
+export type ResolvedRabbitmqOptions = RabbitmqOptions & Required<Omit<RabbitmqOptions, 'logger'>>;
 
 /** @throws InvalidOptionError */
 export function resolveRabbitmqOptions(options: RabbitmqOptions): ResolvedRabbitmqOptions {
@@ -26,7 +26,7 @@ export function resolveRabbitmqOptions(options: RabbitmqOptions): ResolvedRabbit
     url,
     exchange = '',
     socket = {},
-    logger = consoleLogger,
+    logger,
   } = checkKnownRedacted(options, ['url', 'exchange', 'socket', 'logger']);
   if (typeof url === 'string' ? !/^amqps?:\/\//.test(url) : typeof url !== 'object' || url === null) {
     throw new InvalidOptionError('url', 'begin with `amqp://` or `amqps://`', typeof url);
