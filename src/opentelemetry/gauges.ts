@@ -1,5 +1,5 @@
 import { context, type Meter } from '@opentelemetry/api';
-import type { MeasuredJobs } from '../index.ts';
+import type { Backlog, MeasuredJobs } from '../index.ts';
 import { attributes, metricNames } from './conventions.ts';
 import { untraced } from './propagation.ts';
 
@@ -48,6 +48,7 @@ export function observeGauges(meter: Meter): void {
       if (observed.length === 0) {
         return;
       }
+      const active = observed.filter(source => source.isActive);
       // Observe a stopped source one last time, to reset its values: SDKs keep reporting the last value.
       observed.filter(source => !source.isActive).forEach(source => sources.delete(source));
       result.observe(running, sumOf(observed.map(source => source.running)));
@@ -57,6 +58,9 @@ export function observeGauges(meter: Meter): void {
         Promise.all(observed.map(source => source.load())),
         Promise.all(observed.map(source => source.problems())),
       ]);
+      // An overlapping collection may have reset and removed a source, whose older values this one is about to report.
+      active.forEach(addGaugeSource);
+
       for (const code of new Set(reports.flatMap(report => [...report.keys()]))) {
         const value = Math.max(...reports.map(report => report.get(code) ?? 0));
         result.observe(problems, value, { [attributes.problem]: code });
@@ -84,31 +88,46 @@ function sumOf(numbers: readonly number[]): number {
 const minReadIntervalMs = 30_000;
 /** The maximum time that a collection waits for a busy database. */
 const timeoutMs = 5000;
+/** Bounds the memory for empty queues, because an application may generate queue names. */
+const maxEmptyQueues = 1000;
+
+interface Measurement {
+  readonly queues: readonly Backlog[];
+  readonly messageLagMs: number;
+}
 
 /** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
 export class LoadReader {
   readonly #jobs: MeasuredJobs;
   #readAt = -Infinity;
-  #load: Promise<Load | null> = Promise.resolve(null);
-  #previousQueues: readonly string[] = [];
+  #latest: Promise<Measurement | null> = Promise.resolve(null);
+  #previous: Promise<Measurement | null> = Promise.resolve(null);
+  /** The queues that have been reported. The one that has been empty for the longest time comes first. */
+  #knownQueues: readonly string[] = [];
 
   constructor(jobs: MeasuredJobs) {
     this.#jobs = jobs;
   }
 
-  /** Returns null if the query fails or times out. Reporting an unavailable database is left to `jobs.health()`. */
+  /**
+   * Returns null if the query fails. Reporting an unavailable database is left to `jobs.health()`. After a timeout, it
+   * uses the previous query if that has finished, so that the gauges still change while every query is slow.
+   */
   async read(): Promise<Load | null> {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
-      this.#load = context.with(untraced, () => this.#query().catch(() => null));
+      this.#previous = this.#latest;
+      this.#latest = context.with(untraced, () => this.#query().catch(() => null));
     }
 
     let timer: NodeJS.Timeout | undefined;
-    const timeout = new Promise<null>(resolve => {
-      timer = setTimeout(() => resolve(null), timeoutMs).unref();
+    const timeout = new Promise<Measurement | null>(resolve => {
+      timer = setTimeout(() => resolve(Promise.race([this.#previous, Promise.resolve(null)])), timeoutMs).unref();
     });
-    return Promise.race([this.#load, timeout]).finally(() => clearTimeout(timer));
+    const measurement = await Promise.race([this.#latest, timeout]).finally(() => clearTimeout(timer));
+
+    return measurement && this.#loadOf(measurement);
   }
 
   /**
@@ -117,19 +136,26 @@ export class LoadReader {
    */
   reset(): Load {
     this.#readAt = -Infinity;
+    this.#latest = Promise.resolve(null);
 
-    return this.#loadOf([], 0);
+    return this.#loadOf({ queues: [], messageLagMs: 0 });
   }
 
-  async #query(): Promise<Load> {
-    return this.#loadOf(await this.#jobs.backlog(), await this.#jobs.messageLagMs());
+  async #query(): Promise<Measurement> {
+    return { queues: await this.#jobs.backlog(), messageLagMs: await this.#jobs.messageLagMs() };
   }
 
-  /** A queue that has become empty reports zero once. Otherwise the SDK would keep reporting its last value. */
-  #loadOf(queues: Awaited<ReturnType<MeasuredJobs['backlog']>>, messageLagMs: number): Load {
-    const backlog = new Map(this.#previousQueues.map(queue => [queue, { due: 0, lagS: 0 }]));
+  /**
+   * Adds zeros for the known queues that are empty, because the SDK repeats a series' last value. One zero isn't
+   * enough: the SDK discards a collection that exceeds its own timeout.
+   */
+  #loadOf({ queues, messageLagMs }: Measurement): Load {
+    const waiting = new Set(queues.map(({ queue }) => queue));
+    const empty = this.#knownQueues.filter(queue => !waiting.has(queue));
+    this.#knownQueues = [...empty.slice(-maxEmptyQueues), ...waiting];
+
+    const backlog = new Map(empty.map(queue => [queue, { due: 0, lagS: 0 }]));
     queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));
-    this.#previousQueues = queues.map(({ queue }) => queue);
 
     return { backlog, messageLagS: messageLagMs / 1000 };
   }
