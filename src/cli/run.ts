@@ -34,13 +34,19 @@ export async function run(argv: readonly string[], terminal: Terminal, connect: 
       argv.map((arg, index) => (arg === '-h' && !argv.slice(0, index).includes('--') ? '--help' : arg)),
       commands,
     );
-    const { command, values } = parsed;
+    const { command, values, warnings } = parsed;
     if (command === null || values.has('help')) {
       stdout.text(command === null ? overview(commands) : helpFor(command));
       return exitCodes.ok;
     }
 
-    return await runCommand({ ...parsed, command }, terminal, connect, { stdout, stderr });
+    // Scripts parse the stderr of a `--json` command that fails, so there the warnings wait until it has returned.
+    const warn = () => warnings.forEach(warning => stderr.line(styled('yellow', '! '), warning));
+    if (!values.has('json')) warn();
+    const exitCode = await runCommand({ ...parsed, command }, terminal, connect, { stdout, stderr });
+    if (values.has('json')) warn();
+
+    return exitCode;
   } catch (error) {
     return printError(error, stderr, argv.includes('--json'));
   }

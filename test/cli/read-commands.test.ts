@@ -155,7 +155,8 @@ test('help lists every command, and each command has its own help', async () => 
 
 test.each([
   [['lst'], 'Did you mean `list`?'],
-  [['rerun'], 'Did you mean `retry`?'],
+  [['rerun'], 'Did you mean `run-again`?'],
+  [['constructor'], 'Run `--help` to list the commands.'],
   [['complete'], 'Did you mean `mark-succeeded`?'],
   [['delete'], 'Did you mean `purge`?'],
   [['list', '--sate', 'failed'], 'Did you mean --state?'],

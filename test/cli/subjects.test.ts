@@ -36,3 +36,22 @@ test('show prints the subject as text, beside a metadata key of that name', asyn
   expect((await operator.types('show', 'a')).out).toMatch(/subject +Hello\s+job subject +order:42/);
   expect((await operator.types('show', 'b')).out).not.toContain('\x1b[2J');
 });
+
+test.each(['order:42', ' order:42 '])('find looks up the subject "%s"', async text => {
+  const { code, out, err } = await operator.types('find', text, '--json');
+
+  expect([code, JSON.parse(out), err]).toMatchObject([0, { jobs: [{ id: 'a' }] }, '']);
+});
+
+test("find mentions a subject's jobs if the text matches others", async () => {
+  await on.jobs.submit(remind.create('7', { id: 'order:421' }));
+
+  const { out, err } = await operator.types('find', 'order:42', '--json');
+
+  expect(JSON.parse(out)).toMatchObject({ jobs: [{ id: 'order:421' }] });
+  expect(err).toContain('`list --subject`');
+});
+
+test('find takes a text that is too long for a subject', async () => {
+  expect(await operator.types('find', 'x'.repeat(300))).toMatchObject({ code: 1, err: '' });
+});

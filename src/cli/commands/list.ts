@@ -1,5 +1,12 @@
 import { findByTypedId } from '../../core/input/search.ts';
-import type { JobFilter, JobOrder, JobPage, Jobs, JobSnapshot } from '../../index.ts';
+import {
+  InvalidOptionError,
+  type JobFilter,
+  type JobOrder,
+  type JobPage,
+  type Jobs,
+  type JobSnapshot,
+} from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
@@ -31,7 +38,7 @@ export const list: Command = {
     const filter = await withTrimmedMetadata(invocation, selected);
     const found = await jobsMatching(jobs, filter, orderOf(filter), limitOf(values) ?? defaultLimit);
 
-    printJobs(invocation, found);
+    printJobs(invocation, found, 'Raise the limit, for example --limit 1000.');
     if (found.jobs.length === 0 && filter === selected) {
       explainExactNames(values, invocation.stderr);
     }
@@ -70,7 +77,7 @@ function orderOf({ states }: JobFilter): JobOrder {
   return areAllFinished(states) ? 'ended' : 'created';
 }
 
-function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching): void {
+function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching, howToSeeMore: string): void {
   const { stdout, terminal, isJson } = invocation;
   if (isJson) {
     stdout.json({ jobs: jobs.map(job => withMaskedError(job)), next, searchedTo });
@@ -94,22 +101,27 @@ function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching)
       ),
     );
   } else if (next !== null) {
-    stdout.line(styled('dim', 'More jobs match. Raise the limit, for example --limit 1000.'));
+    stdout.line(styled('dim', `More jobs match. ${howToSeeMore}`));
   }
 }
 
 export const find: Command = {
   name: 'find',
   args: 'TEXT',
-  summary: 'Finds a job by ID, or searches the IDs, metadata, errors and payloads of recent jobs.',
+  summary: 'Finds jobs by ID or subject, or searches recent IDs, metadata, errors and payloads.',
   options: {},
   examples: ['find order-77:charge', 'find ECONNREFUSED'],
   isReadOnly: true,
   run: async invocation => {
     const text = singleArg(invocation, 'search text');
-    const found = await foundBy(invocation.jobs, text);
+    const byText = await foundBy(invocation.jobs, text);
+    const bySubject = await foundBySubject(invocation.jobs, text);
+    const found = byText.jobs.length > 0 ? byText : (bySubject ?? byText);
 
-    printJobs(invocation, found);
+    printJobs(invocation, found, 'To see them, use `list` with --text or --subject, and --limit.');
+    if (bySubject?.jobs.some(({ id, scope }) => !found.jobs.some(job => job.id === id && job.scope === scope))) {
+      invocation.stderr.line('Other jobs have this text as their subject. To see them, use `list --subject`.');
+    }
     return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
   },
 };
@@ -117,6 +129,21 @@ export const find: Command = {
 async function foundBy(jobs: Jobs, text: string): Promise<Matching> {
   const withId = await findByTypedId(text, id => jobs.admin.find(id));
   return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : jobs.admin.list({ text });
+}
+
+/** Null if no job has the text as its subject, with or without the spaces around it. */
+async function foundBySubject(jobs: Jobs, text: string): Promise<Matching | null> {
+  for (const subject of new Set([text, text.trim()])) {
+    try {
+      const page = await jobs.admin.list({ subject });
+      if (page.jobs.length > 0) return page;
+    } catch (error) {
+      // A search text needn't be a valid subject: it may be longer, for example.
+      if (!(error instanceof InvalidOptionError)) throw error;
+    }
+  }
+
+  return null;
 }
 
 type Matching = JobPage;

@@ -25,6 +25,7 @@ export const signal: Command = {
   options: {
     file: {
       value: 'FILE',
+      isList: true,
       summary: 'Reads the JSON from a file. `-`, here or in place of JSON, reads standard input.',
     },
     scope: filterOptions.scope!,
@@ -64,7 +65,10 @@ async function valueOf(invocation: Invocation, json: string | undefined): Promis
   return file === undefined ? valueOfArgument(invocation, json) : valueOfFile(invocation, file);
 }
 
-/** Only warns of a doubtful value, because scripts may send one whose doubtful part the job doesn't use. */
+/**
+ * Parses the JSON argument. Lost data, such as a rounded number, causes a warning and not an error, because a script's
+ * job may never read that field.
+ */
 function valueOfArgument({ terminal, stderr }: Invocation, json = ''): unknown {
   const warn = (text: string) => stderr.line(styled('yellow', '! '), text);
   const parsed = parseSignalValue(json);

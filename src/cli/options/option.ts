@@ -1,9 +1,9 @@
 /** A command-line option. Options with the same name must be parsed the same way in all commands. */
-interface Option {
+export interface Option {
   readonly summary: string;
   /** The placeholder for the option's value in `--help`. An option without one is a boolean flag. */
   readonly value?: string;
-  /** Whether it may be repeated. @default false */
+  /** Whether the command reads every value of a repeated option, and not just the last. @default false */
   readonly isList?: boolean;
 }
 

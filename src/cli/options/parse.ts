@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { usageError } from '../cli-error.ts';
 import type { Command } from '../commands/command.ts';
-import { commonOptions, OptionValues, type Options } from './option.ts';
+import { commonOptions, OptionValues, type Option, type Options } from './option.ts';
 
 export interface Parsed {
   /** Null if no command was given, as in a bare `--help`. */
@@ -9,6 +9,8 @@ export interface Parsed {
   /** The positional arguments after the command name. */
   readonly args: readonly string[];
   readonly values: OptionValues;
+  /** One line for each option that has lost a value to a later one. */
+  readonly warnings: readonly string[];
 }
 
 /** @throws CliError for an unknown command or option, with a suggestion */
@@ -36,7 +38,23 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
     }
   }
 
-  return { command, args: args.slice(command?.name.split(' ').length ?? 0), values: new OptionValues(values) };
+  return {
+    command,
+    args: args.slice(command?.name.split(' ').length ?? 0),
+    values: new OptionValues(values),
+    warnings: [...values].flatMap(([name, given]) => repetitionWarnings(name, accepted[name]!, given)),
+  };
+}
+
+/** A repeated option is no error, because a script may override a default that way. */
+function repetitionWarnings(name: string, { isList, value }: Option, given: readonly string[]): string[] {
+  const distinct = [...new Set(given)];
+  if (value === 'KEY=VALUE') {
+    const keys = new Set(distinct.map(entry => entry.split('=')[0]));
+    return keys.size < distinct.length ? [`--${name} takes one value per key, so only the last one is used.`] : [];
+  }
+
+  return !isList && distinct.length > 1 ? [`--${name} takes one value, so only the last one is used.`] : [];
 }
 
 /** Picks the longest matching name: `recurring pause` before `recurring`. */
@@ -52,7 +70,7 @@ function commandOf(args: readonly string[], commands: readonly Command[]): Comma
   }
 
   const names = commands.map(({ name }) => name);
-  const suggestion = commandSuggestions[first] ?? closest(first, names);
+  const suggestion = Object.hasOwn(commandSuggestions, first) ? commandSuggestions[first] : closest(first, names);
   throw usageError(
     `Unknown command \`${first}\`.${suggestion === undefined ? ' Run `--help` to list the commands.' : ` Did you mean \`${suggestion}\`?`}`,
   );
@@ -90,7 +108,8 @@ function checkOption(
 const commandSuggestions: Readonly<Record<string, string>> = {
   copy: 'run-again',
   clone: 'run-again',
-  rerun: 'retry',
+  rerun: 'run-again',
+  're-run': 'run-again',
   requeue: 'retry',
   restart: 'retry',
   replay: 'retry',
