@@ -54,6 +54,18 @@ test('an object that `JSON.stringify()` refuses or empties is logged, without wh
   });
 });
 
+test.each([
+  ['Response', new Response('body')],
+  ['Headers', new Headers({ authorization: 'secret' })],
+  ['URLSearchParams', new URLSearchParams('a=1')],
+  ['RegExp', /a/],
+  ['Promise', Promise.resolve()],
+  ['Generator', (function* () {})()],
+])('a %s is logged as its class, unlike empty data', (name, value) => {
+  expect(logMessageOf(value)).toBe(`"[${name}]"`);
+  expect(logMessageOf([value, {}, [], new Map(), Object.create(null)])).toBe(`["[${name}]",{},[],{},{}]`);
+});
+
 test('only the start of a large object is serialized', () => {
   let calls = 0;
   const row = { toJSON: () => calls++ };

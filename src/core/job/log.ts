@@ -12,7 +12,10 @@ export interface JobLogLine {
 }
 
 export const maxLogBytes = 32_768;
-/** A character is stored in up to six bytes, so the longest line fits into half a log. */
+/**
+ * The length at which a message is cut. An escaped character takes six bytes, so a line stays below half of
+ * `maxLogBytes`, and `BoundedLog` never has to drop its first or its newest line.
+ */
 const maxMessageLength = 2000;
 /** Reserved for the line that counts the dropped ones. */
 const noticeBytes = 64;
@@ -105,6 +108,7 @@ function jsonOf(root: unknown): string {
       if (parents.includes(given)) return '[circular]';
       const value = simplified(given);
       if (typeof value !== 'object' || value === null) return value;
+      if (isOpaque(value)) return `[${classNameOf(value)}]`;
       // Throws for a circular service, such as `job.em`, whose internals hold the database's password.
       if (parents.length > 0 && isClassInstance(value)) JSON.stringify(value);
 
@@ -134,8 +138,18 @@ function simplified(value: unknown): unknown {
   return typeof custom?.toJSON === 'function' ? custom.toJSON() : value;
 }
 
+/** Whether JSON would show a class instance, such as a `Response` or a promise, as `{}`. */
+function isOpaque(value: object): boolean {
+  return isClassInstance(value) && Object.keys(value).length === 0;
+}
+
 function isClassInstance(value: object): boolean {
   return !Array.isArray(value) && (value.constructor?.name ?? 'Object') !== 'Object';
+}
+
+/** A generator's constructor has no name, so the fallback is `Symbol.toStringTag`. */
+function classNameOf(value: object): string {
+  return value.constructor.name || Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
 function isError(value: unknown): value is Error {
