@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fs from 'node:fs';
 import path from 'node:path';
 import { interfaceNames } from './interface-names.ts';
-import { missingTypes } from './missing-types.ts';
+import { missingTypes, newRequiredMembers } from './missing-types.ts';
 import { programOf, undocumentedExports } from './program.ts';
 import { entries, releases, root } from './releases.ts';
 
@@ -84,6 +84,16 @@ test('breaking API changes are detected', () => {
     'gone is gone',
     'onlyAType is only a type',
   ]);
+});
+
+test("no type has gained a required member since 1.2.0, which would break users' test doubles", () => {
+  const added = pairs
+    .filter(({ release }) => release.localeCompare('1.2.0', 'en', { numeric: true }) >= 0)
+    .flatMap(pair => newRequiredMembers(program, pair));
+
+  // `EventFields` maps event names to their fields, and no value has that type.
+  expect(added.filter(member => !member.startsWith('EventFields.'))).toEqual([]);
+  expect(newRequiredMembers(program, breaks)).toEqual(['Options.lease', 'Tool.more']);
 });
 
 test('every export has TSDoc', () => {

@@ -14,23 +14,47 @@ export function missingTypes(
   rules: Omit<Rules, 'isInternal'>,
 ): string[][] {
   const checker = program.getTypeChecker();
-  const exportsOf = (file: string) => {
-    const module = checker.getSymbolAtLocation(program.getSourceFile(file)!)!;
-    return new Map(checker.getExportsOfModule(module).map(symbol => [symbol.name, exported(checker, symbol)]));
-  };
 
-  const named = new Set(pairs.flatMap(({ released }) => [...exportsOf(released).values()].map(({ symbol }) => symbol)));
+  const named = new Set(
+    pairs.flatMap(({ released }) => [...exportsOf(program, released).values()].map(({ symbol }) => symbol)),
+  );
   const comparison = new TypeComparison(checker, { ...rules, isInternal: symbol => !named.has(symbol) });
 
   return pairs.map(({ released, today }) => {
-    const todays = exportsOf(today);
-    const problems = [...exportsOf(released)].flatMap(([name, old]) => {
+    const todays = exportsOf(program, today);
+    const problems = [...exportsOf(program, released)].flatMap(([name, old]) => {
       const other = todays.get(name);
       return other ? differences(checker, comparison, old, other, name) : [`${name} is gone`];
     });
 
     return [...new Set(problems)];
   });
+}
+
+/** The members that an object literal of an exported type needs today, and didn't need in the release. Skips classes. */
+export function newRequiredMembers(program: ts.Program, { released, today }: Pair): string[] {
+  const checker = program.getTypeChecker();
+  const todays = exportsOf(program, today);
+  const requiredOf = ({ symbol }: Exported) =>
+    checker
+      .getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol))
+      .filter(({ flags }) => !(flags & ts.SymbolFlags.Optional))
+      .map(({ name }) => name.replace(/@\d+$/, '')); // the name of a symbol key ends in a compiler id
+
+  return [...exportsOf(program, released)].flatMap(([name, old]) => {
+    const other = todays.get(name);
+    if (other === undefined || old.symbol.flags & ts.SymbolFlags.Value) return [];
+
+    const before = requiredOf(old);
+    return requiredOf(other).flatMap(member => (before.includes(member) ? [] : `${name}.${member}`));
+  });
+}
+
+function exportsOf(program: ts.Program, file: string): Map<string, Exported> {
+  const checker = program.getTypeChecker();
+  const module = checker.getSymbolAtLocation(program.getSourceFile(file)!)!;
+
+  return new Map(checker.getExportsOfModule(module).map(symbol => [symbol.name, exported(checker, symbol)]));
 }
 
 interface Exported {
