@@ -158,7 +158,7 @@ export {
 } from './unit-of-work/errors.ts';
 export type { ConsumeOptions, ExecuteOptions, PruneOptions, UnitOfWork } from './unit-of-work/unit-of-work.ts';
 export type { Consumed, Outbox, Unit } from './unit-of-work/unit.ts';
-export type { UnitOfWorkOptions } from './unit-of-work/options.ts';
+export type { UnitOfWorkOptions, UnitRequest } from './unit-of-work/options.ts';
 export type { OutgoingMessage, PublishAnswer, Transport } from './core/messages/transport.ts';
 export { CreationClock, type Clock } from './core/basics/clock.ts';
 export type { LogFields, Logger } from './core/basics/logger.ts';

@@ -65,8 +65,8 @@ export interface JobsOptions<Em extends EntityManager> {
   readonly trace?: TraceHook;
   /** Spans and metrics: `openTelemetry()` of `mikro-orm-jobs/opentelemetry`, or your own. @default none */
   readonly telemetry?: Telemetry | undefined;
-  /** Lease, retries and delays of `jobs.unitOfWork.consume()`, which handles received messages. */
-  readonly unitOfWork?: UnitOfWorkOptions;
+  /** The request context of units of work, and the lease, retries and delays of received messages. */
+  readonly unitOfWork?: UnitOfWorkOptions<Em>;
 }
 
 /** The options of `jobs.executor()`. */

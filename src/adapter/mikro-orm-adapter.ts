@@ -20,7 +20,6 @@ import { assertOrmOpen, isClosed } from './connection/run.ts';
 import { assertSameOrmCopy, warnIfOrmOutdated } from './connection/check-orm.ts';
 import { connectionBudgetOf, MikroOrmHandlerEnvironment } from './environments/handler-environment.ts';
 import { MikroOrmTestBench } from './environments/test-bench.ts';
-import { withContext } from './handlers/lazy-forks.ts';
 import { createHintChannel, type Notifications } from './notifications/notifications.ts';
 import type { SqlDialect } from './sql/dialect.ts';
 import { SchemaCheck } from './sql/schema-check.ts';
@@ -170,11 +169,6 @@ export class MikroOrmAdapter<Em extends EntityManager> {
    */
   inTransactionOf<T>(em: EntityManager, call: () => Promise<T>): Promise<T> {
     return callInTransaction(this.#callers, em, call);
-  }
-
-  /** Runs a unit of work's callback in a request context that includes the other ORMs (`AdapterOptions.context`). */
-  inContext<T>(work: () => T, transaction: EntityManager): T {
-    return withContext(transaction, this.#options.context, work);
   }
 
   /** `jobs.stage()`: enqueues jobs in the open transaction of `em`. */

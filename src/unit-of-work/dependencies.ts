@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { OwnSession } from '../adapter/connection/sessions.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
 import type { SendingDialect } from '../adapter/store/write-messages.ts';
@@ -18,10 +19,10 @@ export interface UnitOfWorkDependencies<Em> {
   readonly budget: Pick<ConnectionBudget, 'run'>;
   /** How long `execute()`, `consume()` and `prune()` wait for a pooled connection (the `connectionTimeout` option). */
   readonly connectionLimit: Omit<AcquireTimeout, 'operation'>;
-  /** Forks an empty EntityManager: no transaction, no context, but the application's subscribers and filters. */
-  fork(): Em;
-  /** Runs `work` in a request context that includes the application's other ORMs (the `context` option of `Jobs`). */
-  inContext<T>(work: () => T, transaction: Em): T;
+  /** The ORM's global EntityManager. */
+  readonly em: Em;
+  /** The EntityManagers of the application's other ORMs (the `context` option of `Jobs`). */
+  readonly context: readonly EntityManager[];
   /** @throws AmbientTransactionError when called inside a transaction of the ORM that stores the jobs */
   refuseAmbientTransaction(operation: string): void;
   /** `jobs.stage()`: enqueues one job or several, in the EntityManager's transaction. */
@@ -40,5 +41,5 @@ export interface UnitOfWorkDependencies<Em> {
   readonly logger: Logger;
   /** @default none */
   readonly telemetry?: JobsTelemetry | undefined;
-  readonly options?: UnitOfWorkOptions;
+  readonly options?: UnitOfWorkOptions<Em>;
 }

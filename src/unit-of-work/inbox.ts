@@ -177,7 +177,9 @@ function answerFor(stored: ReceiptRow, delivery: Delivery, now: Micros): Acquire
     case 'failed': {
       const until = Number(stored.busyUntil);
       const isSuspect = stored.state === 'processing' || stored.lastError === leaseExpiredError;
-      return isSuspect && until <= now ? { answer: 'suspect' } : { answer: 'busy', until };
+      return isSuspect && until <= now
+        ? { answer: 'suspect' }
+        : { answer: 'busy', until, isAwaitingRetry: stored.state === 'failed' };
     }
   }
 }

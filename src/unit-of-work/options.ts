@@ -1,11 +1,13 @@
+import type { EntityManager } from '@mikro-orm/core';
 import { durationMs, timerMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
+import type { Message } from '../core/messages/message.ts';
 
 /** The `unitOfWork` option of `Jobs`. */
-export interface UnitOfWorkOptions {
+export interface UnitOfWorkOptions<Em = EntityManager> {
   /**
    * How long a delivery holds its message without renewing the lease. The lease is renewed every third of this time. On
    * SQLite it can't be renewed, so it must be longer than the slowest callback.
@@ -28,24 +30,55 @@ export interface UnitOfWorkOptions {
   readonly busyWait?: Duration;
   /** The poll interval during `busyWait`. @default '1s' */
   readonly busyCheckEvery?: Duration;
+  /**
+   * `true` runs each unit of work in a new request context, with its caller's schema, filters and session context. A
+   * function does the same, and can select a tenant before it returns `next()`, which runs the transaction. If it throws
+   * or omits `next()`, the message fails. It isn't called for a duplicate or a nested `execute()`.
+   * @default false, with one warning if a caller has selected a tenant
+   */
+  readonly requestContext?: boolean | EnterRequest<Em>;
 }
 
-export interface ResolvedUnitOfWorkOptions {
+/** The first argument of the function `unitOfWork.requestContext`. */
+export interface UnitRequest<Em = EntityManager> {
+  /** A new fork of the caller's EntityManager, without a transaction. The global EntityManager resolves to it. */
+  readonly em: Em;
+  /** The message that was passed to `consume()`. Null for `execute()`. */
+  readonly message: Message | null;
+  /** The consumer's name. Null for `execute()`. */
+  readonly consumer: string | null;
+}
+
+/** A method's type, so that the options for a driver's EntityManager stay assignable to those for any. */
+export type EnterRequest<Em> = { enter(request: UnitRequest<Em>, next: () => Promise<unknown>): unknown }['enter'];
+
+export interface ResolvedUnitOfWorkOptions<Em = EntityManager> {
   readonly leaseMs: number;
   readonly maxFailures: number;
   readonly retry: ResolvedRetryPolicy;
   readonly busyWaitMs: number;
   readonly busyCheckEveryMs: number;
+  readonly requestContext: boolean | EnterRequest<Em> | undefined;
 }
 
 const knownOptions: ReadonlyArray<keyof UnitOfWorkOptions> = [
-  'lease', 'maxFailures', 'retry', 'busyWait', 'busyCheckEvery',
+  'lease', 'maxFailures', 'retry', 'busyWait', 'busyCheckEvery', 'requestContext',
 ]; // prettier-ignore
 
 /** @throws InvalidOptionError */
-export function resolveUnitOfWorkOptions(options: UnitOfWorkOptions = {}): ResolvedUnitOfWorkOptions {
+export function resolveUnitOfWorkOptions<Em>(options: UnitOfWorkOptions<Em> = {}): ResolvedUnitOfWorkOptions<Em> {
   checkKnown(options, knownOptions, 'unitOfWork.');
-  const { lease = '60s', maxFailures = 10, retry = {}, busyWait = '5s', busyCheckEvery = '1s' } = options;
+  const {
+    lease = '60s',
+    maxFailures = 10,
+    retry = {},
+    busyWait = '5s',
+    busyCheckEvery = '1s',
+    requestContext,
+  } = options;
+  if (!['undefined', 'boolean', 'function'].includes(typeof requestContext)) {
+    throw new InvalidOptionError('unitOfWork.requestContext', 'be a boolean or a function', requestContext);
+  }
 
   return Object.freeze({
     leaseMs: timerMs(lease, 'lease', 1000),
@@ -53,6 +86,7 @@ export function resolveUnitOfWorkOptions(options: UnitOfWorkOptions = {}): Resol
     retry: checkedRetry(retry),
     busyWaitMs: durationMs(busyWait, 'busyWait'),
     busyCheckEveryMs: timerMs(busyCheckEvery, 'busyCheckEvery', 1),
+    requestContext,
   });
 }
 

@@ -15,6 +15,7 @@ type Dependencies = Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'clock'>;
  */
 export class ReceiptCompletion {
   isWritten = false;
+  isCommitted = false;
   /** The connection had lost the prepared statement. The message isn't to blame, and its retry uses plain SQL. */
   isStatementRejected = false;
   readonly #dependencies: Dependencies;

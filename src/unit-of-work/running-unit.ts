@@ -3,17 +3,14 @@ import type { Guard } from '../adapter/handlers/transaction-boundary.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import { sql } from '../adapter/sql/statement.ts';
 import {
-  assertSameMessage,
-  assertStorable,
-  writeMessages,
-  type PendingMessage,
-  type SendingDialect,
-  type InsertMessages,
-} from '../adapter/store/write-messages.ts';
-import type { CreationClock } from '../core/basics/clock.ts';
-import { freezeMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
-import type { UnitOfWorkDependencies } from './dependencies.ts';
+  recordOf,
+  type DriverTransaction,
+  type TransactionRecord,
+} from '../adapter/transactions/transaction-record.ts';
+import { TransactionEndedError } from '../core/basics/errors.ts';
+import type { Message, OutboxOptions } from '../core/messages/message.ts';
 import { UnitRolledBackError } from './errors.ts';
+import type { PendingMessages } from './pending-messages.ts';
 import type { ReceiptCompletion } from './receipt-completion.ts';
 
 /**
@@ -21,6 +18,7 @@ import type { ReceiptCompletion } from './receipt-completion.ts';
  */
 export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   readonly em: Em;
+  readonly record: TransactionRecord;
   readonly #signal: AbortSignal;
   readonly #completion: ReceiptCompletion | null;
   readonly #session: Session;
@@ -44,6 +42,7 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     completion: ReceiptCompletion | null,
   ) {
     this.em = em;
+    this.record = recordOf(em.getTransactionContext<DriverTransaction>()!);
     this.#signal = signal;
     this.#session = session;
     this.#completion = completion;
@@ -81,16 +80,18 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     this.#guard.fail(cause);
   }
 
-  addMessage(message: Message, options?: OutboxOptions): void {
-    this.#messages.add(message, options);
+  addMessage(message: Message, options?: OutboxOptions, addedIn = this.record): void {
+    this.#messages.add(message, options, addedIn);
   }
 
   /**
    * Tracks a call that the callback makes, such as `unit.stage()`. The commit waits for it and its failure fails the
    * unit, even if not awaited.
+   *
+   * @param savepoint where the call was made. Its rollback may cut the call short, which doesn't fail the unit
    */
-  attempt<T>(call: () => Promise<T>): Promise<T> {
-    const result = this.#attempt(call);
+  attempt<T>(call: () => Promise<T>, savepoint?: TransactionRecord): Promise<T> {
+    const result = this.#attempt(call, savepoint);
     const forget = (): void => void this.#calls.delete(settled);
     const settled = result.then(forget, forget);
     this.#calls.add(settled);
@@ -130,7 +131,7 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   async writeOutcome(): Promise<void> {
     const session = this.#session;
     const completion = this.#completion;
-    this.#hasMessages = this.#messages.size > 0;
+    this.#hasMessages = !this.#messages.isEmpty;
     if (this.#hasMessages) {
       await this.#messages.write(session, completion?.writeWith.bind(completion, session));
     } else if (completion === null) {
@@ -150,14 +151,18 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
     this.#messages.drop();
     if (!isCommitted) {
       this.em.clear();
+    } else if (this.#completion !== null) {
+      this.#completion.isCommitted = true;
     }
   }
 
-  async #attempt<T>(call: () => Promise<T>): Promise<T> {
+  async #attempt<T>(call: () => Promise<T>, savepoint: TransactionRecord | undefined): Promise<T> {
     try {
       return await call();
     } catch (error) {
-      this.fail(error);
+      const isCutShort =
+        error instanceof TransactionEndedError && (savepoint?.isRollbackRequested || savepoint?.isRolledBack);
+      if (!isCutShort) this.fail(error);
       throw error;
     }
   }
@@ -165,53 +170,5 @@ export class RunningUnit<Em extends EntityManager> implements EventSubscriber {
   #check(): void {
     this.#guard.check();
     this.#signal.throwIfAborted();
-  }
-}
-
-/** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
-export class PendingMessages {
-  readonly #clock: CreationClock;
-  readonly #dialect: SendingDialect;
-  readonly #traced: UnitOfWorkDependencies<unknown>['traced'];
-  readonly #messages = new Map<string, PendingMessage>();
-
-  constructor(clock: CreationClock, { dialect, traced }: Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'traced'>) {
-    this.#clock = clock;
-    this.#dialect = dialect;
-    this.#traced = traced;
-  }
-
-  get size(): number {
-    return this.#messages.size;
-  }
-
-  /** @throws InvalidMessageError @throws MessageContractError */
-  add(message: Message, options?: OutboxOptions): void {
-    const frozen = freezeMessage(message, this.#traced === undefined ? options : this.#traced(options));
-    assertStorable(frozen, this.#dialect);
-    const known = this.#messages.get(frozen.id);
-
-    if (known === undefined) {
-      this.#messages.set(frozen.id, { ...frozen, createdAt: this.#clock.next() });
-    } else {
-      assertSameMessage(known, frozen);
-    }
-  }
-
-  drop(): void {
-    this.#messages.clear();
-  }
-
-  /** @throws MessageContractError if a different stored message has the id */
-  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<unknown> {
-    const messages = [...this.#messages.values()];
-    this.drop();
-
-    return writeMessages(
-      { tables, write, isTransaction, dialect: this.#dialect },
-      messages,
-      this.#clock.now(),
-      insertLast,
-    );
   }
 }

@@ -54,12 +54,9 @@ export class UnitOfWork<Em extends EntityManager> {
   constructor(dependencies: UnitOfWorkDependencies<Em>) {
     this.#dependencies = dependencies;
     this.#clockGuard = new ClockJumpGuard(dependencies.clock, dependencies.logger);
-    this.#transactions = new UnitTransactions(dependencies);
-    this.#consumer = new MessageConsumer(
-      dependencies,
-      this.#transactions,
-      resolveUnitOfWorkOptions(dependencies.options),
-    );
+    const options = resolveUnitOfWorkOptions(dependencies.options);
+    this.#transactions = new UnitTransactions(dependencies, options);
+    this.#consumer = new MessageConsumer(dependencies, this.#transactions, options);
     Object.defineProperty(this, inboxAccess, { value: this.#consumer.access });
   }
 

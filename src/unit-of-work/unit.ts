@@ -16,7 +16,10 @@ export interface Unit<Em> {
   readonly em: Em;
   /** Aborted when your own signal is aborted, or when the delivery loses its lease. Nothing is committed then. */
   readonly signal: AbortSignal;
-  /** Like `jobs.stage()`, in this transaction. If it fails, everything is rolled back, even if the error is caught. */
+  /**
+   * Like `jobs.stage()`, in this transaction or its current savepoint. If it fails, everything is rolled back, even if
+   * the error is caught.
+   */
   stage(submission: Submission): Promise<StageResult>;
   stage(submissions: readonly Submission[]): Promise<StageResult[]>;
   readonly outbox: Outbox;
@@ -27,9 +30,10 @@ export interface Outbox {
   /**
    * Serializes the message now, and stores it just before the commit, as `pending` in `durable_outbox_message`. Adding
    * the same message again has no effect. If this call fails, everything is rolled back, even if the error is caught.
+   * In a nested `em.transactional()`, the message is rolled back with that savepoint.
    *
    * @throws InvalidMessageError if the message or its options are invalid
-   * @throws EntityManagerMismatchError inside `em.transactional()`, because a message can't belong to a savepoint
+   * @throws EntityManagerMismatchError outside this transaction and its open savepoints
    * @throws MessageContractError if a different message of this unit has the same id. If a different stored message has
    * it, the commit fails with this error.
    */

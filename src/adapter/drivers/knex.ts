@@ -29,6 +29,8 @@ export interface KnexTransaction<Client = object> {
   /** Set on a savepoint. */
   readonly parentTransaction?: KnexTransaction<Client>;
   isCompleted(): boolean;
+  /** Settles when it has ended, and rejects if its COMMIT failed. */
+  readonly executionPromise: Promise<unknown>;
   /** On a savepoint, these release it and roll back to it. */
   commit(value?: unknown): Promise<unknown>;
   rollback(error?: unknown): Promise<unknown>;

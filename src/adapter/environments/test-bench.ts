@@ -30,7 +30,8 @@ import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
 import { settledTransaction } from '../handlers/settled-transaction.ts';
 import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
-import { HandlerForks, withContext } from '../handlers/lazy-forks.ts';
+import { HandlerForks } from '../handlers/lazy-forks.ts';
+import { withContext } from '../handlers/unit-forks.ts';
 
 interface TestBenchDeps {
   /** The ORM's global EntityManager. */
@@ -183,7 +184,8 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     const clean = this.#em.fork({ keepTransactionContext: true });
     const outcome = await clean.transactional(em => {
       this.#handlerEm = em as Em;
-      return inSavepoint(em, () => withContext(em, this.#context, () => work(em as Em)), this.#settled, abandoned);
+      const inContext = () => withContext({ name: em.name, transaction: em }, this.#context, () => work(em as Em));
+      return inSavepoint(em, inContext, this.#settled, abandoned);
     });
 
     if (outcome.threw) {

@@ -7,7 +7,6 @@ import {
 } from '@mikro-orm/core';
 import type { LazyEm } from '../../core/contracts/executor-environment.ts';
 import { OrmOverrides } from '../patches/orm-overrides.ts';
-import { hasOpenTransaction } from '../transactions/open-transaction.ts';
 
 /** A MikroORM context class. Versions 6 and 7 keep the context in an AsyncLocalStorage and have no API to exit it. */
 interface Context {
@@ -24,7 +23,7 @@ const overridesOf = new WeakMap<Configuration, OrmOverrides>();
  * The EntityManager map of a `RequestContext`, with one fork per ORM. Each fork is created lazily on first access, by
  * the handler or by a repository injected into code that the handler calls.
  */
-class LazyForks extends Map<string, EntityManager> {
+export class LazyForks extends Map<string, EntityManager> {
   /** Whether each fork gets its own event manager even without a subscriber. */
   hasOwnEvents = false;
   readonly #origins: readonly EntityManager[];
@@ -150,47 +149,8 @@ function storageOf(context: object): Context['storage'] {
 }
 
 /** Runs `work` outside the given context. */
-function without<T>(context: object, work: () => T): T {
+export function without<T>(context: object, work: () => T): T {
   const storage = storageOf(context);
 
   return storage.getStore() === undefined ? work() : storage.run(undefined, work);
-}
-
-/**
- * Runs `work` in the current request context, extended with a fork of each EntityManager in `context` whose ORM has
- * none there yet. If it has none for the ORM of `transaction`, it gets that one: `@EnsureRequestContext()` would otherwise
- * create a context outside the transaction.
- */
-export function withContext<T>(transaction: EntityManager, context: readonly EntityManager[], work: () => T): T {
-  const missing = context.filter(({ config, name }) => config.get('context')(name)?.global ?? true);
-  const outer = RequestContext.currentRequestContext()?.map;
-  const own = outer?.get(transaction.name);
-  if (missing.length === 0 && own !== undefined) {
-    return work();
-  }
-
-  return new InheritingForks(missing, outer, transaction).run(work);
-}
-
-/** Looks the other ORMs up in the enclosing context, whose forks may not have been created yet. */
-class InheritingForks extends LazyForks {
-  readonly #transaction: EntityManager;
-  readonly #outer: ReadonlyMap<string, EntityManager> | undefined;
-
-  constructor(
-    origins: readonly EntityManager[],
-    outer: ReadonlyMap<string, EntityManager> | undefined,
-    transaction: EntityManager,
-  ) {
-    super(origins);
-    this.#outer = outer;
-    this.#transaction = transaction;
-  }
-
-  override get(name: string): EntityManager | undefined {
-    // Work that outlives the transaction needs a context of its own.
-    const isOwn = name === this.#transaction.name && hasOpenTransaction(this.#transaction);
-
-    return this.#outer?.get(name) ?? (isOwn ? this.#transaction : super.get(name));
-  }
 }

@@ -39,7 +39,7 @@ type LeasedKey = Readonly<Record<'messageId' | 'consumer' | 'token', string | St
  */
 export type Acquired =
   | { readonly answer: 'acquired'; readonly receipt: Receipt }
-  | { readonly answer: 'busy'; readonly until: Micros }
+  | { readonly answer: 'busy'; readonly until: Micros; readonly isAwaitingRetry?: boolean }
   | { readonly answer: 'already_processed' }
   | { readonly answer: 'dead_lettered'; readonly error?: Error };
 
@@ -179,7 +179,7 @@ export function failReceipt(
     state: isDead ? 'dead_lettered' : 'failed',
     token: sqlNull,
     lease_until: sqlNull,
-    failure_count: sql`failure_count + 1`,
+    failure_count: receipt.failureCount + 1,
     last_error: error,
     next_attempt_at: nextAttemptAt,
     finished_at: sql`coalesce(${isDead ? now : null}, finished_at)`,

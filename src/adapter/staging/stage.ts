@@ -13,7 +13,7 @@ import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { guardCall } from '../patches/guard-transactions.ts';
 import { watchSavepoint } from '../patches/transaction-commands.ts';
-import type { Tables } from '../sql/tables.ts';
+import { tablesOf, type Tables } from '../sql/tables.ts';
 import { insertOrGet } from '../store/inserts.ts';
 import { MikroOrmJobStore } from '../store/job-store.ts';
 import { MikroOrmRecurringStore } from '../store/recurring-store.ts';
@@ -22,7 +22,7 @@ import { assertStorable, writeMessages } from '../store/write-messages.ts';
 import { enclosingTransaction, stagingTransaction } from '../transactions/open-transaction.ts';
 import { recordCall, serialize, trackCall } from '../transactions/pending-calls.ts';
 import type { Effect, EffectsOf } from '../transactions/savepoint-log.ts';
-import type { DriverTransaction } from '../transactions/transaction-record.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
 import { subscribe } from './transaction-lifecycle.ts';
@@ -94,6 +94,8 @@ export async function addMessage(
     call: 'jobs.outbox.add(em, …)',
     otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
+  const record = recordOf(em.getTransactionContext<DriverTransaction>()!);
+  if (record.shared.deferMessage?.(frozen, tablesOf(em).outbox.sql, record)) return;
 
   const insert = async () => {
     const createdAt = parts.creationClock.next();

@@ -175,7 +175,9 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
  *
  * Subscribers that were registered after `new Jobs()` run after these checks, so they must await their calls.
  */
-async function beforeCommit(em: EntityManager, { transaction, shared }: TransactionRecord): Promise<void> {
+async function beforeCommit(em: EntityManager, record: TransactionRecord): Promise<void> {
+  const { transaction, shared } = record;
+
   // 1. If this is the transaction of a flush, insert the jobs that `stageAndFlush()` has tied to that flush.
   const series = runningSeriesOf(em);
   if (series !== undefined) await series.committing();
@@ -195,6 +197,8 @@ async function beforeCommit(em: EntityManager, { transaction, shared }: Transact
   // 5. Throw if a savepoint's rollback has undone a call made outside it, as in another branch of a `Promise.all()`, or
   //    has left a call made inside it in place.
   if (shared.savepointLog !== undefined) await assertNoSavepointConflict(transaction);
+
+  if (record.isOpen) record.commitState = 'checked';
 }
 
 /**
@@ -203,7 +207,10 @@ async function beforeCommit(em: EntityManager, { transaction, shared }: Transact
  *
  * The lists are emptied, because MikroORM 6.6.0 calls a subscriber twice if a fork has both inherited and registered it.
  */
-async function afterCommit(em: EntityManager, { shared }: TransactionRecord): Promise<void> {
+async function afterCommit(em: EntityManager, record: TransactionRecord): Promise<void> {
+  const { shared } = record;
+  record.commitState = 'committed';
+
   // 1. In a job handler, take the removals that were written off the pending changes of `job.em`.
   removalsCommitted(em);
 
@@ -227,12 +234,24 @@ function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>
 
 /** For transactions and savepoints. A statement sent after the rollback would autocommit, or join another transaction. */
 async function beforeRollback(em: EntityManager, record: TransactionRecord): Promise<void> {
-  // 1. If this is the transaction of a flush, make sure that the `stageAndFlush()` calls that wait for it are rejected.
+  // 1. MikroORM also rolls back if a subscriber throws after the COMMIT, and it then skips the library's subscriber.
+  const hasSentCommit = record.commitState === 'checked' && !record.isClosed && record.hasEndedInDriver;
+  if (hasSentCommit && (await hasCommitted(record))) await afterCommit(em, record);
+
+  // 2. If this is the transaction of a flush, make sure that the `stageAndFlush()` calls that wait for it are rejected.
   runningSeriesOf(em)?.rollingBack();
 
-  // 2. Refuse the library's further statements, and wait for those in flight.
+  // 3. Refuse the library's further statements, and wait for those in flight.
   record.isClosed = true;
   await pendingCalls(record.transaction);
+}
+
+/** Call it before the first rollback: knex fulfils its promise for a rollback too. */
+async function hasCommitted({ transaction }: TransactionRecord): Promise<boolean> {
+  if (!isKnexTransaction(transaction)) return transaction.isCommitted === true;
+
+  const [ending] = await Promise.allSettled([transaction.executionPromise]);
+  return ending.status === 'fulfilled';
 }
 
 /** The commit ignores a rolled-back savepoint's events and rejections. A rolled-back transaction's record is just dropped. */

@@ -1,4 +1,5 @@
 import type { Logger } from '../../core/basics/logger.ts';
+import type { FrozenMessage } from '../../core/messages/message.ts';
 import type { KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyTransaction } from '../drivers/kysely.ts';
 import type { MysqlTransactionGuard } from './mysql-guard.ts';
@@ -37,6 +38,8 @@ export class TransactionRecord {
   hasBegunRollback = false;
   /** The driver has begun to commit or release it. Used only with `refusesLateStatements`. */
   hasBegunCommit = false;
+  /** An outermost transaction has passed the library's checks while it was open, or has `committed`. */
+  commitState: 'checked' | 'committed' | undefined;
   /** The library has begun to write the outcome of a job, step or unit of work, so the commit is next. */
   hasOutcome = false;
   /** `interceptCommands` has replaced its methods. */
@@ -100,6 +103,8 @@ class SharedState {
   lockedKeys: Set<string> | undefined;
   /** PostgreSQL: wraps the driver's commit, to send a notification in its round trip. */
   aroundCommit: ((commit: () => Promise<unknown>) => Promise<unknown>) | undefined;
+  /** Set by a unit of work. Takes a message that must follow one in the unit's buffer, and returns whether it did. */
+  deferMessage: ((message: FrozenMessage, table: string, addedIn: TransactionRecord) => boolean) | undefined;
   readonly commitCallbacks: CommitCallback[] = [];
   readonly changedJobs: ChangedJobs[] = [];
 }
