@@ -1,5 +1,11 @@
 export const mask = '‹hidden›';
 
+/** A part of a text, without the character at `end`. */
+export interface Span {
+  readonly start: number;
+  readonly end: number;
+}
+
 /** Anything shorter could occur in any sentence. */
 export const minSecretLength = 4;
 /** The start of a secret with this length is no coincidence, whatever follows it. */
@@ -10,12 +16,12 @@ const afterCut = /^(?:$|[\r\n\ufffd]|["'](?! ?[:=])| ?…|\\ud)/;
 const maxEllipses = 100;
 
 /**
- * Masks the secrets in a text, and what remains of them where it was cut. Errors are cut when they are stored, where
+ * Finds the secrets in a text, and what remains of them where it was cut. Errors are cut when they are stored, where
  * the rules for redaction aren't known.
  */
-export function maskValues(text: string, secrets: readonly string[]): string {
+export function quotedValues(text: string, secrets: readonly string[]): Span[] {
   const tails = Array.from(text.matchAll(/ … /g), ({ index }) => index + 3).slice(0, maxEllipses);
-  // Replacing one secret at a time would break up another one that contains it.
+  // One flag per character bounds the memory, however many secrets overlap.
   let isHidden: Uint8Array | undefined;
   const hide = (start: number, length: number) => {
     if (length >= minSecretLength) (isHidden ??= new Uint8Array(text.length + 1)).fill(1, start, start + length);
@@ -26,7 +32,7 @@ export function maskValues(text: string, secrets: readonly string[]): string {
     for (const start of tails) hide(start, longestPart(text, start, secret));
   }
 
-  return isHidden === undefined ? text : withMasks(text, isHidden);
+  return isHidden === undefined ? [] : spansOf(isHidden);
 }
 
 /** Finds the whole secret, and its start before a cut. */
@@ -72,12 +78,22 @@ function commonLength(text: string, start: number, secret: string, offset: numbe
 }
 
 /** @param isHidden ends with a 0 */
-function withMasks(text: string, isHidden: Uint8Array): string {
+function spansOf(isHidden: Uint8Array): Span[] {
+  const spans: Span[] = [];
+  for (let start = isHidden.indexOf(1); start >= 0; start = isHidden.indexOf(1, spans.at(-1)!.end)) {
+    spans.push({ start, end: isHidden.indexOf(0, start) });
+  }
+
+  return spans;
+}
+
+/** Replaces each span with a mask. Overlapping spans share one. */
+export function withMasks(text: string, spans: readonly Span[]): string {
   const visible: string[] = [];
   let offset = 0;
-  for (let start = isHidden.indexOf(1); start >= 0; start = isHidden.indexOf(1, offset)) {
-    visible.push(text.slice(offset, start));
-    offset = isHidden.indexOf(0, start);
+  for (const { start, end } of spans.toSorted((a, b) => a.start - b.start)) {
+    if (start >= offset) visible.push(text.slice(offset, start));
+    offset = Math.max(offset, end);
   }
 
   return [...visible, text.slice(offset)].join(mask);

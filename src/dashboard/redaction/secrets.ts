@@ -1,7 +1,8 @@
 import { escapeInvisible } from '../../core/input/invisible-characters.ts';
 import type { JobDetails } from '../../index.ts';
 import { valuesIn, type JsonValue } from './json-text.ts';
-import { mask, maskValues, minSecretLength } from './quoted-values.ts';
+import { mask, minSecretLength, quotedValues, withMasks, type Span } from './quoted-values.ts';
+import { urlPasswordEnds, urlPasswords, urlPasswordsInLiteral } from './url-passwords.ts';
 import type { CheckedOptions, Redact } from '../options.ts';
 import { BadRequestError } from '../http/http-errors.ts';
 
@@ -18,7 +19,7 @@ const secretWords: ReadonlySet<string> = new Set(
 /** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
 export interface Redacted {
   readonly text: string;
-  /** The stored JSON of each hidden value, by placeholder. */
+  /** The stored JSON of each hidden value or URL password, by placeholder. */
   readonly hidden: ReadonlyMap<string, string>;
 }
 
@@ -27,11 +28,11 @@ export function redacted(text: string, redact: CheckedOptions['redact'], job: Jo
   const parts: string[] = [];
   const repeats = new Map<string, number>();
   let offset = 0;
-  for (const { path, start, end } of hiddenValues(text, redact, job)) {
+  for (const { path, start, end, isInUrl } of hiddenValues(text, redact, job)) {
     const stored = text.slice(start, end);
-    const placeholder = placeholderFor(path, repeats);
-    hidden.set(placeholder, stored);
-    parts.push(text.slice(offset, start), JSON.stringify(placeholder));
+    const placeholder = placeholderFor(isInUrl ? passwordName(path) : path, repeats);
+    hidden.set(placeholder, isInUrl ? `"${stored}"` : stored);
+    parts.push(text.slice(offset, start), isInUrl ? escaped(placeholder) : JSON.stringify(placeholder));
     offset = end;
   }
   parts.push(text.slice(offset));
@@ -60,13 +61,16 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
       throw new BadRequestError(
         `${placeholder} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
       );
+    } else if (placeholder.includes('‹hidden password')) {
+      parts.push(edited.slice(offset, start), withUrlPasswords(text, path, hidden));
+      offset = end;
     }
   }
   parts.push(edited.slice(offset));
 
   const whole = parts.join('');
   const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
-  const left = candidates.find(placeholder => whole.includes(JSON.stringify(placeholder).slice(1, -1)));
+  const left = candidates.find(placeholder => whole.includes(escaped(placeholder)));
   if (left !== undefined) {
     throw new BadRequestError(`${left} can’t be moved. Return it to its original position, or enter a new value.`);
   }
@@ -76,10 +80,32 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
 
 /** Detects an edited placeholder, which would otherwise be stored as the value. */
 function isAltered(text: string, hidden: Redacted['hidden']): boolean {
-  return hidden.size > 0 && text.startsWith('‹hidden ') && ![...hidden.keys()].some(known => text.includes(known));
+  return hidden.size > 0 && /(?:^|:)‹hidden /.test(text) && ![...hidden.keys()].some(known => text.includes(known));
 }
 
-/** Redacts a string such as an error: values after a key like `password`, and the values hidden in the payload. */
+/** Restores the URL passwords of a JSON string literal, unless its edit would leave one of them unmasked. */
+function withUrlPasswords(literal: string, path: string, hidden: Redacted['hidden']): string {
+  const placeholder = placeholderFor(passwordName(path), new Map());
+  const [head, ...tails] = literal.split(escaped(placeholder));
+  const inserted: Span[] = [];
+  let result = head!;
+  for (const tail of tails) {
+    const [suffix] = /^\d*/.exec(tail)!;
+    const password = hidden.get(placeholder + suffix)?.slice(1, -1);
+    if (password === undefined) return literal;
+
+    inserted.push({ start: result.length, end: result.length + password.length });
+    result += password + tail.slice(suffix.length);
+  }
+
+  const maskedEnds = new Map(urlPasswordsInLiteral(result).map(({ start, end }) => [start, end]));
+  return inserted.every(({ start, end }) => end <= (maskedEnds.get(start) ?? 0)) ? result : literal;
+}
+
+/**
+ * Redacts a string such as an error: values after a key like `password`, the passwords of URLs, and the values hidden
+ * in the payload.
+ */
 export function withoutSecrets(
   text: string,
   options: Pick<CheckedOptions, 'redact'>,
@@ -92,25 +118,41 @@ export function withoutSecrets(
  * Like `withoutSecrets()`, but reusable for several strings.
  *
  * @param hidden the values hidden in the payload. Omit it if the payload isn't loaded
+ * @param isVisible whether the user can read the text after a secret key elsewhere, so that it needs no mask
  */
 export function createRedactor(
   { redact }: Pick<CheckedOptions, 'redact'>,
   hidden?: Iterable<string>,
+  isVisible: (rest: string) => boolean = () => false,
 ): (text: string) => string {
   if (redact === 'none') {
     return text => text;
   }
 
-  if (hidden === undefined) {
-    return text => maskCutWords(maskAssignments(text.replace(stepSuffix, `$1${mask}`)));
-  }
-
-  const values = [...new Set([...hidden].flatMap(scalarsOf))];
+  const values = [...new Set([...(hidden ?? [])].flatMap(scalarsOf).map(withoutColors))].filter(Boolean);
   if (values.length > maxValues) {
     return () => mask;
   }
 
-  return text => maskCutWords(maskAssignments(maskValues(text, values)));
+  return original => {
+    const plain = withoutColors(original);
+    const text = hidden === undefined ? plain.replace(stepSuffix, `$1${mask}`) : plain;
+    // All rules read the same text, because one rule's mask could cover the key or the `@` that another looks for.
+    const spans = [
+      ...quotedValues(text, values),
+      ...assignedValues(text, isVisible),
+      ...urlPasswords(text, true),
+      ...urlPasswordEnds(text),
+    ];
+    const masked = maskCutWords(withMasks(text, spans));
+
+    return masked === plain ? original : masked;
+  };
+}
+
+/** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */
+function withoutColors(text: string): string {
+  return text.replace(/(?:(?:\u001b|\\{1,4}(?:u001[bB]|x1[bB]|033))\[|\u009b)[\d;:]*[mK]/g, '');
 }
 
 /** The middle that a long message has lost may have held the key of the value with which the message continues. */
@@ -124,25 +166,25 @@ function maskCutWords(text: string): string {
 const minCutOffset = 700;
 
 /**
- * Masks the value after each secret key in free text, as in `token=abc`. Examines every key, because a value, masked or
+ * Finds the value after each secret key in free text, as in `token=abc`. Examines every key, because a value, masked or
  * not, may itself be the key of a secret: `credentials: password: abc`.
  */
-function maskAssignments(text: string): string {
-  const parts: string[] = [];
+function assignedValues(text: string, isVisible: (rest: string) => boolean): Span[] {
+  const spans: Span[] = [];
   let offset = 0;
 
   for (const { 0: found, 1: key, index } of text.matchAll(assignedKey)) {
     const start = index + found.length;
     const isJsonKey = /[{,]\\?"$/.test(text.slice(Math.max(index - 3, 0), index));
     const isSecret = start >= offset && (isJsonKey ? isSecretKey(key!) : precedesSecret(key!));
-    const length = isSecret ? valueLength(text.slice(start)) : 0;
+    const length = isSecret && !isVisible(text.slice(start)) ? valueLength(text.slice(start)) : 0;
     if (length > 0) {
-      parts.push(text.slice(offset, start), mask);
+      spans.push({ start, end: start + length });
       offset = start + length;
     }
   }
 
-  return parts.join('') + text.slice(offset);
+  return spans;
 }
 
 /** The length of the value with which a text starts. A JSON array or object that was cut takes the rest of the text. */
@@ -195,29 +237,46 @@ const assignedValue =
 const maxExamined = 20_000_000;
 const maxPaths = 4_000_000;
 
+interface HiddenValue extends JsonValue {
+  /** Whether it is only the password of a URL within the string at `path`. */
+  readonly isInUrl?: boolean;
+}
+
 /**
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
  * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
-function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly JsonValue[] {
+function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly HiddenValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
   if (redact === 'none' || redact === 'all') {
     return redact === 'all' ? whole : [];
   }
 
-  const found: JsonValue[] = [];
+  const found: HiddenValue[] = [];
+  // The starts of the members whose key has a URL password. Paths repeat keys, so their object is hidden whole.
+  const urlMembers: number[] = [];
   let examined = 0;
   for (const value of valuesIn(text)) {
     examined += redact === 'secrets' ? 0 : value.path.length + value.end - value.start;
     if (examined > maxExamined) {
       return whole;
     }
-    if (isHidden(value, text, redact, job)) {
+    const urlMembersBefore = urlMembers.findLastIndex(start => start < value.start) + 1;
+    const hasUrlMember = urlMembers.splice(urlMembersBefore).length > 0;
+    if (value.key?.includes('@') && urlPasswords(value.key).length > 0) {
+      urlMembers.push(value.start);
+    }
+
+    if (isHidden(value, text, redact, job) || hasUrlMember) {
       // A container is yielded after its children, and replaces those that were found.
       while (found.length > 0 && found.at(-1)!.start >= value.start) {
         found.pop();
       }
       found.push(value);
+    } else {
+      for (const { start, end } of urlPasswordsInLiteral(text.slice(value.start, value.end))) {
+        found.push({ ...value, start: value.start + start, end: value.start + end, isInUrl: true });
+      }
     }
   }
 
@@ -235,7 +294,12 @@ function isHidden(
     : redact(path, JSON.parse(text.slice(start, end)), job);
 }
 
-/** For a duplicate key, placeholders after the first get a numeric suffix. */
+/** Differs from every path, so that a URL's password is never restored as a whole value, which would be displayed. */
+function passwordName(path: string): string {
+  return path === '' ? 'password' : `password ${path}`;
+}
+
+/** For a duplicate key or several URLs in a string, placeholders after the first get a numeric suffix. */
 function placeholderFor(path: string, repeats: Map<string, number>): string {
   const count = (repeats.get(path) ?? 0) + 1;
   repeats.set(path, count);
@@ -248,7 +312,7 @@ function pathOf(placeholder: string): string {
   return name === 'payload' ? '' : name;
 }
 
-/** The strings and numbers in a JSON string, except the shortest. */
+/** The spellings of each string and number in a hidden JSON value that has at least `minSecretLength` characters. */
 function scalarsOf(stored: string): string[] {
   const scalars: string[] = [];
   for (const { start, end } of valuesIn(stored)) {
@@ -259,9 +323,17 @@ function scalarsOf(stored: string): string[] {
   }
 
   // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it. A logged
-  // request whose body is JSON has it escaped twice.
-  const escaped = (text: string) => JSON.stringify(text).slice(1, -1);
+  // request whose body is JSON has it escaped twice. A client decodes the percent escapes of a URL's password.
   return scalars
     .filter(text => text.length >= minSecretLength)
-    .flatMap(text => [text, escaped(text), escaped(escaped(text)), escapeInvisible(text)]);
+    .flatMap(text => [text, escaped(text), escaped(escaped(text)), escapeInvisible(text), percentDecoded(text)]);
+}
+
+/** Unlike `decodeURIComponent()`, it accepts a stray `%`. */
+function percentDecoded(text: string): string {
+  return text.replace(/(?:%[\da-f]{2})+/gi, found => Buffer.from(found.replaceAll('%', ''), 'hex').toString());
+}
+
+function escaped(text: string): string {
+  return JSON.stringify(text).slice(1, -1);
 }

@@ -1,0 +1,154 @@
+import { describe, expect, test } from '@jest/globals';
+import { shortened } from '../../src/core/basics/text.ts';
+import { redacted, restored, withoutSecrets } from '../../src/dashboard/redaction/secrets.ts';
+import { defineJob, type JobDetails } from '../../src/index.ts';
+import { Operator } from '../cli/support/operator.ts';
+import { useJobs } from '../support/builders.ts';
+import { forSeeds } from '../support/property.ts';
+import { failJob } from './support/failed-job.ts';
+import { idsIn } from './support/listed.ts';
+import { textOf, Visitor } from './support/visitor.ts';
+
+const masked = (text: string, hidden?: Iterable<string>) => withoutSecrets(text, { redact: 'secrets' }, hidden);
+const payloadOf = (json: string) => redacted(json, 'secrets', {} as JobDetails);
+
+describe('in a text', () => {
+  const passwords = ['hunter2', '1234', 'p@ss/w:rd', 'p%40ss', '2024#x', 'a?b=c', `a"b'c\\`, '/ü(,;)', 'two words'];
+
+  test.each([
+    'postgres://app:*@db/shop',
+    'redis://:*@cache:6379',
+    'smtp://ann@example.org:*@[::1]:25 refused bob@example.org',
+    'mongodb+srv://app:*@a:1,b:2/shop?appName=a@b',
+    'nats://a:*@one:4222,nats://b:*@two:4222',
+    'ftp://app:*@example.org/@scope/name',
+    String.raw`{"url":"amqp:\/\/app:*@mq","to":"ann@example.org"}`,
+  ])('only the password of %s is masked', text => {
+    for (const password of passwords) {
+      expect(masked(text.replaceAll('*', password))).toBe(text.replaceAll('*', '‹hidden›'));
+    }
+  });
+
+  test.each([
+    'https://example.org:8443/@ann',
+    'https://example.org/a:b@c',
+    'http://localhost:3000?to=ann@example.org',
+    'http://localhost:3000#ann@example.org',
+    'http://[::1]:80/a@b',
+    'http://db:undefined/a@b',
+    'http://db:80, says ann@example.org',
+    'http://db: no ann@example.org',
+    'ssh://git@example.org:22/shop@v1',
+    'mongodb://a:1,b:2/shop?appName=a@b',
+    'sqlserver://db:1433;user=app@db',
+    'postgres://app:@db',
+    'file://C:/node_modules/@scope',
+    '{"url":"http://db:80","to":"ann@example.org"}',
+    'http://localhost:\u001b[1m5173\u001b[0m/@vite',
+  ])('%j has no password', text => {
+    expect(masked(text)).toBe(text);
+  });
+
+  test('a password stays masked wherever the text is cut', () => {
+    const url = 'postgres://app:QXZ/JQX@ZJ@db/shop';
+    for (let offset = 0; offset < url.length; offset++) {
+      const text = `${'.'.repeat(184 - offset)}${url} ${'.'.repeat(99)} ${url}${'.'.repeat(30 + offset)}`;
+      const start = text.slice(0, 185);
+      for (const cut of [shortened(text, 250), start, `${start}…`, `${start}\n    at x`]) {
+        expect(masked(cut)).not.toMatch(/[QXZJ]/);
+      }
+    }
+  });
+
+  test.each(['password\u001b[0m: hunter2', '\u001b[1mpassword\u001b[22m: \u001b[1;32m"hunter2"\u001b[39m'])(
+    'a color code does not separate a key from its value: %j',
+    text => {
+      expect(masked(text)).toBe('password: ‹hidden›');
+      expect(masked(JSON.stringify(text))).toBe('"password: ‹hidden›"');
+    },
+  );
+
+  test("the password of a payload's URL is masked where it stands alone, and doesn't hide a key", () => {
+    const { hidden } = payloadOf('["amqp://a:p%40ss@mq","amqp://a:password@mq"]');
+
+    expect(masked('p@ss refused, password=other', hidden.values())).toBe('‹hidden› refused, ‹hidden›=‹hidden›');
+  });
+
+  test.each(['://a:', '@a.', '@', '\\', ':', 'a ', ' … ', '\u001b[1'])('a megabyte of %j can be masked', piece => {
+    const text = `x://a:b${piece.repeat(1_000_000 / piece.length)}\nx://a:hunter2@db/`;
+
+    expect(masked(text).slice(-18)).toBe('x://a:‹hidden›@db/');
+  });
+});
+
+describe('in a payload', () => {
+  const json = '{"url":"postgres://app:hunter2@db/shop"}';
+  const { text, hidden } = payloadOf(json);
+
+  test('the rest of the URL can be read and edited', () => {
+    expect(text).toBe('{"url":"postgres://app:‹hidden password /url›@db/shop"}');
+    expect(restored(text.replace('@db', '@replica'), hidden)).toBe(json.replace('@db', '@replica'));
+  });
+
+  test.each([
+    '{"url":"‹hidden password /url›"}',
+    '{"url":"postgres://‹hidden password /url›@db"}',
+    '{"url":"postgres://app:‹hidden password /url›@db/‹hidden password /url›"}',
+    '{"url":"postgres://app:‹hidden password /uri›@db"}',
+    '{"note":"postgres://app:‹hidden password /url›@db"}',
+  ])('the edit %s is refused', edited => {
+    expect(() => restored(edited, hidden)).toThrow('enter a new value');
+  });
+
+  test('an object with a password in a key is hidden whole', () => {
+    expect(payloadOf('{"a":{"x://a:hunter2@db":{"token":1},"b":[2]},"c":3}').text).toBe('{"a":"‹hidden /a›","c":3}');
+  });
+
+  test('random passwords are masked and restored, however JSON spells them', () => {
+    return forSeeds(300, random => {
+      const password = () => random.array(1, 5, () => `Q${random.oneOf([...'@:/?#%&"\'\\$,;[é😀7'])}`).join('');
+      const urls = () => random.array(1, 3, () => `é\nx://${random.oneOf(['', 'a'])}:${password()}Q@db/a`).join(' ');
+      const plain = JSON.stringify(random.oneOf<unknown>([urls(), { 'a"/': [urls(), urls()] }]));
+      const stored = random.oneOf([plain, plain.replaceAll('/', '\\/').replaceAll('é', '\\u00e9')]);
+      const payload = payloadOf(stored);
+
+      expect(JSON.stringify(JSON.parse(payload.text))).not.toContain('Q');
+      expect(masked(JSON.stringify(stored))).not.toContain('Q');
+      expect(restored(payload.text, payload.hidden)).toBe(stored);
+    });
+  });
+});
+
+describe('of a job', () => {
+  const on = useJobs('sqlite');
+  const visitor = new Visitor(on);
+  const url = 'postgres://app:QXZJ@db/shop';
+  const sync = defineJob<{ url: string }, { url: string }>()({ name: 'sync', result: true });
+
+  test('no page or command shows the password', async () => {
+    await failJob(on, sync.create({ url }, { id: 'failed' }), { error: `Error: cannot reach ${url}` });
+    await on.jobs.submit(sync.create({ url: '' }, { id: 'done' }));
+    const handler = on.jobs.handler(sync, job => (job.log(url), { url }));
+    await on.jobs.executor({ lease: false, handlers: [handler] }).runUntilIdle();
+
+    const outputs: string[] = [];
+    for (const query of ['', 'page=failed', 'page=jobs&text=db/shop', 'page=job&id=failed', 'page=job&id=done']) {
+      outputs.push((await visitor.get(Object.fromEntries(new URLSearchParams(query)))).text);
+    }
+    for (const command of ['show failed', 'show done', 'list --json', 'status --json']) {
+      outputs.push((await new Operator(on).types(...command.split(' '))).out);
+    }
+
+    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('app:‹hidden'))).toEqual([]);
+  });
+
+  test('a search finds the host, but not the password', async () => {
+    await failJob(on, sync.create({ url }, { id: 'a', subject: url, metadata: { url } }), { error: `Error: ${url}` });
+
+    for (const text of ['QXZJ', 'app:Q', 'J@db', url, `url=${url}`, '"url": "postgres://app:Q']) {
+      expect([text, idsIn(await visitor.get({ page: 'jobs', text }))]).toEqual([text, []]);
+    }
+    expect(textOf((await visitor.get({ page: 'jobs', text: 'url' })).text)).not.toContain('QXZJ');
+    expect(idsIn(await visitor.get({ page: 'jobs', text: '@db/shop' }))).toEqual(['a']);
+  });
+});
