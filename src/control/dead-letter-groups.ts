@@ -1,9 +1,10 @@
 import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { firstLineOf } from '../core/basics/text.ts';
+import { firstLineOf, sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
+import { patternAfter } from '../core/input/dashboard-reads.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
@@ -14,7 +15,8 @@ import { failureReasons, type FailureReason } from '../core/job/states.ts';
 export interface DeadLetterGroup {
   /**
    * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They run a new query,
-   * and exclude jobs that finished after `last`. The id is safe to put in a form or URL.
+   * and exclude jobs that finished after `last`. The id is safe to put in a form or URL: it holds only a hash
+   * of `pattern`.
    */
   readonly id: string;
   readonly name: string;
@@ -59,6 +61,16 @@ type Traits = readonly [
   pattern: string | null,
 ];
 
+/** The content of a group's id. It appears in links, so it has a hash instead of the pattern, which may quote a secret. */
+type IdFields = readonly [
+  state: DeadState,
+  name: string,
+  version: string,
+  reason: FailureReason | null,
+  patternHash: string | null,
+  lastMs: number,
+];
+
 /** Groups the `newest` most recently finished jobs that match the filter. */
 export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
   const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
@@ -85,9 +97,11 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   const groups = [...byTraits].map(([text, members]) => {
     const [state, name, version, reason, pattern] = JSON.parse(text) as Traits;
     const last = members[0]!.finishedAt!;
+    const fields: IdFields = [state, name, version, reason, hashOf(pattern), last.getTime()];
+    const message = messageOf(members[0]!);
 
-    return Object.freeze({
-      id: Buffer.from(JSON.stringify([text, last.getTime()]), 'utf8').toString('base64url'),
+    const group = {
+      id: Buffer.from(JSON.stringify(fields), 'utf8').toString('base64url'),
       name,
       version,
       state,
@@ -96,7 +110,10 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
       count: members.length,
       last,
       examples: Object.freeze(members.slice(0, maxExamples).map(({ scope, id }) => Object.freeze({ scope, id }))),
-    });
+    };
+    const value = (mask: (message: string) => string) => message && errorPattern(mask(message));
+
+    return Object.freeze(Object.defineProperty(group, patternAfter, { value }));
   });
 
   return Object.freeze(groups.sort((a, b) => b.count - a.count));
@@ -108,18 +125,27 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
  */
 interface GroupedJobs {
   readonly filter: JobFilter;
-  readonly pattern: string | null;
+  /** Null until `in` has found a job of the group, because the id has only the pattern's hash. */
+  readonly pattern: () => string | null;
   readonly in: (store: JobLister) => JobLister;
 }
 
 /** @throws InvalidOptionError if `id` isn't a valid group id */
 export function jobsOfGroup(id: string): GroupedJobs {
-  const [traits, last] = parsed(id);
-  const [state, name, , reason, pattern] = JSON.parse(traits) as Traits;
-  const isMember = (job: JobSnapshot) => JSON.stringify(traitsOf(job)) === traits;
+  const [state, name, version, reason, patternHash, last] = parsed(id);
+  let pattern: string | null = null;
+  const isMember = (job: JobSnapshot) => {
+    const [, , , , own] = traitsOf(job);
+    if (hashOf(own) !== patternHash) {
+      return false;
+    }
+
+    pattern = own;
+    return job.state === state && job.name === name && job.version === version && job.failureReason === reason;
+  };
 
   return {
-    pattern,
+    pattern: () => pattern,
     filter: {
       states: [state],
       names: [name],
@@ -179,11 +205,19 @@ async function pageOfMembers(
   return { jobs: members, next, searchedTo: next === null || members.length >= limit ? null : (searchedTo ?? next.at) };
 }
 
-function traitsOf(job: BriefJob & { readonly lastError?: string | null }, patternOf = errorPattern): Traits {
-  const { state, name, version, failureReason, lastErrorMessage, lastError = null } = job;
-  const message = lastErrorMessage ?? firstLineOf(lastError);
+function traitsOf(job: BriefJob, patternOf = errorPattern): Traits {
+  const { state, name, version, failureReason } = job;
+  const message = messageOf(job);
 
   return [state as DeadState, name, version, failureReason, message === null ? null : patternOf(message)];
+}
+
+function messageOf({ lastErrorMessage, lastError = null }: BriefJob & { readonly lastError?: string | null }) {
+  return lastErrorMessage ?? firstLineOf(lastError);
+}
+
+function hashOf(pattern: string | null): string | null {
+  return pattern === null ? null : sha256(JSON.stringify(pattern)).slice(0, 32);
 }
 
 /** Memoizes `patternOf`, because most errors with the same cause have the same message. */
@@ -197,10 +231,13 @@ function memoized(patternOf: (message: string) => string): (message: string) => 
   };
 }
 
-function parsed(id: string): [traits: string, last: number] {
+function parsed(id: string): IdFields {
   try {
-    const [text, last, ...rest] = JSON.parse(Buffer.from(id, 'base64url').toString('utf8')) as unknown[];
-    const [state, name, version, reason, pattern, ...others] = JSON.parse(text as string) as unknown[];
+    const decoded = JSON.parse(Buffer.from(id, 'base64url').toString('utf8')) as unknown[];
+    const hasPattern = decoded.length === 2;
+    // An id from version 1.2 or earlier is a pair: the JSON of the traits, with the pattern itself, and the time.
+    const fields = hasPattern ? [...(JSON.parse(decoded[0] as string) as unknown[]), decoded[1]] : decoded;
+    const [state, name, version, reason, error, last] = fields;
     const isText = (value: unknown) => typeof value === 'string';
     const isReason = reason === null || failureReasons.includes(reason as FailureReason);
     if (
@@ -209,10 +246,10 @@ function parsed(id: string): [traits: string, last: number] {
       isText(version) &&
       isReason &&
       Number.isSafeInteger(last) &&
-      (pattern === null || isText(pattern)) &&
-      rest.length + others.length === 0
+      (error === null || isText(error)) &&
+      fields.length === 6
     ) {
-      return [text as string, last as number];
+      return [state, name, version, reason, hasPattern ? hashOf(error) : error, last] as IdFields;
     }
   } catch {
     // Falls through to the error below.

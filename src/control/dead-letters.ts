@@ -103,11 +103,12 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         checkUndefined(logger, `deadLetters.${operation}()`, filter);
       }
       if (filter.group === undefined) {
-        return work(found, { jobs, events, lister: jobs, auditFilter: found });
+        return work(found, { jobs, events, lister: jobs, auditFilter: () => found });
       }
 
       const group = jobsOfGroup(filter.group);
-      return work(found, { jobs, events, lister: group.in(jobs), auditFilter: { ...found, error: group.pattern } });
+      const auditFilter = () => ({ ...found, error: group.pattern() });
+      return work(found, { jobs, events, lister: group.in(jobs), auditFilter });
     });
   };
 
@@ -161,8 +162,8 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
 interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The store's list and search queries. If the filter has a `group`, they return only the jobs of that group. */
   readonly lister: JobLister;
-  /** The filter to record in the audit trail. */
-  readonly auditFilter: object;
+  /** Returns the filter to record in the audit trail, once `lister` has found a job. */
+  readonly auditFilter: () => object;
 }
 
 const mutatingCalls: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];

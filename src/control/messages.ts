@@ -78,7 +78,7 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
       if (preview) {
         return { matched, affected: Math.min(open, limit) };
       }
-      const getActor = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', found, options);
+      const getActor = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', () => found, options);
       const affected = await inBatches(
         open === 0 ? 0 : limit,
         open,

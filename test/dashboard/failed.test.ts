@@ -47,6 +47,33 @@ test('a group is retried after a preview, and no other job is', async () => {
   expect((await on.jobs.admin.counts()).byState).toMatchObject({ queued: 3, failed: 2 });
 });
 
+test.each(['password=horse', 'x://app1:2-horse@db', '\u001b[1mpassword\u001b[0m=horse', 'token2=horse'])(
+  'neither the text nor the links of a group reveal the secret in %j',
+  async error => {
+    await failJob(on, aSubmission(), { error });
+
+    for (const page of ['overview', 'failed']) {
+      const { text } = await visitor.get({ page });
+      const ids = text.match(/(?<=group=)[\w-]+/g)!.map(id => Buffer.from(id, 'base64url').toString());
+      expect(text + ids.join()).not.toContain('horse');
+    }
+  },
+);
+
+test('a link of version 1.2 retries its group, and the audit log masks its error', async () => {
+  const submission = aSubmission();
+  await failJob(on, submission, { error: 'password=horse' });
+  await failJob(on, aSubmission(), { error: 'password=mule' });
+  const until = '2030-01-01T00:00:00.000Z';
+  const traits = JSON.stringify(['failed', submission.name, '1', 'attempts_exhausted', 'password=horse']);
+  const group = Buffer.from(JSON.stringify([traits, Date.parse(until)])).toString('base64url');
+
+  await visitor.post({ page: 'bulk', view: 'failed', group }, { action: 'bulk-retry', confirmed: 'yes', until });
+
+  expect((await on.jobs.admin.list({ states: ['queued'] })).jobs).toMatchObject([{ id: submission.id }]);
+  expect(textOf((await visitor.get({ page: 'audit' })).text)).toContain('"error":"password=‹hidden›"');
+});
+
 test('a group is deleted when its number was typed', async () => {
   await failSome();
   const address = await addressOf('Delete all');

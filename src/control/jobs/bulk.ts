@@ -130,10 +130,9 @@ type BulkActor = () => Promise<DoneBy>;
 export function bulkActor(
   store: Pick<Store, 'noteCall'>,
   action: AuditAction,
-  given: object,
+  auditFilter: () => object,
   options: BulkOptions,
 ): BulkActor {
-  const { scope = null, ...filter } = given as { readonly scope?: string };
   let noted: Promise<string | null> | undefined;
 
   return async () => {
@@ -141,6 +140,7 @@ export function bulkActor(
     if (actor === undefined) {
       return {};
     }
+    const { scope = null, ...filter } = auditFilter() as { readonly scope?: string };
     noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others } });
 
     return { actor, callId: (await noted) ?? undefined };
@@ -268,7 +268,7 @@ export async function cancelAll(
   options: BulkOptions & { readonly reason?: string },
 ): Promise<BulkAnswer> {
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
-  const getActor = bulkActor(jobs, 'cancel', filter, options);
+  const getActor = bulkActor(jobs, 'cancel', () => filter, options);
   const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
   const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
 
@@ -283,7 +283,7 @@ interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {
   /** Lists the jobs to delete; `deadLetters.purge()` passes one that is restricted to an error group. @default jobs */
   readonly lister?: JobLister;
   /** The filter to record in the audit trail. @default the filter */
-  readonly auditFilter?: object;
+  readonly auditFilter?: () => object;
 }
 
 /** Deletes matching finished jobs. @param eventFor builds the event that is emitted if any were deleted */
@@ -294,7 +294,7 @@ export async function purgeFinished(
   eventFor: (done: { readonly actor: string | null; readonly purged: number }) => JobsEvent,
 ): Promise<BulkAnswer> {
   const states = finishedStates.filter(state => filter.states?.includes(state) ?? true);
-  const getActor = bulkActor(jobs, 'purge', { ...(auditFilter ?? filter), states }, options);
+  const getActor = bulkActor(jobs, 'purge', () => ({ ...(auditFilter?.() ?? filter), states }), options);
   const answer = await bulk(lister, { ...filter, states }, options, purgeMany(jobs, states, getActor));
   if (answer.affected > 0 && !options.preview) {
     events.emit(eventFor({ actor: options.actor ?? null, purged: answer.affected }));

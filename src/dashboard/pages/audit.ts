@@ -8,12 +8,13 @@ import { field } from '../components/form.ts';
 import { limitKey } from '../components/limit-key.ts';
 import { time } from '../components/time.ts';
 import { jobAuditActions } from '../access/authorized-jobs.ts';
+import { createRedactor } from '../redaction/secrets.ts';
 import type { Page } from './page.ts';
 
 export const auditPage: Page = {
   menu: 'Audit log',
   description: 'Operator actions, newest first',
-  show: async ({ query, authorized, access }) => {
+  show: async ({ query, authorized, access, options }) => {
     const cursor = query.get('cursor');
     const { entries, next, searchedTo } = await authorized
       .allScopes()
@@ -22,7 +23,7 @@ export const auditPage: Page = {
     return {
       title: 'Audit log',
       body: html`${filterForm(query)}
-        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries, access)}</div>
+        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries, access, createRedactor(options))}</div>
         <nav class="pager row" aria-label="Earlier entries">
           ${searchedTo !== null && html`<span>Searched back to ${time(searchedTo)}</span>`}
           ${next !== null && html`<a class="button" href="${linkWith(query, { cursor: next })}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
@@ -60,7 +61,7 @@ function filterForm(query: URLSearchParams): Html {
   </form>`; // prettier-ignore
 }
 
-function tableOf(entries: readonly AuditEntry[], access: Access): Html {
+function tableOf(entries: readonly AuditEntry[], access: Access, redact: (text: string) => string): Html {
   return table({
     caption: 'Audit entries, newest first',
     rows: entries,
@@ -68,7 +69,7 @@ function tableOf(entries: readonly AuditEntry[], access: Access): Html {
       { label: 'Time', kind: 'small', cell: ({ at }) => time(at) },
       { label: 'Actor', kind: 'main', cell: ({ actor }) => untrustedText(actor) },
       { label: 'Action', kind: 'small', cell: ({ action }) => auditLabels[action] },
-      { label: 'Target', kind: 'wide', cell: entry => targetOf(entry, access) },
+      { label: 'Target', kind: 'wide', cell: entry => targetOf(entry, access, redact) },
       { label: 'Result', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
     ],
   }); // prettier-ignore
@@ -76,8 +77,13 @@ function tableOf(entries: readonly AuditEntry[], access: Access): Html {
 
 const keyActions: readonly AuditAction[] = ['limit_key', 'pause_key', 'resume_key'];
 
-function targetOf({ id, scope, target, action, details }: AuditEntry, access: Access): Content {
-  const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`); // prettier-ignore
+function targetOf(
+  { id, scope, target, action, details }: AuditEntry,
+  access: Access,
+  redact: (text: string) => string,
+): Content {
+  const maskStrings = (_: string, value: unknown) => (typeof value === 'string' ? redact(value) : value);
+  const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? redact(value) : JSON.stringify(value, maskStrings)}`); // prettier-ignore
   const more = about.length > 0 && html`<span class="sub cut">${untrustedText(about.join(', '))}</span>`;
   if (target === null) {
     return html`<a href="${linkTo({ page: 'audit', call: id })}">bulk action</a>${more}`;

@@ -3,17 +3,18 @@ import { html, untrustedText, type Html } from '../../html.ts';
 import { scopeFields } from '../../queries/job-list.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
-import { withoutSecrets } from '../../redaction/secrets.ts';
+import { maskedPattern } from '../../redaction/group-pattern.ts';
 import { reasonText } from './job-summary.ts';
 
 /**
  * Describes a dead-letter group (failed jobs with the same kind of error) by its error pattern, or else by its failure
  * reason.
  */
-export function groupText({ pattern, reason }: DeadLetterGroup, options: CheckedOptions): Html {
+export function groupText(group: DeadLetterGroup, options: CheckedOptions): Html {
+  const pattern = maskedPattern(group, options);
   return pattern === null
-    ? html`${reasonText(reason) ?? 'No error recorded'}`
-    : html`<span class="cut">${untrustedText(withoutSecrets(pattern, options))}</span>`;
+    ? html`${reasonText(group.reason) ?? 'No error recorded'}`
+    : html`<span class="cut">${untrustedText(pattern)}</span>`;
 }
 
 /**
