@@ -126,6 +126,7 @@ export function literalLookup(filter: ListFilter, options: CheckedOptions): Look
 
   const hasText = textMatcher(filter.text);
   const findExcerpt = excerptFinder(filter.text);
+  const findEscaped = excerptFinder(JSON.stringify(filter.text).slice(1, -1));
   const shows = (text?: string | null) => hasText(withoutSecrets(text ?? '', options));
 
   return {
@@ -145,11 +146,14 @@ export function literalLookup(filter: ListFilter, options: CheckedOptions): Look
       if (job === null) {
         return false;
       }
+      const inPayload = findEscaped([['Payload', job.payload]]);
       const isMatch =
         options.redact === 'none' ||
+        inPayload !== undefined ||
         [uniqueKey, JSON.stringify(metadata), lastError].some(shows) ||
-        [job.payload, job.redact(lastError ?? '')].some(hasText);
-      return isMatch && (findExcerpt(displayedFields(job)) ?? true);
+        [job.payload, job.redact(lastError ?? '')].some(hasText) ||
+        Object.entries(metadata).some(entry => entry.some(hasText) && hasText(job.redact(entry.join('='))));
+      return isMatch && (findExcerpt(displayedFields(job)) ?? inPayload ?? true);
     },
   };
 }

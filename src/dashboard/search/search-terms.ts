@@ -43,10 +43,10 @@ const nounAndId = /^(\p{L}[\p{L}\d_.-]*)(?:\s*[:#]\s*|\s+(?=\S*[\d@]))([^\s=]+)$
 /** Word processors and chat programs replace straight quotes, and JavaScript logs use single ones. */
 const quoted = String.raw`"(?:[^"\\]|\\.)*"|[“”„].*?[“”]|['‘’].*?['‘’]`;
 const scalar = String.raw`-?\d[\d.eE+-]*|true|false|null`;
-const jsonField = new RegExp(String.raw`^(${quoted})\s*:\s*(${quoted}|${scalar})\s*,?$`, 's');
+const jsonField = new RegExp(String.raw`^(${quoted})\s*:\s*(${quoted}|${scalar})\s*,?$`, 'is');
 const assignment = new RegExp(String.raw`^(${quoted}|[^="[{“”„][^=]*?)\s*=\s*(.*)$`, 's');
 const wholeQuoted = new RegExp(`^(?:${quoted})$`, 's');
-const wholeScalar = new RegExp(`^(?:${scalar})$`);
+const wholeScalar = new RegExp(`^(?:${scalar})$`, 'i');
 
 function jsonTermsOf(text: string): Omit<SearchTerms, 'subjects'> {
   const [, key, value] = jsonField.exec(text) ?? assignment.exec(text) ?? [];
