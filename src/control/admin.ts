@@ -1,5 +1,6 @@
 import { dateOf, type Clock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { auditActions, type AuditEntry, type AuditFilter } from '../core/contracts/audit-queries.ts';
 import {
@@ -12,6 +13,7 @@ import {
 } from '../core/contracts/job-queries.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
+import { detailsOfAll } from '../core/input/dashboard-reads.ts';
 import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
@@ -93,6 +95,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     list: (filter: JobFilter = {}, page: PageOptions = {}) => {
       return withStores('admin.list()', async ({ jobs }) => listPage(jobs, checkedFilter(filter), page));
     },
+    [detailsOfAll]: (keys: readonly JobKey[]) => withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys)),
     find: (id: string) => withStores('admin.find()', async ({ jobs }) => findJobs(jobs, id)),
     counts: (filter: JobFilter = {}) => {
       return withStores('admin.counts()', async ({ jobs }) => summed(await jobs.counts(checkedFilter(filter))));

@@ -180,6 +180,11 @@ export class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
     return job === undefined ? null : detailsOf(job);
   }
 
+  /** @internal */
+  async detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
+    return keys.flatMap(key => this.#database.jobs.get(key) ?? []).map(detailsOf);
+  }
+
   async family(key: JobKey, limit: number): Promise<JobFamily> {
     return dependencyGraphOf(this.#database.jobs, key, limit);
   }

@@ -60,6 +60,23 @@ forEachDriver(driver => {
       expect(idsIn(await search('year=203'))).toEqual([]);
     });
 
+    test('finds text that JSON escapes, and literals in any case, unless they are masked', async () => {
+      const note = 'say "hi"\tto C:\\in\\a.csv';
+      await on.jobs.submit([
+        job('payload', { note, paid: true, due: null }),
+        job('label', { paid: false }, { metadata: { note } }),
+        job('masked', { token: note }, { metadata: { note } }),
+      ]);
+
+      for (const text of ['C:\\in\\a.csv', 'say "hi"', '"HI"\tto', note]) {
+        expect([text, idsIn(await search(text)).sort()]).toEqual([text, ['label', 'payload']]);
+      }
+      for (const text of ['paid=True', "'paid': True,", 'paid: TRUE', 'due=NULL']) {
+        expect([text, idsIn(await search(text))]).toEqual([text, ['payload']]);
+      }
+      expect(textOf((await search('say "hi"')).text)).toContain('Payload {"note":" say \\"hi\\"');
+    });
+
     test('lists whole values before hundreds of newer jobs that contain them', async () => {
       await on.jobs.submit(job('wanted', { customerId: 42 }));
       on.clock.advance(1000);
@@ -276,6 +293,38 @@ forEachDriver(driver => {
       expect((await search('token:hunter2')).text).not.toContain('cursor=');
     });
 
+    test('whose prefix names a secret is found only if the payload shows the rest', async () => {
+      const shown = ['password-reset:42', 'api-key:42', 'shop:1:token:user:42', 'password-reset:ann@example.org'];
+      const masked = ['token:hunter2', 'token:4', 'token:42:hunter2', 'cvv:123', 'token:abcd', 'token:guess'];
+      const payload = { userId: 42, to: ['ann@example.org'], cvv: 123, token: 'abcd', copy: 'abcd' };
+      await on.jobs.submit([...shown, ...masked].map((subject, index) => job(`${index}`, payload, { subject })));
+      await on.orm.em.fork().execute(`update durable_job set payload_override = '["guess"]' where id = '9'`);
+
+      for (const [index, subject] of [...shown, ...masked].entries()) {
+        const isFound = idsIn(await visitor.get({ page: 'jobs', subject })).length > 0;
+        const isShown = (await visitor.get({ page: 'job', id: `${index}` })).text.includes(subject);
+        expect([subject, isFound, isShown]).toEqual([subject, shown.includes(subject), shown.includes(subject)]);
+      }
+      expect(idsIn(await search('password-reset:42'))).toEqual(['0']);
+      expect(idsIn(await new Visitor(on, { redact: 'all' }).get({ page: 'jobs', subject: shown[0]! }))).toEqual([]);
+    });
+
+    test("is masked by its own job's payload, also with an `admin` that has only the public methods", async () => {
+      await on.jobs.submit([
+        job('a', { token: 'abcd' }, { subject: 'x:abcd' }),
+        job('a', { token: 'efgh' }, { subject: 'y:efgh', scope: 'acme' }),
+      ]);
+      const admin = Object.fromEntries(Object.entries(on.jobs.admin));
+      const wrapped = { admin, scope: (name: string) => on.jobs.scope(name) } as Jobs;
+
+      for (const jobs of [on.jobs, wrapped]) {
+        expect((await new Visitor(on, { jobs }).get({ page: 'jobs' })).text.match(/\w(?=:‹hidden›)/g)?.sort()).toEqual([
+          'x',
+          'y',
+        ]);
+      }
+    });
+
     test('keeps the secret of a payload that has been edited', async () => {
       await on.jobs.submit(job('a', { token: 'hunter2' }, { subject: 'reset:hunter2' }));
       await on.orm.em.fork().execute(`update durable_job set payload_override = '{}'`);
@@ -285,16 +334,23 @@ forEachDriver(driver => {
       }
     });
 
-    test('costs a list no statement when it refreshes', async () => {
-      await on.jobs.submit(several('a', 3, {}, { subject: 'order:42' }));
+    test('costs a list one statement for all payloads, and a refresh reads only the new ones', async () => {
+      await on.jobs.submit(
+        Array.from({ length: 60 }, (_, id) => job('a', { id }, { subject: `order:${id}`, scope: `s${id}` })),
+      );
       const dashboard = createDashboard({ jobs: on.jobs, clock: on.clock });
-      const payloadReads = async () => {
+      const payloadsPerStatement = async (query = '') => {
         statements.length = 0;
-        await dashboard.fetch(new Request('https://shop.example.org/?page=jobs'), everything);
-        return statements.filter(text => text.includes('trace_state')).length;
+        await dashboard.fetch(new Request(`https://shop.example.org/?page=jobs${query}`), everything);
+        expect(statements.length).toBeLessThanOrEqual(20);
+        return statements.flatMap(text => text.match(/trace_state/g)?.length ?? []);
       };
 
-      expect([await payloadReads(), await payloadReads()]).toEqual([3, 0]);
+      expect([await payloadsPerStatement(), await payloadsPerStatement()]).toEqual([[50], []]);
+      on.clock.advance(1000);
+      await on.jobs.submit(several('new', 2, { id: 1 }, { subject: 'order:1' }));
+      expect(await payloadsPerStatement()).toEqual([2]);
+      expect(await payloadsPerStatement('&text=id')).toEqual([50]);
     });
   });
 });

@@ -214,6 +214,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
       const keys = Array.from({ length: count }, (_, n) => ({ scope: n % 2 ? `tenant-${n}` : '', id: `due-${n + 1}` }));
       await jobs[jobPoll].jobs.versions(keys);
       await jobs[jobPoll].jobs.snapshots(keys);
+      await (jobs.store as Store).detailsOfAll(keys.slice(0, 50));
     }
     await Promise.all([scope.family('awaiting-2'), scope.whyWaiting('awaiting-2'), scope.whyWaiting('due-402')]);
     for (const id of ['scheduled-1', 'running-3', 'awaiting-4']) await scope.cancel(id, { actor });

@@ -52,6 +52,7 @@ import type { SearchStatements } from '../sql/search/search-statements.ts';
 import { readTogether, type Session } from '../sql/session.ts';
 import type { Selected } from '../sql/statement.ts';
 import { pruneStatistics, readStatistics, toPeriodCounts, writeStatistics } from '../sql/statistics.ts';
+import { unionAll } from '../sql/syntax.ts';
 import { AuditTrail, type AuditDeps } from './audit-trail.ts';
 import { MikroOrmLaneQueries } from './lane-queries.ts';
 import { JobSearch } from './search.ts';
@@ -129,7 +130,15 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   }
 
   async details(key: JobKey): Promise<JobDetails | null> {
-    return readJobDetails(this.#searching, key);
+    return (await this.detailsOfAll([key]))[0] ?? null;
+  }
+
+  async detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
+    const { read, tables } = this.#searching;
+    // A union of lookups uses the primary key whatever the statistics say, which a list of keys doesn't.
+    const lookups = keys.map(key => readDetails(tables, hashedKey(key)));
+
+    return keys.length === 0 ? [] : (await read(unionAll(lookups))).map(toDetails);
   }
 
   async family(key: JobKey, limit: number): Promise<JobFamily> {
@@ -253,11 +262,6 @@ async function findJobs({ read, tables }: Session, statements: SearchStatements,
   }
 
   return rows.sort((a, b) => Number(b.created_at) - Number(a.created_at)).map(toSnapshot);
-}
-
-async function readJobDetails({ read, tables }: Session, key: JobKey): Promise<JobDetails | null> {
-  const [row] = await read(readDetails(tables, hashedKey(key)));
-  return row === undefined ? null : toDetails(row);
 }
 
 async function readStoredResults(

@@ -1,7 +1,7 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { DedupeKey } from '../job/dedupe.ts';
-import type { JobSnapshot } from '../job/snapshot.ts';
+import type { JobDetails, JobSnapshot } from '../job/snapshot.ts';
 import type { LogStore } from './attempt-logs.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { StoredResult } from '../job/result.ts';
@@ -22,6 +22,8 @@ import type { StoresSteps } from './step-store.ts';
 export interface Store
   extends Required<Omit<JobStore, 'offerSlots'>>, Required<JobQueries>, ResultStore, LogStore, StoresSteps {
   list(filter: JobFilter, page: ListRequest): Promise<ListedJob[]>;
+  /** Like `details()`, for up to 100 jobs. Returns those that exist, in no particular order. */
+  detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]>;
   /** Counts the jobs in each state. Scans a bounded number of jobs for any filter. */
   countByState(filter: StateCountFilter): Promise<StateCounts>;
   /**

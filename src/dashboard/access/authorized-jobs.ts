@@ -1,3 +1,4 @@
+import { detailsOfAll } from '../../core/input/dashboard-reads.ts';
 import { timeLimited } from '../../core/input/time-limited.ts';
 import type {
   Admin,
@@ -9,6 +10,7 @@ import type {
   Health,
   HealthOptions,
   InboxControl,
+  JobDetails,
   JobKey,
   JobPage,
   JobSnapshot,
@@ -125,6 +127,12 @@ export class AuthorizedJobs {
     this.in(scope);
 
     return stateCountsIn(this.#jobs.admin, { scope, queues, names }, now);
+  }
+
+  /** Reads a page's jobs with their payloads in one statement. Returns none if `admin` is the application's own. */
+  async detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
+    const admin: Admin & { [detailsOfAll]?: AuthorizedJobs['detailsOfAll'] } = this.#jobs.admin;
+    return admin[detailsOfAll]?.(keys.filter(({ scope }) => this.#access.maySee(scope))) ?? [];
   }
 
   /** The audit entries of a job, newest first. */

@@ -74,7 +74,7 @@ export const jobPage: Page = {
           <div data-live="done">${audit.length > 0 && auditCard(audit, renderRedacted)}</div>
         </div>
         <aside class="card" data-live="facts" aria-label="Details">
-          ${jobProperties(job, executor, context, redactText)} ${unavailableActions(access, job, family)}
+          ${jobProperties(job, payload, executor, context, redactText)} ${unavailableActions(access, job, family)}
         </aside>
       </div>`,
     };

@@ -31,9 +31,18 @@ export async function displayedSubject(
     return job.subject;
   }
 
-  // A `redact` function may depend on the current user, so its answers aren't shared between requests.
-  const owner = typeof redact === 'function' ? context : context.options;
-  return cached(owner, 'subject', job, async () => (await load())?.subject);
+  return cached(subjectOwner(context), 'subject', job, async () => (await load())?.subject);
+}
+
+/** Whether `displayedSubject()` would load the job. */
+export function subjectNeedsPayload(context: Context, job: JobSnapshot): boolean {
+  const isCached = caches.get(subjectOwner(context))?.has(cacheKey('subject', job));
+  return job.subject !== undefined && context.options.redact !== 'none' && !isCached;
+}
+
+/** A `redact` function may depend on the current user, so its answers aren't shared between requests. */
+function subjectOwner(context: Context): object {
+  return typeof context.options.redact === 'function' ? context : context.options;
 }
 
 /** Omits the name's suffix, which may be a secret of the payload. */
@@ -56,12 +65,12 @@ const caches = new WeakMap<object, Map<string, string | undefined>>();
 async function cached(
   owner: object,
   fact: string,
-  { scope, id, createdAt, revision }: JobSnapshot,
+  job: JobSnapshot,
   read: () => Promise<string | undefined>,
 ): Promise<string | undefined> {
   const cache = caches.get(owner) ?? new Map<string, string | undefined>();
   caches.set(owner, cache);
-  const key = JSON.stringify([fact, scope, id, createdAt, revision]);
+  const key = cacheKey(fact, job);
   const value = cache.has(key) ? cache.get(key) : await read();
 
   cache.set(key, value);
@@ -69,4 +78,8 @@ async function cached(
     cache.delete(cache.keys().next().value!);
   }
   return value;
+}
+
+function cacheKey(fact: string, { scope, id, createdAt, revision }: JobSnapshot): string {
+  return JSON.stringify([fact, scope, id, createdAt, revision]);
 }

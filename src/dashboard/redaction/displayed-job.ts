@@ -1,8 +1,7 @@
-import { setImmediate } from 'node:timers/promises';
-import type { JobDetails, JobKey } from '../../index.ts';
+import type { JobDetails } from '../../index.ts';
 import type { CheckedOptions } from '../options.ts';
-import type { Context } from '../pages/page.ts';
-import { createRedactor, redacted } from './secrets.ts';
+import { valuesIn } from './json-text.ts';
+import { createRedactor, redacted, type Redacted } from './secrets.ts';
 
 /** A job with the masks of its own page. Only the payload tells which parts of its other fields are secret. */
 export interface DisplayedJob {
@@ -13,39 +12,42 @@ export interface DisplayedJob {
   readonly redact: (text: string) => string;
 }
 
-/** Returns null if the job has been deleted. */
-export async function readDisplayedJob(
-  { authorized, options }: Pick<Context, 'authorized' | 'options'>,
-  { scope, id }: JobKey,
-): Promise<DisplayedJob | null> {
-  // SQLite is synchronous: yield to the event loop.
-  await setImmediate();
-  const stored = await authorized.in(scope).get(id, { payload: true });
-  if (stored === null) {
-    return null;
-  }
+export function displayedJob(stored: JobDetails, options: CheckedOptions): DisplayedJob {
+  const payload = redacted(stored.repairedPayload ?? stored.payload, options.redact, stored);
+  const redact = createRedactor(options, payload.hidden.values());
 
-  const { text, hidden } = redacted(stored.repairedPayload ?? stored.payload, options.redact, stored);
-  const redact = createRedactor(options, hidden.values());
-  return { stored, payload: text, subject: maskedSubject(stored, options, redact), redact };
+  return { stored, payload: payload.text, subject: maskedSubject(stored, options, payload), redact };
 }
 
 /**
- * An edit doesn't change the subject, so it may also repeat a secret of the original payload.
+ * `password-reset:42` reads like a labelled secret, so only the payload can tell that `42` is none. An edit doesn't
+ * change the subject, so it may also repeat a secret of the original payload.
  *
- * @param redact masks the secrets of the current payload
+ * @param payload the redacted current payload
  */
-export function maskedSubject(
-  job: JobDetails,
-  options: CheckedOptions,
-  redact: DisplayedJob['redact'],
-): string | undefined {
-  if (job.subject === undefined || job.repairedPayload === null) {
-    return job.subject && redact(job.subject);
+export function maskedSubject(job: JobDetails, options: CheckedOptions, payload: Redacted): string | undefined {
+  if (job.subject === undefined) {
+    return undefined;
   }
 
-  const secrets = [job.payload, job.repairedPayload].flatMap(text => [
-    ...redacted(text, options.redact, job).hidden.values(),
-  ]);
-  return createRedactor(options, secrets)(job.subject);
+  const original = job.repairedPayload === null ? payload : redacted(job.payload, options.redact, job);
+  const secrets = new Set([...original.hidden.values(), ...payload.hidden.values()]);
+  let words: ReadonlySet<string> | undefined;
+  // Only the original payload counts, or a user could test guesses by editing them in.
+  const isShown = (word: string) => (words ??= wordsOf(original.text)).has(word);
+
+  return createRedactor(options, secrets, rest => isShown(rest) || rest.split(':').every(isShown))(job.subject);
+}
+
+/** What a subject may be built from: the strings and numbers of a payload, and the `user` of its key `userId`. */
+function wordsOf(json: string): ReadonlySet<string> {
+  const words = new Set<string>();
+  for (const { key, start, end } of valuesIn(json)) {
+    const text = json.slice(start, end);
+    if (/^["\d-]/.test(text)) words.add(text.startsWith('"') ? (JSON.parse(text) as string) : text);
+    const noun = key?.match(/^(.+)(?:Id|_id)$/)?.[1];
+    if (noun !== undefined) words.add(noun);
+  }
+
+  return words;
 }

@@ -2,7 +2,7 @@ import type { JobOrder, JobPage, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import { nullIfTooSlow } from '../queries/shared-query.ts';
-import { candidateFor, type Candidate } from './candidate.ts';
+import { candidatesFor, type Candidate } from './candidate.ts';
 import type { Excerpt } from './excerpts.ts';
 import { literalLookup, lookupsFor, type Lookup } from './lookups.ts';
 
@@ -94,7 +94,7 @@ async function readLookup(
   { scope, order, isSelection }: Search,
   { lookup, position, earlier, listed }: LookupRead,
 ): Promise<{ jobs: FoundJob[]; position: string; searchedTo?: Date }> {
-  const { subject } = lookup.filter;
+  const { subject, text } = lookup.filter;
   const limit = isSelection ? maxSelection / maxReads : pageSize;
   const jobs: FoundJob[] = [];
   let duplicates = 0;
@@ -107,8 +107,8 @@ async function readLookup(
     const cursor = position === notStarted ? {} : { cursor: position };
     const page = await context.authorized.list(scope, lookup.filter, { order, limit, ...cursor });
 
-    for (const row of page.jobs) {
-      const candidate = candidateFor(context, row);
+    for (const candidate of candidatesFor(context, page.jobs, text !== undefined)) {
+      const { row } = candidate;
       const isListed = listed.some(job => job.id === row.id && job.scope === row.scope);
       if (subject !== undefined && !(await candidate.showsSubject(subject))) {
         maskedSubjects++;

@@ -186,6 +186,7 @@ function quotedIfAmbiguous(name: string): string {
  */
 export function jobProperties(
   job: JobDetails,
+  payload: Redacted,
   executor: AttemptSnapshot['executor'],
   { options, access }: Context,
   redact: (text: string) => string,
@@ -201,7 +202,7 @@ export function jobProperties(
       ['Definition', html`<a href="${linkTo({ page: 'jobs', name })}">${untrustedText(name)}</a> <span class="quiet">version ${untrustedText(version)}</span>`],
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
-      ['Subject', subjectLink(job, maskedSubject(job, options, redact))],
+      ['Subject', subjectLink(job, maskedSubject(job, options, payload))],
       ['Attempts', html`${usedAttempts(job)} of ${job.maxAttempts} ${job.attemptCount > usedAttempts(job) && html`<span class="quiet">(${job.attemptCount} ${job.attemptCount === 1 ? 'run' : 'runs'} in total)</span>`}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],
