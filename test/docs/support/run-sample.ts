@@ -12,7 +12,7 @@ export function sampleWith(page: string, text: string): string {
 
 /** Runs a sample in this process, with `scope` in place of its imports, and returns the value of the expression `result`. */
 export function runSample<T = void>(code: string, scope: object, result = 'undefined'): Promise<T> {
-  const body = code.replace(/^import .*|^export /gm, '');
+  const body = code.replace(/^import [^;]*;|^export /gm, '');
   const script = ts.transpile(`async function sample() {\n${body}\nreturn ${result};\n}`, {
     target: ts.ScriptTarget.ES2022,
     experimentalDecorators: true,
