@@ -45,20 +45,40 @@ const firstResults = {
   testing: ['clear jobs between tests', 'test saga', 'test compensation', 'jest', 'vitest'],
 };
 
+/** Questions that must find their page among the first three results. They are only checked. */
+const questions = {
+  'connection-pools': ['supabase', 'how many connections does it need'],
+  'cron-jobs': ['run a job every 5 minutes'],
+  deduplication: ['prevent duplicate jobs'],
+  events: ['use pino logger'],
+  retention: ['delete old jobs'],
+  troubleshooting: ['why is my job not running', 'the job ran twice', 'job runs twice', 'job stuck after deploy'],
+};
+
 /** VitePress sends these functions to the browser as source text. Only `extractField`, which never runs there, may use this module. */
 export const miniSearch = {
   options: {
     fields: ['title', 'titles', 'text', 'keywords'],
     extractField: (section, field) => (field === 'keywords' ? keywordsOf(section) : section[field]),
     tokenize: text => text.replace(/&#?\w+;/g, ' ').match(/[\p{L}\p{N}_]+/gu) ?? [],
-    processTerm: term => (/^(a|an|the|to|of|how|do|i)$/i.test(term) ? null : term.toLowerCase()),
+    processTerm: term =>
+      /^(a|an|the|to|of|in|for|with|i|my|it|is|are|do|does|can|how|why|what|when|where|use|jobs?)$/i.test(term)
+        ? null
+        : term.toLowerCase(),
   },
   searchOptions: {
-    combineWith: 'AND',
+    combineWith: 'OR',
     prefix: true,
     fuzzy: term => (term.length > 4 ? 1 : false),
     boost: { keywords: 30, title: 5, text: 2, titles: 1 },
-    boostDocument: id => (/\/(api\/|decisions\/|changelog\.html|benchmarks\.html)/.test(id) ? 0.25 : 1),
+    boostDocument: id => {
+      // These pages mention every topic, and would outrank its guide.
+      const folders = /\/(api|decisions|stores)\//;
+      const pages = /\/(benchmarks|changelog|compare|edge-cases|events|migrating-from-[\w-]+|options|upgrading)\.html/;
+      if (folders.test(id) || pages.test(id)) return 0.25;
+
+      return id.includes('/reference/') ? 0.5 : 1;
+    },
   },
 };
 
@@ -79,7 +99,7 @@ export async function searchProblems() {
         ),
     );
 
-  return [...problemsOf(keywords, 5), ...problemsOf(firstResults, 1)];
+  return [...problemsOf(keywords, 5), ...problemsOf(questions, 3), ...problemsOf(firstResults, 1)];
 }
 
 /** A page's keywords belong to its first section, which has no headings above it. */
