@@ -1,5 +1,5 @@
 import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
-import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
+import { maskedPattern } from '../../dashboard/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
@@ -49,7 +49,7 @@ async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: 
     unknown: await jobs.admin.unknown(),
     failed: (failed?.groups ?? []).map(group => ({
       ...group,
-      pattern: group.pattern && withoutSecrets(group.pattern, { redact: 'secrets' }),
+      pattern: maskedPattern(group, { redact: 'secrets' }),
     })),
     hasMoreFailed: failed?.isMore ?? false,
     outbox: await jobs.outbox.counts(),
@@ -145,10 +145,10 @@ function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now
 }
 
 function findingOf(group: DeadLetterGroup, all: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding {
-  const { state, name, version, count, last, pattern } = group;
+  const { state, name, version, count, last } = group;
   const isAmbiguous = all.some(other => other !== group && other.state === state && other.name === name);
   const verb = state === 'interrupted' ? 'interrupted' : 'failed';
-  const error = withoutSecrets(pattern ?? '', { redact: 'secrets' });
+  const error = maskedPattern(group, { redact: 'secrets' }) ?? '';
 
   return [
     `${atLeast(formatCount(count, 'job'), isMore)} ${verb}, most recently at ${formatTime(last, now)}`,
