@@ -52,6 +52,9 @@ const rest = [
   'test/executor/stop-budgets.test.ts',
   'test/unit-of-work/bursts.test.ts',
   'test/unit-of-work/crash.test.ts',
+  'test/unit-of-work/loaded-in-request.test.ts',
+  'test/unit-of-work/request-context.test.ts',
+  'test/unit-of-work/services.test.ts',
   'test/adapter/continuations/large-graphs.test.ts',
   'test/adapter/continuations/plans.test.ts',
   'test/adapter/staging/crashes.test.ts',
@@ -191,6 +194,7 @@ const oldest = [
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{replay,transactions}.test.ts',
   'test/steps/shared/{entities,rollbacks-and-pages}.test.ts',
+  'test/unit-of-work/{request-context,savepoints}.test.ts',
 ];
 
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
@@ -219,6 +223,7 @@ const onMysql = {
       'test/relay/faults.test.ts',
       'test/released/data.test.ts',
       'test/unit-of-work/outbox.test.ts',
+      'test/unit-of-work/savepoints.test.ts',
     ],
     mariadb: [
       'test/mysql/',
@@ -240,6 +245,7 @@ const onMysql = {
       'test/steps/{blocked-members,store-contract}.test.ts',
       'test/steps/isolated/commits.test.ts',
       'test/unit-of-work/consume.test.ts',
+      'test/unit-of-work/request-context.test.ts',
     ],
   },
   6: {
@@ -268,6 +274,7 @@ const onMysql = {
       'test/control/watch.test.ts',
       'test/adapter/tenant-hooks.test.ts',
       'test/mysql/connections.test.ts',
+      'test/unit-of-work/services.test.ts',
       'test/entities/values.test.ts',
     ],
   },
@@ -291,6 +298,7 @@ export const isolated = [
   'test/unit-of-work/bursts.',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
   'test/adapter/tables/loaded-in-request.',
+  'test/unit-of-work/loaded-in-request.',
   'test/entities/',
   // These change what a process has once: prototypes, telemetry providers, loggers, signal listeners, or the jobs under suspicion.
   'test/adapter/patches.',

@@ -29,6 +29,8 @@ export class UnitContexts<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #option: ResolvedUnitOfWorkOptions<Em>['requestContext'];
   readonly #roots: readonly EntityManager[];
+  /** Broker consumers run in the context in which the library was loaded, which may be some tenant's request. */
+  readonly #detachedEm: Em;
   /** Keeps a function that calls `execute()` itself from recursing. */
   readonly #entered = new AsyncVariable<{ isRunning: boolean }>();
   #mayWarn: boolean;
@@ -37,6 +39,7 @@ export class UnitContexts<Em extends EntityManager> {
     this.#dependencies = dependencies;
     this.#option = requestContext;
     this.#roots = [dependencies.em, ...dependencies.context];
+    this.#detachedEm = runDetached(() => currentOf(dependencies.em));
     this.#mayWarn = requestContext === undefined;
   }
 
@@ -46,8 +49,7 @@ export class UnitContexts<Em extends EntityManager> {
 
     const { em } = this.#dependencies;
     const caller = currentOf(em);
-    // A broker consumer runs in the context in which the library was loaded, which may be some tenant's request.
-    if (isBrokerCall && caller !== em && caller === runDetached(() => currentOf(em))) return this.#roots;
+    if (isBrokerCall && caller !== em && caller === this.#detachedEm) return this.#roots;
     if (this.#option) return callersOrigins(this.#roots);
 
     if (caller !== em && !caller.global) this.#warnIfTenantIsDropped(caller);

@@ -391,18 +391,9 @@ forEachDriver(driver => {
       expect(await stored(world)).toEqual(all('1', '2'));
     });
 
-    test('`unit.stage()` is rejected inside a savepoint, and the error names the alternative', async () => {
-      const execute = world.unitOfWork.execute(unit =>
-        unit.em.transactional(() => unit.stage(sendReceipt.create({ payment: '1' }))),
-      );
-
-      await expect(execute).rejects.toThrow('`jobs.stage(em, …)`');
-    });
-
-    test('and outgoing messages are rejected inside a savepoint, since they could not roll back with it', async () => {
-      const execute = world.unitOfWork.execute(async ({ em, outbox }) => {
+    test('are rejected inside a savepoint, since they could not roll back with it', async () => {
+      const execute = world.unitOfWork.execute(async ({ em }) => {
         await em.transactional(async () => {
-          expect(() => outbox.add(aMessage())).toThrow('savepoint');
           await expect(world.unitOfWork.execute(async () => {})).rejects.toThrow('savepoint');
         });
       });

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/g
 import { discardedError, leaseExpiredError } from '../../src/adapter/sql/inbox.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { Jobs } from '../../src/jobs.ts';
+import { testJobs } from '../../src/testing/index.ts';
 import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
 import type { UnitOfWork } from '../../src/unit-of-work/unit-of-work.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
@@ -294,5 +295,68 @@ forEachDriver(driver => {
 
       expect([first, second].map(({ messages }) => messages.map(({ id }) => id))).toEqual([['d', 'c', 'b'], ['a']]);
     });
+  });
+
+  describe('a missing migration', () => {
+    const wrapping: Work = unit =>
+      handleOrder(unit).catch(cause => Promise.reject(new Error('order failed', { cause })));
+    const swallowing: Work = unit => handleOrder(unit).catch(() => {});
+    const outcomesOf = async (...callbacks: Work[]) => {
+      const outcomes: string[] = [];
+      for (const work of callbacks) {
+        outcomes.push((await consume(work)).outcome);
+        world.time.advance(600_000);
+      }
+      return outcomes;
+    };
+
+    test.each([
+      ['processed', handleOrder],
+      ['dead_lettered', uncalled],
+    ])("doesn't use up the retries of a message that is %s in the end", async (outcome, last) => {
+      world = await refresh(world, { maxFailures: 1 });
+      await execute('alter table durable_job rename column subject to renamed');
+      const before = await outcomesOf(handleOrder, handleOrder, wrapping, swallowing);
+      await execute('alter table durable_job rename column renamed to subject');
+
+      expect(before).toEqual(['failed', 'failed', 'failed', 'failed']);
+      expect(await outcomesOf(uncalled, last)).toEqual(['failed', outcome]);
+    });
+  });
+
+  describe('under the frozen clock of `testJobs()`', () => {
+    const deliveryWith = (busyWait: '1h' | 20) => {
+      const logger = { info() {}, warn() {}, error() {} };
+      const jobs = new Jobs<Em>({ orm: world.orm, logger, unitOfWork: { busyWait, busyCheckEvery: 5 } });
+      return { kit: testJobs(jobs), deliver: (work: Work) => jobs.unitOfWork.consume(aMessage(), 'billing', work) };
+    };
+
+    test('a failed message is busy until the test advances the clock', async () => {
+      const { kit, deliver } = deliveryWith('1h');
+      await deliver(uncalled);
+
+      expect(await deliver(succeed)).toMatchObject({ outcome: 'busy' });
+      kit.clock.advance('1m');
+      expect(await deliver(succeed)).toMatchObject({ outcome: 'processed' });
+    });
+
+    test('a duplicate waits for the delivery that holds the message', async () => {
+      const { deliver } = deliveryWith('1h');
+      const results = await Promise.all([deliver(handleOrder), deliver(handleOrder)]);
+
+      expect(results.map(({ outcome }) => outcome).sort()).toEqual(['already_processed', 'processed']);
+    });
+
+    if (driver !== 'sqlite') {
+      test('that wait ends after `busyWait`', async () => {
+        const { deliver } = deliveryWith(20);
+        const [begun, ended] = [gate(), gate()];
+        const first = deliver(() => (begun.resolve(), ended.promise));
+        await begun.promise;
+
+        expect(await deliver(uncalled).finally(ended.resolve)).toMatchObject({ outcome: 'busy' });
+        await first;
+      });
+    }
   });
 });

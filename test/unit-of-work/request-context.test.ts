@@ -1,0 +1,333 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { describe, expect, test } from '@jest/globals';
+import { RequestContext } from '@mikro-orm/core';
+import { defineJob, PermanentError, type ExecutorOptions, type Jobs, type UnitOfWorkOptions } from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';
+import { fail, plainJob, useApplication, workflow, type Application } from './application.ts';
+import { aMessage, Payment, receiptOf, stored, type Em } from './world.ts';
+
+type Option = UnitOfWorkOptions<Em>['requestContext'];
+
+const storage = new AsyncLocalStorage<{ tenant: string; em: Em }>();
+
+/** Delivers 8 messages of `x` and 4 of `y` at once, and then again. */
+async function burst(app: Application, select: (tenant: string) => unknown): Promise<void> {
+  let calls = 0;
+  const requestContext: Option = async ({ em, message }, next) => {
+    calls++;
+    select(message!.content);
+    await em.count(Payment);
+    return storage.run({ tenant: message!.content, em }, next);
+  };
+  const jobs = app.jobs({ unitOfWork: { requestContext } });
+  const deliver = (_: unknown, index: number) => {
+    const message = aMessage({ id: `m-${index}`, content: index % 3 ? 'x' : 'y' });
+    return jobs.unitOfWork.consume(message, 'billing', unit =>
+      app.decorated('Transactional', async () => {
+        expect(storage.getStore()!.tenant).toBe(message.content);
+        await app.chargeFee();
+        await unit.stage(plainJob.create({}));
+        unit.outbox.add(message);
+      }),
+    );
+  };
+
+  for (const outcome of ['processed', 'already_processed']) {
+    expect(await Promise.all(Array.from({ length: 12 }, deliver))).toEqual(Array(12).fill({ outcome, reply: 'ack' }));
+  }
+  const rows = await stored(app);
+  expect([calls, rows.jobs.length, rows.outbox.length]).toEqual([12, 12, 12]);
+}
+
+forEachDriver(driver => {
+  const app = useApplication(driver);
+  const withOption = (requestContext: Option) => app.jobs({ unitOfWork: { requestContext } });
+  const consume = (jobs: Jobs<Em>, work = app.chargeFee, id = 'm-1') =>
+    jobs.unitOfWork.consume(aMessage({ id }), 'billing', work);
+  const inRequestOfX = <T>(work: () => Promise<T>, select = app.select) =>
+    RequestContext.create(app.em, () => {
+      select('x');
+      return work();
+    });
+  const selections = [
+    ['filter parameters', app.select],
+    ['`addFilter()`', app.addFilter],
+  ] as const;
+
+  describe('without `requestContext`', () => {
+    test.each([...selections, ['schema', (id: string): void => void (app.em.schema = id)]] as const)(
+      "a unit drops its caller's %s, and warns once",
+      async (_, select) => {
+        const jobs = app.jobs();
+        await inRequestOfX(() => consume(jobs), select);
+        expect(app.events).toEqual(['context_not_inherited']);
+        await inRequestOfX(() => jobs.unitOfWork.execute(app.chargeFee), select);
+
+        expect(await app.amounts()).toBe('x2 y2');
+        expect(app.events).toEqual(['context_not_inherited']);
+      },
+    );
+
+    test('a request without a tenant causes no warning, and neither does `false`', async () => {
+      await RequestContext.create(app.em, () => app.jobs().unitOfWork.execute(app.chargeFee));
+      await inRequestOfX(() => consume(withOption(false)));
+
+      expect(await app.amounts()).toBe('x2 y2');
+      expect(app.events).toEqual([]);
+    });
+
+    test('`@EnsureRequestContext()` still gets a context of its own after the commit', async () => {
+      const afterTransactionCommit = () => app.decorated('EnsureRequestContext', app.chargeFee);
+      await app
+        .jobs()
+        .unitOfWork.execute(async ({ em }) => em.getEventManager().registerSubscriber({ afterTransactionCommit }));
+
+      expect(await app.amounts()).toBe('x1 y1');
+    });
+  });
+
+  describe('with `requestContext: true`', () => {
+    test.each(selections)("a unit inherits its caller's %s", async (_, select) => {
+      await inRequestOfX(() => consume(withOption(true)), select);
+      await inRequestOfX(() => withOption(true).unitOfWork.execute(app.chargeFee), select);
+
+      expect(await app.amounts()).toBe('x2 y0');
+    });
+
+    test('a unit takes the tenant that was selected at its call', async () => {
+      const jobs = withOption(true);
+      const consumeAs = (tenant: string, index: number) => {
+        app.select(tenant);
+        return consume(jobs, app.chargeFee, `m-${index}`);
+      };
+      await app.decorated('CreateRequestContext', () => Promise.all(['x', 'x', 'y'].map(consumeAs)));
+
+      expect(await app.amounts()).toBe('x2 y1');
+    });
+
+    test("a unit neither flushes its caller's entities nor changes its tenant", async () => {
+      await inRequestOfX(async () => {
+        app.em.persist(new Payment('z'));
+        await consume(withOption(true), async () => app.select('y'));
+
+        expect(app.em.getFilterParams('tenant')).toEqual({ id: 'x' });
+      });
+
+      expect(await app.amounts()).toBe('x0 y0');
+    });
+  });
+
+  describe('a `requestContext` function', () => {
+    test.each(selections)('selects the tenant of each message of a burst by %s', async (_, select) => {
+      await burst(app, select);
+
+      expect(await app.amounts()).toBe('x8 y4');
+    });
+
+    test('gets the message and the consumer, or null, and is skipped for a nested unit', async () => {
+      const seen: unknown[] = [];
+      const jobs = withOption(({ em, message, consumer }, next) => {
+        seen.push([message, consumer, em.isInTransaction()]);
+        return next();
+      });
+      await consume(jobs, () => jobs.unitOfWork.execute(app.chargeFee));
+
+      expect(await jobs.unitOfWork.execute(async () => 7)).toBe(7);
+      expect(seen).toEqual([
+        [aMessage(), 'billing', false],
+        [null, null, false],
+      ]);
+    });
+
+    test.each<[string, Option, string, string]>([
+      ['throws', fail, 'failed', 'x0 y0'],
+      ['throws a `PermanentError`', () => Promise.reject(new PermanentError('unknown')), 'dead_lettered', 'x0 y0'],
+      ['omits `next()`', () => {}, 'failed', 'x0 y0'],
+      ['opens a transaction', ({ em }, next) => em.transactional(next), 'failed', 'x0 y0'],
+      ["doesn't await `next()`", (_, next) => void next(), 'processed', 'x1 y1'],
+      ['enters its own request context', (_, next) => inRequestOfX(next), 'processed', 'x1 y0'],
+    ])('that %s', async (_, option, outcome, amounts) => {
+      expect(await consume(withOption(option))).toMatchObject({ outcome });
+
+      expect(await app.amounts()).toBe(amounts);
+      expect(await receiptOf(app)).toMatchObject({ state: outcome, failureCount: outcome === 'processed' ? 0 : 1 });
+    });
+
+    test("can't hide the callback's error", async () => {
+      expect(
+        await consume(
+          withOption((_, next) => next().catch(() => {})),
+          fail,
+        ),
+      ).toMatchObject({ outcome: 'failed' });
+    });
+
+    test("can't run the callback twice, or fail a message that has committed", async () => {
+      expect(await consume(withOption((_, next) => next().then(next)))).toMatchObject({ outcome: 'processed' });
+
+      expect(await app.amounts()).toBe('x1 y1');
+      expect(app.events).toEqual(['request_context_failed']);
+    });
+
+    test("can't run the callback after it has returned", async () => {
+      let late!: () => Promise<unknown>;
+      await expect(withOption((_, next) => void (late = next)).unitOfWork.execute(app.chargeFee)).rejects.toThrow(
+        'call `next()` once',
+      );
+
+      await expect(late()).rejects.toMatchObject({ code: 'INVALID_OPTION' });
+      expect(await app.amounts()).toBe('x0 y0');
+    });
+
+    test('can call `execute()` itself', async () => {
+      const jobs: Jobs<Em> = withOption((_, next) => jobs.unitOfWork.execute(app.chargeFee).then(next));
+      await consume(jobs);
+
+      expect(await app.amounts()).toBe('x2 y2');
+    });
+
+    test.each(['true', null, {}])('must not be %j', value => {
+      expect(() => withOption(value as never)).toThrow('`unitOfWork.requestContext`');
+    });
+  });
+
+  describe("with MikroORM's `context` option and a pool of one", () => {
+    const custom = useApplication(driver, { context: () => storage.getStore()?.em, pool: { min: 1, max: 1 } });
+
+    test('a burst reaches the right tenants', async () => {
+      await burst(custom, custom.select);
+
+      expect(await custom.amounts()).toBe('x8 y4');
+    });
+  });
+
+  describe('with two ORMs', () => {
+    const other = useApplication('sqlite', { contextName: 'other' });
+    const jobsOfBoth = (requestContext: Option) => app.jobs({ context: [other.em], unitOfWork: { requestContext } });
+    const selectInBoth = (tenant: string) => [app, other].forEach(each => each.select(tenant));
+    const chargeBoth = () =>
+      app
+        .chargeFee()
+        .then(other.chargeFee)
+        .then(() => undefined);
+    const amounts = async () => [await app.amounts(), await other.amounts()];
+    const inRequest = <T>(work: () => Promise<T>) => RequestContext.create([app.em, other.em], work);
+
+    test.each([
+      ['listed in `context`', jobsOfBoth],
+      ["only in the caller's request", withOption],
+    ])('concurrent units have their own forks of an ORM that is %s', async (_, create) => {
+      const jobs = create(async ({ message }, next) => {
+        selectInBoth(message!.id[0]!);
+        await other.em.count(Payment);
+        return next();
+      });
+      await inRequest(async () => {
+        await Promise.all(['x1', 'y1', 'x2'].map(id => consume(jobs, chargeBoth, id)));
+
+        expect(other.em.getFilterParams('tenant')).toBeUndefined();
+      });
+
+      expect(await amounts()).toEqual(['x2 y1', 'x2 y1']);
+    });
+
+    test("a unit stays in the other ORM's open transaction", async () => {
+      const outer = inRequest(() => other.em.transactional(() => consume(jobsOfBoth(true), chargeBoth).then(fail)));
+
+      await expect(outer).rejects.toThrow('planned');
+      expect(await amounts()).toEqual(['x1 y1', 'x0 y0']);
+    });
+
+    test.each([undefined, true])("the other ORM's transaction doesn't leave the unit (%s)", async option => {
+      await consume(jobsOfBoth(option), () => other.em.transactional(chargeBoth).then(fail));
+
+      expect(await amounts()).toEqual(['x0 y0', 'x1 y1']);
+    });
+
+    const shared = defineJob()({ name: 'shared', steps: ['step'], retry: false });
+    const inFlushHook = async (em: Em) =>
+      em.getEventManager().registerSubscriber({ afterFlush: chargeBoth }) as undefined;
+    test.each<[string, (jobs: Jobs<Em>) => ExecutorOptions<Em>['handlers'][number]]>([
+      ['`job.transactional()`', jobs => jobs.handler(plainJob, job => job.transactional(chargeBoth))],
+      [
+        '`job.once()`',
+        jobs => jobs.handler(plainJob, job => job.once(job.id, { ttl: '1h' }, chargeBoth).then(() => {})),
+      ],
+      ['a unit', jobs => jobs.handler(plainJob, () => jobs.unitOfWork.execute(chargeBoth))],
+      [
+        "a unit's final flush",
+        jobs => jobs.handler(plainJob, () => jobs.unitOfWork.execute(({ em }) => inFlushHook(em))),
+      ],
+      ['a step', jobs => jobs.handler(workflow, job => job.step('step', chargeBoth))],
+      ['a transactional step', jobs => jobs.handler(workflow, job => job.transactionalStep('step', chargeBoth))],
+      [
+        'a unit in a step',
+        jobs => jobs.handler(workflow, job => job.step('step', () => jobs.unitOfWork.execute(chargeBoth))),
+      ],
+      ['a shared step', jobs => jobs.handler(shared, job => job.transactionalStep('step', chargeBoth))],
+    ])("%s keeps the tenant that a job's middleware has selected", async (_, handlerOf) => {
+      const jobs = jobsOfBoth(true);
+      await jobs.submit([plainJob, workflow, shared].map(each => each.create({}, { scope: 'x' })));
+      const middleware: ExecutorOptions<Em>['middleware'] = [
+        (job, next) => {
+          selectInBoth(job.scope);
+          return next();
+        },
+      ];
+      await jobs.executor({ handlers: [handlerOf(jobs)], middleware }).runUntilIdle();
+
+      expect(await amounts()).toEqual(['x1 y0', 'x1 y0']);
+    });
+
+    test("`drain({ em })` keeps the tenant of the test's request", async () => {
+      const jobs = jobsOfBoth(undefined);
+      const handlers = [jobs.handler(workflow, job => job.step('step', chargeBoth))];
+      await jobs.submit(workflow.create({}));
+      await inRequest(() => {
+        selectInBoth('x');
+        return app.em.transactional(em => testJobs(jobs).drain({ em, handlers }));
+      });
+
+      expect(await amounts()).toEqual(['x1 y0', 'x1 y0']);
+    });
+  });
+
+  if (driver === 'postgresql') {
+    describe('with shared job tables', () => {
+      const onMetadata = (meta: { tableName: string; schema?: string }) => {
+        if (meta.tableName?.startsWith('durable_')) meta.schema = 'public';
+      };
+      const shop = useApplication(driver, { discovery: { onMetadata } });
+
+      test('a burst reaches the schema of each tenant', async () => {
+        for (const id of ['x', 'y']) {
+          await shop.sql(`create schema ${id}; create table ${id}.payment as select * from payment where id = '${id}'`);
+        }
+        await burst(shop, tenant => (shop.em.schema = tenant));
+
+        expect(await Promise.all(['payment', 'x.payment', 'y.payment'].map(table => shop.amounts(table)))).toEqual([
+          'x0 y0',
+          'x8',
+          'y4',
+        ]);
+      });
+
+      if (mikroOrmMajor === 7 && !isMikroOrm70) {
+        test('a burst obeys row-level security', async () => {
+          const role = `${shop.orm.config.get('dbName')}_tenant`;
+          await shop.sql(`
+            create role ${role};
+            grant all on all tables in schema public to ${role};
+            alter table payment enable row level security;
+            create policy own on payment using (id = current_setting('app.tenant'))
+          `);
+          const select = (tenant: string) => shop.em.setSessionContext({ role, variables: { 'app.tenant': tenant } });
+          await burst(shop, select).finally(() => shop.sql(`drop owned by ${role}; drop role ${role}`));
+
+          expect(await shop.amounts()).toBe('x8 y4');
+        });
+      }
+    });
+  }
+});
