@@ -1,5 +1,5 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { isKnexTransaction, isTarnPool, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyTransaction } from '../drivers/kysely.ts';
 import { knexClientOf } from '../drivers/mikro-orm.ts';
@@ -113,7 +113,7 @@ const cancelTimeoutMs = 10_000;
 
 type PooledClient = PgClient | ThreadClient;
 
-const current = new AsyncLocalStorage<AbandonableStatements>();
+const current = new AsyncVariable<AbandonableStatements>();
 const watched = new WeakSet<object>();
 const wrappers = new WeakSet<object>();
 const borrowers = new WeakMap<PooledClient, AbandonableStatements>();
@@ -144,7 +144,7 @@ export class AbandonableStatements {
     }
 
     const track = <C extends PooledClient>(client: Promise<C> | undefined) => {
-      const borrower = current.getStore();
+      const borrower = current.get();
       if (borrower !== undefined && !borrower.#hasHandlerEnded) {
         // The code that requested the connection handles the error.
         client?.then(acquired => borrower.#borrow(acquired)).catch(() => {});
@@ -176,7 +176,7 @@ export class AbandonableStatements {
     const known = new WeakSet<ThreadClient>();
 
     setCheckout(pool, 'getConnection', callback => {
-      const borrower = current.getStore();
+      const borrower = current.get();
       const isTracked = borrower !== undefined && !borrower.#hasHandlerEnded;
 
       // The pool calls this method again for a waiting caller, possibly in the context of another handler.
