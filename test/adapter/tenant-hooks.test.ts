@@ -1,13 +1,14 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import pg from 'pg';
 import { knexClientOf } from '../../src/adapter/drivers/mikro-orm.ts';
 import { driverPoolOf } from '../../src/adapter/patches/native-client.ts';
 import { ConnectionTimeoutError, InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { aSubmission, openJobs, sendMail, useJobs } from '../support/builders.ts';
 import { ManualPoll } from '../support/manual-poll.ts';
-import { closeOrm, forEachDriver, isMysql, mikroOrmMajor, type TestOrm } from '../support/orm.ts';
+import { closeOrm, forEachDriver, isMysql, mikroOrmMajor, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 
 const tenant = new AsyncLocalStorage<'acme'>();
@@ -16,6 +17,23 @@ const asAcme = <T>(work: () => T) => tenant.run('acme', work);
 const routed = (sql: string) => (tenant.getStore() ? sql.replace(/(?<=["`])durable_job(?=["`])/g, 'acme_job') : sql);
 
 type Method = (...args: unknown[]) => unknown;
+
+type Class = new (...args: unknown[]) => object;
+
+/** A subclass that routes the SQL in one argument of a method. */
+function routing(Base: unknown, method: string, position = 0): Class {
+  class Routing extends (Base as Class) {}
+  const original = Reflect.get(Routing.prototype, method) as Method;
+  const route = (query: unknown) => {
+    const { sql } = query as { sql?: string };
+    return typeof query === 'string' ? routed(query) : Object.assign(query as object, sql && { sql: routed(sql) });
+  };
+  Reflect.set(Routing.prototype, method, function (this: object, ...args: unknown[]) {
+    return original.apply(this, args.with(position, route(args[position])));
+  });
+
+  return Routing;
+}
 
 function wrap(target: object, method: string, around: (original: Method, ...args: never[]) => unknown): void {
   const original = (Reflect.get(target, method) as Method).bind(target);
@@ -49,7 +67,33 @@ forEachDriver(driver => {
     wrap(knexClientOf(orm.em) ?? (await driverPoolOf(orm.em))!, method, around);
   }
 
+  async function reopen(options: object): Promise<Jobs> {
+    await closeOrm(orm);
+    ({ orm } = await openJobs(on, options as OrmOptions));
+    return new Jobs({ orm, preparedStatements: false });
+  }
+
+  function driverWith(Connection: Class): Class {
+    return class extends (orm.em.getDriver().constructor as Class) {
+      constructor(config: unknown) {
+        super(config);
+        Object.assign(this, { connection: new Connection(config) });
+      }
+    };
+  }
+
   const hooks: Record<string, () => Promise<Jobs> | Jobs> = {
+    'a connection subclass': () =>
+      reopen({ driver: driverWith(class extends routing(orm.em.getConnection().constructor, 'execute') {}) }),
+    'a driver subclass': () => reopen({ driver: routing(orm.em.getDriver().constructor, 'execute') }),
+    ...(mikroOrmMajor === 6 && {
+      "knex's `client`": () =>
+        reopen({ driverOptions: { client: routing(knexClientOf(orm.em)!.constructor, 'query', 1) } }),
+    }),
+    ...(mikroOrmMajor === 7 &&
+      driver === 'postgresql' && {
+        "`pg`'s `Client`": () => reopen({ driverOptions: { Client: routing(pg.Client, 'query') } }),
+      }),
     '`onQuery`': () => (orm.config.set('onQuery', routed), new Jobs({ orm })),
     'a patched driver, with `sharedStatements: false`,': () => {
       patchDriver();
@@ -102,7 +146,11 @@ forEachDriver(driver => {
   test.each([
     ['`onQuery` and `sharedStatements: true`', { sharedStatements: true }],
     ['`preparedStatements: false`', { preparedStatements: false }],
-  ])('concurrent submits share an insert with %s', async (_, options) => {
+    ['subclasses that see no statement', { preparedStatements: false }],
+  ])('concurrent submits share an insert with %s', async (name, options) => {
+    if (name.startsWith('subclasses')) {
+      await reopen({ driver: driverWith(class extends (orm.em.getConnection().constructor as Class) {}) });
+    }
     if ('sharedStatements' in options) orm.config.set('onQuery', sql => `${sql} /* shop */`);
     const jobs = new Jobs({ orm, ...options });
     const sent: string[] = [];

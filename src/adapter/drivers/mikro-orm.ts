@@ -105,6 +105,24 @@ export function hasPlainOptions(em: EntityManager): boolean {
   return typeof given === 'object' && !('createDriver' in given!) && !('getExecutor' in given!);
 }
 
+/** The methods that run for each statement or transaction, and that none of MikroORM's own drivers overrides. */
+const perCallMethods = ['execute', 'executeQuery', 'prepareQuery', 'transactional', 'begin', 'getClient', 'getKnex'];
+
+/** Whether the application's subclass of the driver or connection sees each statement or transaction. */
+export function hasInterceptingSubclass(em: EntityManager): boolean {
+  return [em.getDriver(), ormConnectionOf(em)].some(overridesPerCallMethod);
+}
+
+/** The search ends at `AbstractSqlDriver` or `AbstractSqlConnection`, whose base classes have no `execute()`. */
+function overridesPerCallMethod(target: object): boolean {
+  const prototype = Reflect.getPrototypeOf(target)!;
+  if (!('execute' in (Reflect.getPrototypeOf(prototype) ?? {}))) {
+    return false;
+  }
+
+  return perCallMethods.some(method => Object.hasOwn(prototype, method)) || overridesPerCallMethod(prototype);
+}
+
 /** Whether each checkout calls `onReserveConnection`, or takes on its caller's session variables and role (MikroORM 7.2). */
 export function hasReserveHook(em: EntityManager): boolean {
   const config = em.config.getAll() as ConnectionOptions & { readonly sessionContext?: unknown };

@@ -1,5 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { hasPlainOptions, hasReserveHook, knexClientOf } from '../drivers/mikro-orm.ts';
+import {
+  driverOptionsOf,
+  hasInterceptingSubclass,
+  hasPlainOptions,
+  hasReserveHook,
+  knexClientOf,
+} from '../drivers/mikro-orm.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { driverPoolOf } from './native-client.ts';
 
@@ -21,7 +27,7 @@ export function setCheckout<Pool extends object, M extends keyof Pool>(
  * calling async context to it.
  */
 export async function mayDependOnCaller(em: EntityManager): Promise<boolean> {
-  if (hasReserveHook(em) || !hasPlainOptions(em) || hasQueryHook(em)) {
+  if (hasReserveHook(em) || !hasPlainOptions(em) || hasQueryHook(em) || hasInterceptingSubclass(em)) {
     return true;
   }
 
@@ -32,9 +38,16 @@ export async function mayDependOnCaller(em: EntityManager): Promise<boolean> {
   }
 
   return (
+    hasOwnClient(em, pool) ||
     ['connect', 'getConnection', 'acquire'].some(method => isWrapped(pool, method)) ||
     isWrapped(knexClientOf(em) ?? {}, 'acquireConnection')
   );
+}
+
+/** Whether the application has given its own client class to `pg`'s pool (`Client`) or to knex (`client`). */
+function hasOwnClient(em: EntityManager, pool: { readonly options?: { readonly Client?: unknown } }): boolean {
+  const { client } = driverOptionsOf(em) as { readonly client?: unknown };
+  return pool.options?.Client !== undefined || typeof client === 'function';
 }
 
 function isWrapped(target: object, method: PropertyKey): boolean {

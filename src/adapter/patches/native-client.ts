@@ -32,7 +32,7 @@ async function findNativeClient(em: EntityManager, key: object | undefined): Pro
   return client;
 }
 
-/** What holds the ORM's connections: the `TarnPool` of MikroORM 6, until it is closed, or else `nativeClientOf`. */
+/** The connection pool: knex's with MikroORM 6 (undefined once closed), and the driver's pool or SQLite database with 7. */
 export function driverPoolOf(em: EntityManager): Promise<object | undefined> {
   const knex = knexClientOf(em);
   return knex === undefined ? nativeClientOf(em) : Promise.resolve(knex.pool);
