@@ -4,7 +4,8 @@ import { setNodeTimer } from '../../core/loops/waiting.ts';
 import type { Kysely } from '../drivers/kysely.ts';
 import { knexClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { isSchemaMissing, withCitusAdvice, withoutData } from '../sql/database-errors.ts';
-import type { DatabaseSetup } from '../sql/dialect.ts';
+import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
+import { searchedSchema } from '../sql/searched-schema.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { runnerOf, type Row, type Run, type Statement } from '../sql/statement.ts';
 import type { PreparedStatements, SendOptions } from './prepared-statements.ts';
@@ -13,7 +14,7 @@ import { sendHidden } from './query-log.ts';
 /** Sends statements in the given transaction, or else on any connection. */
 export function runOn(em: EntityManager, transaction: unknown, prepared: PreparedStatements | null): Run {
   return runnerOf(statement =>
-    send(statement, prepared, {
+    send(em, statement, prepared, {
       on: transaction as Kysely | undefined,
       sendUnprepared: () => runSql(em, transaction, statement),
     }),
@@ -30,16 +31,21 @@ export function runWithAcquireHook(
   prepared: PreparedStatements | null,
 ): Run {
   return runnerOf(statement =>
-    send(statement, prepared, {
+    send(em, statement, prepared, {
       onAcquired,
       sendUnprepared: () => sendWhenAcquired(em, onAcquired, statement),
     }),
   );
 }
 
-function send(statement: Statement, prepared: PreparedStatements | null, options: SendOptions): Promise<Row[]> {
+function send(
+  em: EntityManager,
+  statement: Statement,
+  prepared: PreparedStatements | null,
+  options: SendOptions,
+): Promise<Row[]> {
   return statement.isPrepared && prepared !== null
-    ? prepared.send(statement, options).then(withNumbers, throwMapped)
+    ? prepared.send(statement, options).then(withNumbers, error => throwMapped(em, statement, error))
     : options.sendUnprepared();
 }
 
@@ -69,36 +75,38 @@ interface SqlDriver {
  */
 function runSql(em: EntityManager, transaction: unknown, statement: Statement): Promise<Row[]> {
   const driver = em.getDriver() as unknown as SqlDriver;
-  const sender = senders.get(driver) ?? senderOf(em, driver);
+  const sender = senders.get(driver) ?? senderOf(sqlDialectOf(em));
   senders.set(driver, sender);
 
   return statement.isHidden
-    ? sendHidden(em, statement, log => sender(transaction, statement, log))
-    : sender(transaction, statement);
+    ? sendHidden(em, statement, log => sender(em, transaction, statement, log))
+    : sender(em, transaction, statement);
 }
 
-/** @param log the ORM's logger context */
-type Sender = (transaction: unknown, statement: Statement, log?: object) => Promise<Row[]>;
+/**
+ * @param em passed with each call, so that a sender retains no request's EntityManager
+ * @param log the ORM's logger context
+ */
+type Sender = (em: EntityManager, transaction: unknown, statement: Statement, log?: object) => Promise<Row[]>;
 
 const senders = new WeakMap<SqlDriver, Sender>();
 
 /** See `SqlDialect.inlineValue`. The check uses the statement's own connection, which may be the pool's last. */
-function senderOf(em: EntityManager, driver: SqlDriver): Sender {
-  const dialect = sqlDialectOf(em);
+function senderOf(dialect: SqlDialect): Sender {
   const { inlineValue } = dialect;
   if (inlineValue === undefined) {
-    return (transaction, statement, log) => execute(driver, transaction, statement, statement.params, log);
+    return (em, transaction, statement, log) => execute(em, transaction, statement, statement.params, log);
   }
 
   let setup: DatabaseSetup | undefined;
-  const send: Sender = (transaction, statement, log) =>
-    execute(driver, transaction, statement, statement.params.map(inlineValue), log);
+  const send: Sender = (em, transaction, statement, log) =>
+    execute(em, transaction, statement, statement.params.map(inlineValue), log);
 
-  return async (transaction, statement, log) => {
-    setup ??= await dialect.setup(runnerOf(check => send(transaction, check)));
+  return async (em, transaction, statement, log) => {
+    setup ??= await dialect.setup(runnerOf(check => send(em, transaction, check)));
 
     // The driver's errors quote the statement with its values.
-    return send(transaction, setup.rewrite?.(statement) ?? statement, log).catch((error: unknown) => {
+    return send(em, transaction, setup.rewrite?.(statement) ?? statement, log).catch((error: unknown) => {
       withoutData(error instanceof SchemaMissingError ? error.cause : error);
       throw error;
     });
@@ -106,31 +114,46 @@ function senderOf(em: EntityManager, driver: SqlDriver): Sender {
 }
 
 function execute(
-  driver: SqlDriver,
+  em: EntityManager,
   transaction: unknown,
-  { sql, isCounted }: Statement,
+  statement: Statement,
   params: readonly unknown[],
   log: object | undefined,
 ): Promise<Row[]> {
+  const driver = em.getDriver() as unknown as SqlDriver;
+  const { sql, isCounted } = statement;
   const count = async () => {
     const { affectedRows, insertId = 0 } = await driver.execute(sql, params, 'run', transaction, log);
     return [{ affected_rows: Number(affectedRows), insert_id: Number(insertId) }];
   };
 
-  return withErrorMapping(isCounted ? count : () => driver.execute(sql, params, 'all', transaction, log));
+  return withErrorMapping(
+    em,
+    () => statement,
+    isCounted ? count : () => driver.execute(sql, params, 'all', transaction, log),
+  );
 }
 
-/** @throws SchemaMissingError if a table or column doesn't exist */
-export async function withErrorMapping(send: () => Promise<Row[]>): Promise<Row[]> {
+/**
+ * @param sent returns the statement, which a batch builds only once it has a connection
+ * @throws SchemaMissingError if a table or column doesn't exist
+ */
+export async function withErrorMapping(
+  em: EntityManager,
+  sent: () => Statement,
+  send: () => Promise<Row[]>,
+): Promise<Row[]> {
   try {
     return withNumbers(await send());
   } catch (error) {
-    return throwMapped(error);
+    return throwMapped(em, sent(), error);
   }
 }
 
-function throwMapped(error: unknown): never {
-  throw isSchemaMissing(error) ? new SchemaMissingError({ cause: error }) : withCitusAdvice(error);
+function throwMapped(em: EntityManager, { sql }: Statement, error: unknown): never {
+  throw isSchemaMissing(error)
+    ? new SchemaMissingError({ cause: error, searched: searchedSchema(em, sql) })
+    : withCitusAdvice(error);
 }
 
 /**

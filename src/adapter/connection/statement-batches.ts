@@ -23,10 +23,15 @@ interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
 export async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
   if (ormConnectionOf(em).getClient === undefined) {
     // MikroORM 6 returns the rows of each statement, and checks out the connection inside the call.
-    const run: SendBatch['run'] = (build, onAcquired) => {
+    const run: SendBatch['run'] = async (build, onAcquired) => {
       onAcquired?.();
       const send = hiding(runOn(em, undefined, null), isHiddenCall(em, onAcquired));
-      return withErrorMapping(async () => (await send(joined(build()))).at(-1) as unknown as Row[]);
+      const whole = joined(build());
+      return withErrorMapping(
+        em,
+        () => whole,
+        async () => (await send(whole)).at(-1) as unknown as Row[],
+      );
     };
     return { run, buildsOnConnection: false };
   }
@@ -48,19 +53,22 @@ export async function batchSenderOf(em: EntityManager, prepared: PreparedStateme
   };
 
   const run: SendBatch['run'] = (build, onAcquired) => {
-    let statements: readonly Statement[];
+    let statements: readonly Statement[] = [];
     const batch = () => {
       const whole = joined((statements = build()));
       return { ...whole, sql: sqlAfterOnQuery(em, whole), isHidden: isHiddenCall(em, onAcquired) };
     };
 
-    return withErrorMapping(() =>
-      onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
-        // Text that the application's `onQuery` hook adds would be missing from prepared statements.
-        return prepared?.sendBatch && whole.sql === joined(statements).sql
-          ? prepared.sendBatch(raw, statements, calls => send(raw, joined(calls)))
-          : send(raw, whole);
-      }),
+    return withErrorMapping(
+      em,
+      () => joined(statements),
+      () =>
+        onConnection(em, connection, batch, { onAcquired }, (raw, whole) => {
+          // Text that the application's `onQuery` hook adds would be missing from prepared statements.
+          return prepared?.sendBatch && whole.sql === joined(statements).sql
+            ? prepared.sendBatch(raw, statements, calls => send(raw, joined(calls)))
+            : send(raw, whole);
+        }),
     );
   };
   return { run, buildsOnConnection: true };

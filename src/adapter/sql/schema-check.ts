@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { isPermissionDenied } from './database-errors.ts';
 import type { SqlDialect } from './dialect.ts';
+import { searchedSchema } from './searched-schema.ts';
 import type { Session } from './session.ts';
 import { sql } from './statement.ts';
 import { definitionsOf, type TableDefinition, type TableNames } from './tables.ts';
@@ -57,21 +58,22 @@ export class SchemaCheck {
   async #check({ read, tables }: Session, workers: readonly Worker[]): Promise<Array<keyof TableNames>> {
     const definitions = definitionsOf(this.#em, tables);
     const rows = new Map((await read(this.#dialect.describeTables(definitions))).map(row => [row.name, row]));
+    const searched = searchedSchema(this.#em, tables.job.sql, rows.get(definitions[0]!.name)!.search_path);
 
     const missing = definitions.flatMap(table => missingIn(table, listOf(rows.get(table.name)!.columns)));
     if (missing.length > 0) {
-      throw new SchemaMissingError({ missing });
+      throw new SchemaMissingError({ missing, searched });
     }
 
     const defects = [...rows.values()].flatMap(({ defect }) => (typeof defect === 'string' ? [defect] : []));
     if (defects.length > 0) {
-      throw new SchemaMissingError({ defects });
+      throw new SchemaMissingError({ defects, searched });
     }
 
     const deniedOn = ({ name }: TableDefinition) => listOf(rows.get(name)!.denied);
     const grants = definitions.flatMap(table => grantsFor(table, workers, deniedOn(table)));
     if (grants.length > 0) {
-      throw new SchemaMissingError({ grants });
+      throw new SchemaMissingError({ grants, searched });
     }
 
     return definitions.filter(table => deniedOn(table).includes('select')).map(({ key }) => key);

@@ -235,17 +235,25 @@ export class EntitiesNotRegisteredError extends JobsError {
 export class SchemaMissingError extends JobsError {
   readonly code = 'SCHEMA_MISSING';
 
-  /** @param options for the message: the `missing` tables and columns, the missing `grants`, or the tables' `defects` */
-  constructor(options: ErrorOptions & Partial<Record<'missing' | 'grants' | 'defects', readonly string[]>> = {}) {
-    const { missing, grants, defects } = options;
+  /**
+   * @param options for the message: the `missing` tables and columns, the missing `grants`, or the tables' `defects`, and
+   *   the schema or database that was `searched`
+   */
+  constructor(
+    options: ErrorOptions &
+      Partial<Record<'missing' | 'grants' | 'defects', readonly string[]>> & { searched?: string } = {},
+  ) {
+    const { missing, grants, defects, searched } = options;
+    const place = searched === undefined ? '' : ` in ${searched}`;
     super(
       defects !== undefined
-        ? `The tables of mikro-orm-jobs have unsupported settings: ${defects.join('; ')}. ` +
+        ? `The tables of mikro-orm-jobs${place} have unsupported settings: ${defects.join('; ')}. ` +
             '`npx mikro-orm-jobs doctor` prints the statements that fix them.'
         : grants !== undefined
-          ? `The database role lacks privileges on the tables of mikro-orm-jobs. Grant it ${grants.join('; ')}.`
-          : `The tables of mikro-orm-jobs are missing or outdated${missing ? ` (not found: ${missing.join(', ')})` : ''}. ` +
-            'Create them with `npx mikro-orm migration:create` and ' +
+          ? `The database role lacks privileges on the tables of mikro-orm-jobs${place}. Grant it ${grants.join('; ')}.`
+          : `The tables of mikro-orm-jobs are missing or outdated${place}${missing ? ` (not found: ${missing.join(', ')})` : ''}. ` +
+            "If they are elsewhere, correct the ORM's `schema` or `dbName`. " +
+            'Otherwise create them with `npx mikro-orm migration:create` and ' +
             '`npx mikro-orm migration:up`, or run the shipped `jobMigrations`: see docs/tables.md in the package. If ' +
             '`migration:create` finds no changes, `entitiesTs` in the configuration lacks `...jobEntities`.',
       options,

@@ -39,7 +39,8 @@ export function describeTables(tables: readonly TableName[]) {
         select string_agg(privilege, ',')
         from unnest(array['select', 'insert', 'update']) as privilege
         where not has_any_column_privilege(relation, privilege)
-      ) as denied
+      ) as denied,
+      current_setting('search_path') as search_path
     from (${values(tables.map(({ name, quoted }) => [name, quoted.sql]))}) as sought (name, quoted),
       to_regclass(sought.quoted) as relation
   `;
