@@ -53,6 +53,53 @@ forEachServer(server => {
     expect(await committed()).toEqual([]);
   });
 
+  test("after a deadlock, the application can reset its connection's session, and nothing else", async () => {
+    const resets = [
+      'set foreign_key_checks = 1',
+      "SET @tenant = '';",
+      `use \`${dbNameOf(host.orm)}\``,
+      "select release_lock('import') as done",
+    ];
+    const others = [
+      'set autocommit = 1',
+      'set @@session.autocommit = 1',
+      'set @a = book()',
+      'set @a = 1; commit',
+      "set statement sql_mode = '' for delete from order_",
+      "select release_lock('a'), book()",
+    ];
+    const sent: string[] = [];
+
+    const outcome = await transaction(async em => {
+      await em.execute("select get_lock('import', 0)");
+      await deadlock(host, em);
+      for (const sql of [...resets, ...others]) {
+        if (((await caught(em.execute(sql))) as { code?: string }).code !== ended.code) sent.push(sql);
+      }
+    });
+
+    expect(sent).toEqual(resets);
+    expect(outcome).toMatchObject(ended);
+    expect(await forkOf(host).execute("select is_used_lock('import') as holder")).toEqual([{ holder: null }]);
+  });
+
+  test('DDL that times out ends its transaction, and can be repeated in a new one', async () => {
+    const alter = (em: EntityManager) => em.execute("alter table order_ comment 'orders'");
+    const errors: unknown[] = [];
+
+    await withRival(host, async reader => {
+      await reader.execute('select * from order_');
+      await transaction(async em => {
+        await em.execute('set lock_wait_timeout = 0');
+        errors.push(await caught(alter(em)), await caught(alter(em)));
+        await em.execute('set lock_wait_timeout = default');
+      });
+    });
+
+    expect(errors).toMatchObject([{ errno: 1205 }, ended]);
+    await expect(forkOf(host).transactional(alter)).resolves.toBeDefined();
+  });
+
   test('statements that were queued behind the deadlocked one are refused', async () => {
     let errors: unknown[] = [];
 

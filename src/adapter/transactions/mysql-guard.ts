@@ -10,11 +10,17 @@ const commit = startingWith(/commit\b/);
 const rollback = startingWith(/rollback\b/);
 const end = consistingOf(/commit|rollback/);
 const rollbackToSavepoint = startingWith(/rollback\s+(work\s+)?to\b/);
+/** What a `finally` block sends to reset its pooled connection. None of these can write a row or commit. */
+const sessionResets = [
+  /set\s+(session\s+|@@session\.|@@?)?(?!autocommit|password)\w+\s*=\s*([\w@.]+|'[^'\\]*')/,
+  /use\s+(\w+|`[^`]+`)/,
+  /(select|do)\s+release_lock\('[^'\\]*'\)(\s+as\s+\w+)?/,
+].map(consistingOf);
 
 /**
  * Makes a transaction fail as it would on PostgreSQL, on a database that goes on after errors. There a deadlock rolls
  * the transaction back and later statements autocommit, and other errors undo only their statement. Once the
- * transaction is aborted, the guard refuses every statement but a rollback, whoever sends it.
+ * transaction is aborted, the guard refuses every statement but a rollback or a reset of the session, whoever sends it.
  */
 export class MysqlTransactionGuard {
   /** Whether plain reads miss what was committed after the transaction's first read. */
@@ -108,7 +114,7 @@ export class MysqlTransactionGuard {
       this.#abort = isRolledBack ? this.#abort : null;
       return result;
     }
-    if (rollback.test(sql)) {
+    if (rollback.test(sql) || sessionResets.some(reset => reset.test(sql))) {
       return execute();
     }
     if (commit.test(sql)) {
