@@ -44,8 +44,18 @@ export abstract class JobMigration extends Migration {
     if (this.#dialect() !== 'mysql' || this.#isTransactional()) return this.addFor(statements);
 
     await this.driver.getConnection().transactional(async transaction => {
-      for (const sql of statements.mysql(this.#schema())) await this.driver.execute(sql, [], 'all', transaction);
+      try {
+        for (const sql of statements.mysql(this.#schema())) await this.driver.execute(sql, [], 'all', transaction);
+      } catch (error) {
+        await this.#restoreLockTimeout(statements, transaction);
+        throw error;
+      }
     });
+  }
+
+  /** Sends the last statement of `alterOnMysql`, which a failure skips. Its own error would hide that of the migration. */
+  async #restoreLockTimeout({ mysql }: Required<Statements>, transaction: unknown): Promise<void> {
+    await Promise.allSettled([this.driver.execute(mysql().at(-1)!, [], 'all', transaction)]);
   }
 
   #besideLiveTraffic(statements: readonly string[]): string[] {

@@ -21,6 +21,16 @@ async function kept(opening: Promise<TestOrm>): Promise<TestOrm> {
   return opening;
 }
 
+/** Each transaction holds another connection of the pool. */
+async function lockTimeoutsOf(orm: TestOrm, connections: number): Promise<number[]> {
+  const forks = Array.from({ length: connections }, () => orm.em.fork());
+  await Promise.all(forks.map(em => em.begin()));
+  const results = await Promise.all(forks.map(em => em.execute('select @@lock_wait_timeout as seconds')));
+  await Promise.all(forks.map(em => em.rollback()));
+
+  return results.map(([row]) => Number(row!.seconds));
+}
+
 describe.each(drivers.filter(isMysql))('on %s', driver => {
   const expectedCatalog = async () => catalogOf(await kept(createOrm(driver, jobEntities)), driver);
 
@@ -139,6 +149,23 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
 
       expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
     });
+
+    test.each([{ transactional: false }])(
+      'restores the lock timeout after a failure, with the options %j',
+      async options => {
+        const orm = await openOrm(driver, jobEntities, {
+          dbName: dbNameOf(await application()),
+          pool: { min: 0, max: 2 },
+          extensions: [Migrator],
+          migrations: { ...options, migrationsList: jobMigrations, snapshot: false, silent: true },
+        });
+        await orm.em.execute('drop table durable_recurring_job');
+
+        await expect(orm.migrator.up()).rejects.toThrow("durable_recurring_job' doesn't exist");
+
+        expect(await lockTimeoutsOf(orm, 2)).not.toContain(5);
+      },
+    );
 
     test("alters the tables of the configured schema, not those of the connection's database", async () => {
       const [tenant, other] = [await application(), await application()];
