@@ -2,7 +2,14 @@ import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { byteLength } from '../core/basics/text.ts';
 import type { AttemptRef } from '../core/contracts/attempt.ts';
-import type { BatchStore, CheckpointAnswer, PendingJob, Signal, StepStore } from '../core/contracts/step-store.ts';
+import {
+  isStillStored,
+  type BatchStore,
+  type CheckpointAnswer,
+  type PendingJob,
+  type Signal,
+  type StepStore,
+} from '../core/contracts/step-store.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import {
   batchCountsOf,
@@ -54,10 +61,14 @@ export class MemoryStepStore implements StepStore {
     attempt: AttemptRef,
     step: Checkpoint,
     from: Checkpoint['state'] = 'open',
+    after: readonly Checkpoint[] = [],
   ): Promise<CheckpointAnswer> {
     const job = this.#ownedBy(attempt);
     const stored = this.#database.steps.get(attempt, step.name);
     if (job === undefined || (this.#isInHandlerTransaction && job.cancelRequestedAt !== null)) {
+      return false;
+    }
+    if (!after.every(each => isStillStored(each, this.#database.steps.get(attempt, each.name)))) {
       return false;
     }
 

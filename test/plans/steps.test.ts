@@ -75,6 +75,11 @@ async function run(jobs: Jobs, measure: (name: string) => void): Promise<string[
   const finishedBefore = { succeeded: deadline, failed: null, cancelled: null, interrupted: null };
 
   await each('checkpoint', attempt => steps.checkpoint(attempt, aStep({ name: 'book' })));
+  const [book, pack] = [aStep({ name: 'book' }), aStep({ name: 'pack' })];
+  await each('after a step', attempt => steps.checkpoint(attempt, pack, 'open', [book]));
+  await each('after parallel steps', attempt =>
+    steps.checkpoint(attempt, aStep({ name: 'ship' }), 'open', [book, pack]),
+  );
   await each('', attempt => addSteps({ store }, attempt, ['a', 'b']).then(() => steps.checkpoint(attempt, openWait)));
   await each('history', attempt => steps.history(attempt));
   await each('one step', attempt => steps.history(attempt, 'book'));

@@ -61,6 +61,21 @@ forEachStore(queue => {
     return (await queue.store.prune({ finishedBefore, executorsBefore: 0, limit: 100 })).jobs;
   }
 
+  test('a checkpoint is written only while the steps and pages before it are stored', async () => {
+    const page = (total: number) => aStep('pages', { kind: 'cursor', state: 'open', total });
+    const writeAfter = (...after: Checkpoint[]) => steps.checkpoint(attempt, aStep('next'), 'open', after);
+    await steps.checkpoint(await submitAndStart('other'), aStep('b'));
+    await steps.checkpoint(attempt, aStep('a'));
+    await steps.checkpoint(attempt, page(2));
+
+    expect(await writeAfter(aStep('a'), aStep('b'))).toBe(false);
+    expect(await writeAfter(page(3))).toBe(false);
+    expect(await writeAfter({ ...page(2), state: 'done' })).toBe(false);
+    expect(await namesOf()).toEqual(['a', 'pages']);
+    expect(await writeAfter(aStep('a'), page(2))).toBe(true);
+    expect(await writeAfter(page(1))).toBe(true);
+  });
+
   describe('checkpoints', () => {
     test('are read back whole and in the order of their creation, also within one millisecond', async () => {
       const written = [

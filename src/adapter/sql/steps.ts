@@ -81,6 +81,8 @@ export interface CheckpointWrite {
   readonly step: Checkpoint;
   /** The state that a stored step must have. */
   readonly from: StepState;
+  /** The earlier checkpoints that must still be stored. */
+  readonly after: readonly Checkpoint[];
   /** Whether the handler's writes commit with it. */
   readonly isInTransaction: boolean;
   readonly now: Micros;
@@ -106,7 +108,7 @@ function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw) {
     s.kind = excluded.kind and s.state = excluded.state and coalesce(s.value, '') = coalesce(excluded.value, '')
   `;
 
-  return prepared(sql<TableRow<'job', 'cancel_requested_at'>>`
+  const statement = sql<TableRow<'job', 'cancel_requested_at'>>`
     insert into ${t.step} as s (
       ${checkpointColumns}
     )
@@ -116,6 +118,7 @@ function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw) {
     from ${t.job} j
     where j.scope_hash = ${scopeHash} and j.id = ${id} and j.attempt_token = ${attempt.token}
       ${isInTransaction ? sql`and j.cancel_requested_at is null` : sql``}
+      and ${hasEarlierCheckpoints(t, write)}
     ${locksJob(write) ? rowLock : sql``}
     on conflict (scope_hash, job_id, job_created_at, name) do update
     set state = excluded.state, value = excluded.value, deadline = excluded.deadline, total = excluded.total,
@@ -124,7 +127,30 @@ function writeCheckpoint(t: Tables, write: CheckpointWrite, rowLock: Raw) {
     returning (
       select cancel_requested_at from ${t.job} where scope_hash = ${scopeHash} and id = ${id}
     ) as cancel_requested_at
-  `);
+  `;
+
+  // Each length of the list is another statement, and parallel steps can make it long.
+  return write.after.length <= 1 ? prepared(statement) : statement;
+}
+
+/** The condition that the job `j` still has the checkpoints of `after`. It is `isStillStored` in SQL. */
+export function hasEarlierCheckpoints(t: Tables, { after }: CheckpointWrite): Statement {
+  if (after.length === 0) {
+    return sql`1 = 1`;
+  }
+
+  const isStored = after
+    .filter(({ state }) => state !== 'done')
+    .reduce<Statement>(
+      (others, page) => sql`${others} or (e.name = ${page.name} and e.total >= ${page.total})`,
+      sql`e.state = 'done'`,
+    );
+
+  return sql`(
+    select count(case when ${isStored} then 1 end) from ${t.step} e ${t.syntax.useIndex('primary')}
+    where e.scope_hash = j.scope_hash and e.job_id = j.id and e.job_created_at = j.created_at
+      and e.name in (${list(after.map(({ name }) => name))})
+  ) = ${after.length}`;
 }
 
 /**

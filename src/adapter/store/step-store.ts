@@ -59,9 +59,10 @@ export class MikroOrmStepStore implements StepStore {
     attempt: AttemptRef,
     step: Checkpoint,
     from: Checkpoint['state'] = 'open',
+    after: readonly Checkpoint[] = [],
   ): Promise<CheckpointAnswer> {
     const { session, dialect, creationClock } = this.#deps;
-    const write = { attempt, step, from, isInTransaction: session.isTransaction, now: creationClock.next() };
+    const write = { attempt, step, from, after, isInTransaction: session.isTransaction, now: creationClock.next() };
     const [row] = await session.write(dialect.steps.writeCheckpoint(session.tables, write)).catch((error: unknown) => {
       throw checkpointError(step, error);
     });

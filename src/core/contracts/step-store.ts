@@ -15,10 +15,17 @@ export interface StepStore {
    * Outside one it can be repeated after an error: a stored step with the same kind, state and value counts as written.
    *
    * @param from defaults to `open`
-   * @returns false if nothing was written: the attempt doesn't own the job, or the step has another state.
+   * @param after earlier checkpoints, with distinct names, that must still be stored (see `isStillStored`)
+   * @returns false if nothing was written: the attempt doesn't own the job, the step has another state, or one of
+   *   `after` is lost.
    *   `cancel_requested` if the step was written although the job has a cancel request
    */
-  checkpoint(attempt: AttemptRef, step: Checkpoint, from?: StepState): Promise<CheckpointAnswer>;
+  checkpoint(
+    attempt: AttemptRef,
+    step: Checkpoint,
+    from?: StepState,
+    after?: readonly Checkpoint[],
+  ): Promise<CheckpointAnswer>;
 
   /** A time for a step's `startedAt`, which is later than those of all steps before it. */
   nextTime(): Micros;
@@ -39,6 +46,11 @@ export interface StepStore {
 }
 
 export type CheckpointAnswer = boolean | 'cancel_requested';
+
+/** Whether a completed step or page is still in the database, given the row with its name. */
+export function isStillStored(committed: Checkpoint, row: Checkpoint | undefined): boolean {
+  return row !== undefined && (row.state === 'done' || (committed.state !== 'done' && row.total >= committed.total));
+}
 
 export interface Signal {
   /** The name of the job's definition. */

@@ -22,6 +22,7 @@ const longestLockedDelayMs = 1000;
 const persistentFailures = 5;
 
 interface Entry extends Ended {
+  settlement: Settlement;
   /** Created on the first retry. */
   backOff?: Backoff;
   /** Whether the delay in storing this outcome was logged. */
@@ -161,6 +162,7 @@ export class Settler {
 
   async #sendGroup(group: readonly Entry[]): Promise<void> {
     try {
+      if (group.some(({ confirm }) => confirm)) await withPriority(() => confirmAll(group));
       // Behind a backlog in the pool, a shutdown would give up the outcomes of jobs that have finished.
       const answers = await withPriority(() => this.#store.settle(group.map(({ settlement }) => settlement)));
       answers.forEach((answer, index) => this.#answered(group[index]!, answer));
@@ -280,6 +282,16 @@ export class Settler {
   }
 }
 
+/** Waits for all reads even if one fails, so that none changes its entry during the next write. */
+async function confirmAll(group: readonly Entry[]): Promise<void> {
+  const confirmations = group.map(async entry => {
+    if (entry.confirm) entry.settlement = await entry.confirm(entry.settlement);
+  });
+
+  await Promise.allSettled(confirmations);
+  await Promise.all(confirmations);
+}
+
 function nextDelayMs(entry: Entry): number {
   entry.backOff ??= new Backoff(firstDelayMs, longestDelayMs);
   return entry.backOff.next();
@@ -318,6 +330,8 @@ export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;
   readonly endedAt: Micros;
+  /** Returns the settlement to write. It is called before each try, because a failover may lie between two. */
+  readonly confirm?: ((settlement: Settlement) => Promise<Settlement>) | null;
 }
 
 export function emitStarted(events: EventStream, attempt: Attempt, executorId: string): void {

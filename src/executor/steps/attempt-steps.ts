@@ -1,5 +1,5 @@
 import { storedValue } from '../../core/attempts/once-options.ts';
-import { settlementFor } from '../../core/attempts/settlement.ts';
+import { settlementFor, type Outcome } from '../../core/attempts/settlement.ts';
 import type { WorkflowMethods } from '../../core/attempts/step-methods.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
@@ -12,6 +12,7 @@ import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { unknownWorkflowNote, withFailedSteps } from '../../core/job/step-failures.ts';
 import type { Checkpoint, StoredStep, WithSteps } from '../../core/job/steps.ts';
 import { Checkpoints, RetryBudget } from './checkpoints.ts';
+import type { CheckpointReader } from './newest-checkpoints.ts';
 import { reopenFailedSteps } from './reopened-steps.ts';
 import type { StepCall } from './step-calls.ts';
 import { checkCalledName, isMismatch, StepHistory } from './step-history.ts';
@@ -128,6 +129,24 @@ export class AttemptSteps {
     };
   }
 
+  /** Implements `Ended.confirm`: a job must neither succeed nor fail, as after a compensation, without a step's writes. */
+  async confirm(
+    outcome: Outcome,
+    settlement: Settlement,
+    decide: (outcome: Outcome) => Settlement,
+  ): Promise<Settlement> {
+    const { store } = this.#parts;
+    const error = settlement.outcome === 'snoozed' ? undefined : await this.#checkpoints.newest.findLoss(store);
+    if (error === undefined) return settlement;
+
+    // The renewal may be lost with the checkpoint, and the store refuses the retry of a job without attempts.
+    await store.steps.renew(this.#run.ref, this.attempt.retryUntil);
+
+    // After a timeout, a cancel or a mistake in the handler, the job must not run again by itself.
+    const isHandlersOwn = (outcome.kind === 'returned' || outcome.kind === 'threw') && !this.#sequence.permanentError;
+    return isHandlersOwn && settlement.outcome !== 'rescheduled' ? decide({ kind: 'threw', error }) : settlement;
+  }
+
   /** Returns the step methods, and a `job.transactional()` that can't complete a job with a failed or running step. */
   methods(
     lazy: LazyEm<unknown>,
@@ -199,8 +218,14 @@ export class AttemptSteps {
       await this.#sequence.beforeCompletion();
       return value;
     };
+    const unlessLost: Transactional = (inside, beforeSettle) =>
+      transactional(inside, async store => {
+        await beforeSettle?.(store);
+        const loss = await this.#checkpoints.newest.findLoss(store as CheckpointReader);
+        if (loss !== undefined) throw this.#sequence.fail(loss);
+      });
 
-    return this.#sequence.complete(() => this.#mode!.complete(transactional, checkedWork));
+    return this.#sequence.complete(() => this.#mode!.complete(unlessLost, checkedWork));
   }
 
   #call(call: StepCall, lazy: LazyEm<unknown>, run: () => Promise<Checkpoint | Suspension>): Promise<never> {

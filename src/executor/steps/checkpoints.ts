@@ -7,6 +7,7 @@ import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { listedName, StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
+import { NewestCheckpoints } from './newest-checkpoints.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { StepParts, SteppedAttempt } from './step-parts.ts';
 
@@ -14,12 +15,14 @@ type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'even
 
 /** Reads and writes the steps of one attempt, and counts its progress. */
 export class Checkpoints implements CheckpointWriter {
+  readonly newest: NewestCheckpoints;
   readonly #run: SteppedAttempt;
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
   readonly #parts: CheckpointParts;
 
   constructor(run: SteppedAttempt, history: StepHistory, budget: RetryBudget, parts: CheckpointParts) {
+    this.newest = new NewestCheckpoints(run.ref);
     this.#run = run;
     this.#history = history;
     this.#budget = budget;
@@ -39,7 +42,9 @@ export class Checkpoints implements CheckpointWriter {
 
   async write(step: Checkpoint, from: Checkpoint['state'] = 'open'): Promise<boolean> {
     this.#history.reserve(step);
-    const answer = await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from));
+    // Reopening a step builds on no other.
+    const after = from === 'done' ? [] : this.newest.all;
+    const answer = await this.persistently(steps => steps.checkpoint(this.#run.ref, step, from, after));
     if (answer === false) {
       return false;
     }
@@ -49,6 +54,7 @@ export class Checkpoints implements CheckpointWriter {
       this.#run.abort('cancelled');
     }
     if (step.state === 'done') {
+      this.newest.written(step, after);
       await this.persistently(steps => this.#renew(steps));
       this.progressed(step);
     }
@@ -78,19 +84,22 @@ export class Checkpoints implements CheckpointWriter {
     return current;
   }
 
-  async writeIn(steps: StepStore, step: Checkpoint): Promise<boolean> {
+  async writeIn(steps: StepStore, step: Checkpoint, after = this.newest.all): Promise<boolean> {
     this.#history.reserve(step);
-    const isWritten = (await steps.checkpoint(this.#run.ref, step, 'open')) !== false;
+    const isWritten = (await steps.checkpoint(this.#run.ref, step, 'open', after)) !== false;
     if (isWritten) {
+      this.newest.written(step, after);
       await this.#renew(steps);
     }
 
     return isWritten;
   }
 
-  progressed({ name, kind, state, isFailure }: Checkpoint): void {
+  progressed(step: Checkpoint): void {
+    const { name, kind, state, isFailure } = step;
     const { clock, events } = this.#parts;
     const now = clock.now();
+    this.newest.committed(step);
     this.#budget.renewed(now);
     this.#run.stepped(now);
     this.#parts.replay?.progressed();
@@ -107,6 +116,11 @@ export class Checkpoints implements CheckpointWriter {
     }
     if (status !== 'active') {
       return this.#lose();
+    }
+
+    const loss = await this.persistently(() => this.newest.findLoss(this.#parts.store));
+    if (loss !== undefined) {
+      return loss;
     }
 
     const stored = await this.read(name);

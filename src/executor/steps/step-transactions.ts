@@ -65,9 +65,9 @@ export class StepTransactions {
         isPage: kind === 'cursor',
         signal,
         work: em => this.#work(em, work),
-        checkpoint: async (store, { step, members }) => {
+        checkpoint: async (store, { step, members, after }) => {
           signal.throwIfAborted();
-          batches = await this.#write(store, step, members);
+          batches = await this.#write(store, step, members, after);
         },
       });
       batches.forEach(batch => history.record(batch));
@@ -101,7 +101,9 @@ export class StepTransactions {
   }
 
   async #work(em: unknown, work: (em: unknown) => Promise<Checkpoint>) {
-    const { run, sequence, history } = this.#parts;
+    const { run, sequence, history, checkpoints } = this.#parts;
+    // If the callback raises the isolation level, its snapshot lacks what parallel steps commit from now on.
+    const after = checkpoints.newest.all;
     const members = new StagedMembers(run.ref, em, history, this.#parts);
     this.#open = { call: sequence.enclosing, members, idBytes: 0 };
 
@@ -109,18 +111,23 @@ export class StepTransactions {
     await members.staged();
     sequence.throwIfCutShort();
 
-    return { step, members };
+    return { step, members, after };
   }
 
   /** @returns the batches that were written too */
-  async #write({ steps }: StoresSteps, step: Checkpoint, members: StagedMembers): Promise<Checkpoint[]> {
+  async #write(
+    { steps }: StoresSteps,
+    step: Checkpoint,
+    members: StagedMembers,
+    after: readonly Checkpoint[],
+  ): Promise<Checkpoint[]> {
     const { run, checkpoints } = this.#parts;
     const batches = await members.add(steps);
 
     for (const batch of batches) {
       if (!(await steps.checkpoint(run.ref, batch, 'open'))) throw new Refused(batch);
     }
-    if (!(await checkpoints.writeIn(steps, step))) throw new Refused(step);
+    if (!(await checkpoints.writeIn(steps, step, after))) throw new Refused(step);
 
     return batches;
   }

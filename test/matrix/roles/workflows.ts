@@ -121,23 +121,17 @@ async function audit(cell: Cell): Promise<string[]> {
     const setbacks =
       history.filter(each => each !== 'snoozed' && each !== 'succeeded').length +
       cell.log.filter(line => line.event === 'step_failed' && line.id === id && line.text.includes("'charge'")).length;
-    // A documented limit: an attempt that outlives a failover doesn't notice that its earlier steps were lost.
-    const mayLackSteps = cell.forgottenStarts.size > 0 && cell.items.get(id) === 'slow';
     const rules: Record<string, boolean> = {
       'is a good job, but was given up': isDone || id.startsWith('bad-'),
       'succeeded with an open step': !isDone || own.every(step => step.state === 'done'),
       'has an attempt that never ended': !history.includes('running'),
       'has a write that escaped a rollback': escaped.every(({ item }) => item !== id),
       [`charged ${charges} times after ${setbacks} failures and crashes`]: charges <= setbacks + 1,
-      'has a change without its checkpoint, or the reverse':
-        mayLackSteps ||
-        ['open', 'book', 'call'].every(
-          name => own.some(step => step.name === name) === (trails.get(`${id}/order`) ?? '').includes(name),
-        ),
+      'has a change without its checkpoint, or the reverse': ['open', 'book', 'call'].every(
+        name => own.some(step => step.name === name) === (trails.get(`${id}/order`) ?? '').includes(name),
+      ),
     };
     for (const [row, expected] of Object.entries(trailsOf(id))) {
-      if (mayLackSteps && row === 'order') continue;
-
       const found = trails.get(`${id}/${row}`) ?? '';
       rules[`is ${state} with the ${row} [${found}]`] = isDone ? found === expected : expected.startsWith(found);
     }

@@ -3,6 +3,7 @@ import { hashedKey } from '../job-row.ts';
 import { sql, type Run } from '../statement.ts';
 import {
   checkpointNames,
+  hasEarlierCheckpoints,
   hasStepKey,
   locksJob,
   stepKeyColumns,
@@ -39,7 +40,7 @@ export const mysqlSteps: StepStatements = {
   },
 };
 
-/** In a handler's transaction it reads only with locks, because that may have an old snapshot. */
+/** A handler's transaction may have an old snapshot, so this reads the job and the step with locks. */
 async function writeCheckpoint(
   run: Run,
   t: Tables,
@@ -50,8 +51,9 @@ async function writeCheckpoint(
   const kind = storedKindOf(step);
   const [scopeHash, jobId] = hashedKey(attempt);
   const [job] = await run(sql`
-    select ${columnsOf('job', ['created_at', 'cancel_requested_at'])} from ${t.job} ${byPrimaryKey}
+    select ${columnsOf('job', ['created_at', 'cancel_requested_at'])} from ${t.job} j ${byPrimaryKey}
     where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token}
+      and ${hasEarlierCheckpoints(t, write)}
     ${locksJob(write) ? sql`for update` : sql``}
   `);
   if (job === undefined || (isInTransaction && job.cancel_requested_at !== null)) {
