@@ -77,6 +77,13 @@ function checkedText(value: unknown, maxBytes: number, refuse: Refuse): string |
 const oversize = new RangeError('the JSON text exceeds its limit');
 
 function notSerializable(cause: unknown, path: JsonPath): InvalidSubmissionError {
+  if (path.isInEntityManager) {
+    const rule =
+      'not be or contain an EntityManager. `em.persist()` and `em.remove()` return one, so put braces around such a ' +
+      'call: `async em => { em.persist(entity); }`';
+    return new InvalidSubmissionError('payload', rule, { cause });
+  }
+
   const rule =
     path.depth > maxDepth
       ? 'be nested at most 1,000 levels deep'
@@ -262,6 +269,12 @@ class JsonPath {
 
   get depth(): number {
     return this.#keys.length;
+  }
+
+  get isInEntityManager(): boolean {
+    return this.#values.some(
+      value => typeof value === 'object' && value !== null && !hasProxy(value) && 'getUnitOfWork' in value,
+    );
   }
 
   toString(): string {

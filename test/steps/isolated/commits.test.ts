@@ -40,6 +40,15 @@ forEachShop(world => {
     expect({ bank, written }).toEqual({ bank: ['charge', 'refund'], written: ['notice 9,0'] });
   });
 
+  test('a step that returns what em.persist() returns gets an error that names the EntityManager', async () => {
+    const result = await run(world, job =>
+      job.transactionalStep('a', async em => em.persist(em.create(Notice, { id: 9, amount: 0 }))),
+    );
+
+    expect(result).toMatchObject({ state: 'failed', written: [] });
+    expect(result.errors[0]!.message).toContain('The value of the step "a" must not be or contain an EntityManager.');
+  });
+
   test.each([1, 2])(
     "a step whose commit fails runs %i time(s), as its maxAttempts say, and isn't compensated",
     async maxAttempts => {
