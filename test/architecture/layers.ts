@@ -96,7 +96,7 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core'],
   ),
   // The two step modes, neither of which imports the other.
-  folder('adapter/steps', ofStepModes, ['@mikro-orm/core']),
+  folder('adapter/steps', ofStepModes, ['@mikro-orm/core', 'node:util']),
   folder('adapter/steps/isolated', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder('adapter/steps/shared', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder(

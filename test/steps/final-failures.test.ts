@@ -40,6 +40,7 @@ const handlers: Array<[what: string, shared: Outcome, isolated: Outcome, (job: F
   ['in `Promise.race()`', 'succeeds', 'succeeds', job => Promise.race([good(job), bad(job)]).then(() => complete(job))],
   ['in `Promise.allSettled()`', 'succeeds', 'succeeds', job => Promise.allSettled([bad(job), bad(job, 'b')])],
   ['the second of a caught `Promise.all()`', 'succeeds', 'succeeds', job => Promise.all([bad(job, 'b'), wrapped(bad(job))]).catch(() => complete(job))],
+  ['passed to `Promise.resolve()` by a handler that stays busy', 'succeeds', 'succeeds', job => (void Promise.resolve(bad(job)), turns(10))],
   ['caught late', 'succeeds', 'succeeds', job => afterAnother(turns(10), bad(job)).catch(ignore)],
 ];
 

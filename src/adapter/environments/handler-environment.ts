@@ -140,15 +140,21 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   stepMode(lazy: LazyEm<Em>, attempt: StepAttempt): StepMode<Em> {
     (lazy as HandlerForks<Em>).hasOwnEvents = true;
     const transact: Transact<Em> = (from, step) => this.#transaction(from, step.work, step.checkpoint, step.signal);
-    const parts = { em: lazy.em, attempt, transact, hasOneConnection: this.hasOneConnection, logger: this.#logger };
+    const parts = {
+      em: lazy.em,
+      globalEm: this.#em,
+      context: this.#context,
+      attempt,
+      transact,
+      hasOneConnection: this.hasOneConnection,
+      logger: this.#logger,
+    };
     const inForks = <T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>) => {
       const forks = new HandlerForks(em, others);
       return forks.run(() => this.#runInContext(forks, work));
     };
 
-    return attempt.entities === 'isolated'
-      ? new IsolatedSteps({ ...parts, context: this.#context, inForks })
-      : new SharedSteps(parts);
+    return attempt.entities === 'isolated' ? new IsolatedSteps({ ...parts, inForks }) : new SharedSteps(parts);
   }
 
   resolvesTo(given: Em, transaction: Em): boolean {

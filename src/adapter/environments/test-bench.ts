@@ -93,6 +93,7 @@ export class MikroOrmTestBench implements TestBench<EntityManager> {
         transaction => new MikroOrmJobStore(partsIn(transaction, tables)),
         this.logger,
         context,
+        own,
       ),
     );
   }
@@ -144,6 +145,7 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
   readonly #em: Em;
   readonly #storeIn: (em: EntityManager) => JobStore & StoresSteps;
   readonly #logger: Logger;
+  readonly #globalEm: EntityManager;
   readonly #context: readonly EntityManager[];
   /** The handler EntityManagers in whose savepoint `job.transactional()` has stored the outcome, or a step has committed. */
   readonly #settled = new WeakSet<EntityManager>();
@@ -156,12 +158,14 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
     em: Em,
     storeIn: (em: EntityManager) => JobStore & StoresSteps,
     logger: Logger,
-    context: readonly EntityManager[] = [],
+    context: readonly EntityManager[],
+    globalEm: EntityManager,
   ) {
     this.#em = em;
     this.#storeIn = storeIn;
     this.#logger = logger;
     this.#context = context;
+    this.#globalEm = globalEm;
   }
 
   async check(): Promise<{ readonly connections: null }> {
@@ -222,10 +226,18 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
 
       return result;
     };
-    const parts = { em, attempt, transact, hasOneConnection: true, logger: this.#logger };
+    const parts = {
+      em,
+      globalEm: this.#globalEm,
+      context: this.#context,
+      attempt,
+      transact,
+      hasOneConnection: true,
+      logger: this.#logger,
+    };
 
     return attempt.entities === 'isolated'
-      ? new IsolatedSteps({ ...parts, context: this.#context, inForks: this.#inForks.bind(this) })
+      ? new IsolatedSteps({ ...parts, inForks: this.#inForks.bind(this) })
       : new SharedSteps(parts);
   }
 

@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { StepAttempt, Transact } from '../../core/contracts/step-environment.ts';
 
@@ -5,9 +6,18 @@ import type { StepAttempt, Transact } from '../../core/contracts/step-environmen
 export interface ModeParts<Em> {
   /** The handler's EntityManager, with an event manager of its own. */
   readonly em: Em;
+  /** The global EntityManager of the jobs' ORM. */
+  readonly globalEm: EntityManager;
+  /** The global EntityManagers of the other ORMs that handlers may use. */
+  readonly context: readonly EntityManager[];
   readonly attempt: StepAttempt;
   readonly transact: Transact<Em>;
   /** Whether a step's transaction holds the connection that all other steps need. */
   readonly hasOneConnection: boolean;
   readonly logger: Logger;
+}
+
+/** The current EntityManager of each ORM. Middleware may have entered a context with other filters or another schema. */
+export function currentEms({ em, context }: Pick<ModeParts<EntityManager>, 'em' | 'context'>): EntityManager[] {
+  return [em, ...context].map(each => each.getContext(false));
 }

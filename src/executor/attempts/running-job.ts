@@ -89,10 +89,7 @@ export function runningJob<P, Em>(parts: JobParts<P, Em>): RunningJob<P, Em> {
   const methods: Pick<RunningJob<P, Em>, Exclude<HandlerMethod, 'log'>> = {
     progress: progressOf(run, host.logger),
     transactional: <T>(work: (em: Em) => Promise<T>) => completion.transactional(lazy.em, work),
-    once: (key, options, work) => {
-      steps?.onceCalled();
-      return once().once(key, options, work);
-    },
+    once: (key, options, work) => once().once(key, options, steps?.onceCalled(key, work) ?? work),
     resultOf,
   };
   if (steps !== null) {

@@ -105,14 +105,18 @@ export class AttemptSteps {
     this.#sequence.throwUnlessComplete();
   }
 
-  /** A handler may compensate in `job.once()` too. */
-  onceCalled(): void {
+  /** @returns the callback that `job.once()` runs in place of `work` */
+  onceCalled<T>(key: string, work: () => Promise<T>): () => Promise<T> {
+    // A handler may compensate in `job.once()` too.
     this.#sequence.finalFailures.follow();
+
+    // `job.once()` refuses anything but a function.
+    return typeof work === 'function' ? () => this.#mode!.onceCallback?.(key, work) ?? work() : work;
   }
 
   /** Names the steps in a failure, and gives the snooze of a suspension its exact time, which may be in the past. */
   adjusted(decided: Settlement): Settlement | ArmedSnooze {
-    const settlement = this.#afterStepBackoffs(decided);
+    const settlement = this.#delayedByStepBackoffs(decided);
     const { suspension, failedCall, laterFailures } = this.#sequence;
     if (failedCall !== undefined && (settlement.outcome === 'failed' || settlement.outcome === 'rescheduled')) {
       const later = laterFailures.map(([error, call]) => ({ ...withShownName(call), error: errorText(error) }));
@@ -170,7 +174,10 @@ export class AttemptSteps {
         return call('transactionalStep', 'transaction', name, () => steps.transactionalStep(name, work, options));
       },
       iterate: (name, first, page) => call('iterate', 'transaction', name, () => steps.iterate(name, first, page)),
-      parallel: branches => this.#sequence.parallel(branches) as never,
+      parallel: branches => {
+        mode.beforeBranches?.();
+        return this.#sequence.parallel(branches) as never;
+      },
       sleep: (name, until) => call('sleep', 'wait', name, () => waits.sleep(name, until)),
       waitForSignal: (name, options) => call('waitForSignal', 'wait', name, () => waits.forSignal(name, options)),
       stageBatch: (em, name, submissions) => transactions.stageBatch(em, name, submissions),
@@ -190,8 +197,8 @@ export class AttemptSteps {
     }
   }
 
-  /** The job's retry for one step's error also retries the steps beside it. */
-  #afterStepBackoffs(settlement: Settlement): Settlement {
+  /** The job's retry for one step's error also retries the steps beside it, so it waits for their backoffs. */
+  #delayedByStepBackoffs(settlement: Settlement): Settlement {
     return settlement.outcome === 'rescheduled' || settlement.outcome === 'snoozed'
       ? { ...settlement, nextRunAt: Math.max(settlement.nextRunAt, this.#retries?.notBefore ?? 0) }
       : settlement;

@@ -1,7 +1,7 @@
 import { withCauses } from '../../core/basics/error-text.ts';
 import { stepFailedError, type StepFailedError } from '../../core/job/step-failures.ts';
 import type { Checkpoint } from '../../core/job/steps.ts';
-import { areSiblings, currentBranch, withParents, type Branch } from './branches.ts';
+import { areSiblings, currentBranch, withParents, type Branch } from '../../core/loops/branches.ts';
 import type { Observers } from './step-promise.ts';
 
 /** The stored failure of a step that has used its own attempts. */

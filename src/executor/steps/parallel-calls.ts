@@ -2,7 +2,7 @@ import { classify } from '../../core/attempts/settlement.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { StepFailedError } from '../../core/job/step-failures.ts';
 import { StepError } from '../../core/job/steps.ts';
-import { currentBranch, type Branch } from './branches.ts';
+import { currentBranch, type Branch } from '../../core/loops/branches.ts';
 import type { Observers } from './step-promise.ts';
 
 type BranchWork = () => unknown;

@@ -1,4 +1,4 @@
-import { currentBranch, type Branch } from './branches.ts';
+import { currentBranch, type Branch } from '../../core/loops/branches.ts';
 
 /** Gives the callbacks of other steps a different promise than the handler gets. */
 interface Substitute<T> {

@@ -63,7 +63,7 @@ export class StepRetries {
     const { run, sequence, checkpoints, clock, logger, environment, lazy } = this.#parts;
     const asked = classify(error, clock.now());
     const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
-    const isAborted = run.signal.aborted || sequence.isSymptom(error) || environment.hasOpenTransaction(lazy.em);
+    const isAborted = run.signal.aborted || sequence.isPropagated(error) || environment.hasOpenTransaction(lazy.em);
     if (
       sequence.permanentError ||
       isAborted ||

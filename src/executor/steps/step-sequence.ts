@@ -196,7 +196,7 @@ export class StepSequence {
   }
 
   /** Whether the enclosing step has only passed on an error that has failed the attempt. */
-  isSymptom(error: unknown): boolean {
+  isPropagated(error: unknown): boolean {
     const awaited = this.#awaitedBy.get(this.enclosing);
     return (
       withCauses(error).some(each => this.#errors.has(each)) ||

@@ -13,8 +13,10 @@ import { rawValues } from '../../handlers/settled-transaction.ts';
 import { HeldConnections } from '../../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
 import { entitiesOf } from '../../transactions/entity-graph.ts';
+import { BranchTenants } from '../branch-tenants.ts';
 import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
-import type { ModeParts } from '../mode-parts.ts';
+import { currentEms, type ModeParts } from '../mode-parts.ts';
+import { OnceChanges } from '../once-changes.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
 import { hasHiddenChanges } from './hidden-changes.ts';
@@ -23,8 +25,6 @@ import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
 
 interface IsolatedParts<Em> extends ModeParts<Em> {
-  /** The global EntityManagers of the other ORMs that handlers may use. */
-  readonly context: readonly EntityManager[];
   /** Runs `work` in a new request context, with an empty fork of each of these. */
   readonly inForks: <T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>) => Promise<T>;
 }
@@ -55,6 +55,8 @@ const maxOtherForks = 4;
 export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #parts: IsolatedParts<Em>;
   readonly #scope = new AsyncVariable<StepScope>();
+  readonly #tenants: BranchTenants;
+  readonly #once: OnceChanges;
   readonly #owners: EntityOwners;
   readonly #commits: StepCommits<Em>;
   readonly #connections: HeldConnections;
@@ -82,6 +84,8 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   /** Call in the handler's request context. */
   constructor(parts: IsolatedParts<Em>) {
     this.#parts = parts;
+    this.#tenants = new BranchTenants(parts);
+    this.#once = new OnceChanges(parts);
     this.#owners = new EntityOwners(parts.em);
     this.#commits = new StepCommits(parts);
     this.#connections = new HeldConnections(parts.em);
@@ -91,33 +95,18 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   /** Even an entity that is only read would be outdated after a step has changed its row, but current after a retry. */
   beforeCall(name: string): void {
-    for (const em of new Set([this.#parts.em, ...this.#current()])) {
+    for (const em of new Set([this.#parts.em, ...currentEms(this.#parts)])) {
       const entity = firstHeld(em);
       this.#refuse(entity && refusals.heldOutsideSteps(name, entity));
     }
   }
 
   step({ name, work }: PlainStep): Promise<Checkpoint> {
-    return this.#isolated(name, async (scope, check) => {
-      const rollbacks = (scope.rollbacks = new CaughtRollbacks(scope.em));
-      const step = await work().catch((error: unknown) => {
-        // The executor's error for an open transaction would be retried, and repeat the callback's effect each time.
-        if (error instanceof StepError && scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
-        throw error;
-      });
-      scope.rollbacks = undefined;
-      scope.hasReturned = true;
-      if (scope.hasOpenTransaction() || scope.isFlushing) this.#refuse(refusals.leftOpen(name));
-      scope.forgetDeleted();
-
-      if (this.#hasChanges(scope, rollbacks)) {
-        await this.#commits.commit(scope.em, step, check);
-      } else {
-        check();
-        await this.#commits.store(step);
-      }
-      return step;
-    });
+    return this.#isolated(name, (scope, check) =>
+      this.#once.duringStep(name, [scope.em, ...scope.others], returned =>
+        this.#runAndStore(scope, work, returned, check),
+      ),
+    );
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
@@ -137,6 +126,14 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     );
   }
 
+  beforeBranches(): void {
+    this.#tenants.beforeBranches();
+  }
+
+  onceCallback<T>(key: string, work: () => Promise<T>): Promise<T> {
+    return this.#once.duringCallback(key, work);
+  }
+
   releaseConnections(): Promise<boolean> {
     return this.#connections.release();
   }
@@ -146,18 +143,42 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (this.#parts.attempt.isInterrupted()) return;
     if (this.#hasOpenTransaction()) this.#refuse(refusals.leftOpen(undefined));
 
-    for (const em of this.#current()) {
+    for (const em of currentEms(this.#parts)) {
       const entity = firstUnflushed(em);
       this.#refuse(entity && refusals.unflushedOutsideSteps(entity));
     }
   }
 
+  async #runAndStore(scope: StepScope<Em>, work: PlainStep['work'], returned: () => void, check: () => void) {
+    const { name } = scope;
+    const rollbacks = (scope.rollbacks = new CaughtRollbacks(scope.em));
+    const step = await work().catch((error: unknown) => {
+      // The executor's error for an open transaction would be retried, and repeat the callback's effect each time.
+      if (error instanceof StepError && scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
+      throw error;
+    });
+    scope.rollbacks = undefined;
+    scope.hasReturned = true;
+    returned();
+    if (scope.hasOpenTransaction() || scope.isFlushing) this.#refuse(refusals.leftOpen(name));
+    scope.forgetDeleted();
+
+    if (this.#hasChanges(scope, rollbacks)) {
+      await this.#commits.commit(scope.em, step, check);
+    } else {
+      check();
+      await this.#commits.store(step);
+    }
+    return step;
+  }
+
   /** @param work calls `check` after its last flush, and before its checkpoint */
-  #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
-    const [parent, ...otherParents] = this.#current().map(em => this.#observed(em));
+  async #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
+    this.#tenants.beforeStep(name);
+    const [parent, ...otherParents] = currentEms(this.#parts).map(em => this.#observed(em));
 
     return this.#parts.inForks(parent as Em, otherParents, async () => {
-      const [em, ...others] = this.#current();
+      const [em, ...others] = currentEms(this.#parts);
       const scope = new StepScope(name, em as Em, others);
       const checkForeign = this.#owners.watchDuring(name);
       const check = () => this.#refuse(scope.refusal ?? checkForeign() ?? this.#checkUnwritten(scope));
@@ -176,12 +197,10 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     });
   }
 
-  /** The current EntityManager of each ORM. Middleware may have entered a context with other filters or another schema. */
-  #current(): EntityManager[] {
-    return [this.#parts.em, ...this.#parts.context].map(em => em.getContext(false));
-  }
-
-  /** Any event manager but the handler's may be the application's, so the subscriber goes onto a copy. */
+  /**
+   * Returns `em`, or a fork of it, with this mode's subscribers. The handler's event manager has them already. Any other
+   * may be shared with the whole application, so it is cloned first.
+   */
   #observed(em: EntityManager): EntityManager {
     return em.getEventManager() === this.#parts.em.getEventManager()
       ? em
@@ -191,6 +210,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   #subscribe(em: EntityManager): EntityManager {
     em.getEventManager().registerSubscriber(rawValues);
     em.getEventManager().registerSubscriber(this.#subscriber);
+    em.getEventManager().registerSubscriber(this.#once.subscriber);
 
     return em;
   }
@@ -201,7 +221,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
       return firstHeld(em) !== undefined && (mayHideChanges || hasUnflushed(em) || hasHiddenChanges(em));
     }
 
-    if (leftOver.isMixed || hasHiddenChanges(em)) this.#refuse(refusals.mixedWithRollback(name, leftOver.entity));
+    if (leftOver.isMixed || hasHiddenChanges(em)) this.#refuse(refusals.changedBesideRolledBack(name, leftOver.entity));
     this.#warn('rolledBack', { step: name, entity: classOf(leftOver.entity) });
     return false;
   }

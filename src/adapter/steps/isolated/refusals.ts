@@ -36,7 +36,7 @@ export function foreignRelation(step: string | undefined, entity: object, owner:
   );
 }
 
-export function mixedWithRollback(step: string, entity: object): StepError {
+export function changedBesideRolledBack(step: string, entity: object): StepError {
   return refusal(
     step,
     `${subject(step)} caught the error of a flush or transaction, and its other changes can't be told from the ` +

@@ -31,7 +31,7 @@ export class Overwrites {
 
   /** Call from `onFlush`. It sends one query per class, and never rejects. */
   async find({ em, uow }: FlushEventArgs, isChecked: (entity: object) => boolean): Promise<Overwrite | undefined> {
-    for (const updates of groupsOf(this.#firstUpdates(uow, isChecked), ({ entity }) => classOf(entity))) {
+    for (const updates of groupsOf(this.#updatesToCompare(uow, isChecked), ({ entity }) => classOf(entity))) {
       // If the database is at fault, the flush reports that with its own statement.
       const overwrite = await compareWithRows(em, updates).catch(() => undefined);
       if (overwrite !== undefined) return overwrite;
@@ -51,7 +51,7 @@ export class Overwrites {
     this.#written.set(entity, Object.keys(helper(entity).__meta.properties));
   }
 
-  #firstUpdates(unitOfWork: UnitOfWork, isChecked: (entity: object) => boolean): Update[] {
+  #updatesToCompare(unitOfWork: UnitOfWork, isChecked: (entity: object) => boolean): Update[] {
     return unitOfWork.getChangeSets().flatMap(({ entity, type, meta, payload, originalEntity }) => {
       const isUpdate = type === ChangeSetType.UPDATE || type === ChangeSetType.UPDATE_EARLY;
       if (!isUpdate || meta.versionProperty || !isChecked(entity) || !meta.getPrimaryProps().every(isOneColumn)) {

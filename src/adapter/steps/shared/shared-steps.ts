@@ -8,7 +8,9 @@ import {
 } from '../../../core/contracts/step-environment.ts';
 import type { StoresSteps } from '../../../core/contracts/step-store.ts';
 import { listedName, type Checkpoint } from '../../../core/job/steps.ts';
+import { BranchTenants } from '../branch-tenants.ts';
 import type { ModeParts } from '../mode-parts.ts';
+import { OnceChanges } from '../once-changes.ts';
 import { StepEntities, type StepChanges } from './step-entities.ts';
 
 /**
@@ -20,6 +22,8 @@ import { StepEntities, type StepChanges } from './step-entities.ts';
  */
 export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #parts: ModeParts<Em>;
+  readonly #tenants: BranchTenants;
+  readonly #once: OnceChanges;
   readonly #entities: StepEntities<Em>;
   /** The listed names of the transactional steps that this attempt has skipped. */
   readonly #skipped = new Set<string>();
@@ -38,7 +42,10 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   constructor(parts: ModeParts<Em>) {
     this.#parts = parts;
+    this.#tenants = new BranchTenants(parts);
+    this.#once = new OnceChanges(parts);
     this.#entities = new StepEntities(parts);
+    parts.em.getEventManager().registerSubscriber(this.#once.subscriber);
   }
 
   /** When the step ran, it also flushed what the handler had changed before it. Now the handler has done so again. */
@@ -61,11 +68,13 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (this.#deferred.length > 0) await this.#storeFlushed();
     while (this.#flushing !== null) await this.#flushing;
 
+    const checkedWork = this.#tenants.beforeSharedStep(name, work);
     const overlaps = this.#overlaps;
     if (++this.#working > 1) this.#overlaps++;
     let step: Checkpoint | undefined;
-    const runAndStore = async () => {
-      step = await this.#entities.siblingFlushes.watch(name, work);
+    const runAndStore = async (returned: () => void) => {
+      step = await this.#entities.siblingFlushes.watch(name, checkedWork);
+      returned();
       this.#working--;
       const changes = this.#entities.changes();
       // This warns even if nothing fails, so that the first test of a saga shows the risk.
@@ -75,9 +84,10 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
       await this.#store(step, changes);
       return step;
     };
+    const watched = () => this.#once.duringStep(name, [this.#parts.em], runAndStore);
 
     try {
-      return await this.#entities.duringStep(name, runAndStore, () => this.#warnOfLateFlush(name));
+      return await this.#entities.duringStep(name, watched, () => this.#warnOfLateFlush(name));
     } finally {
       if (step === undefined) {
         this.#working--;
@@ -87,9 +97,12 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
+    const work = this.#tenants.beforeSharedStep(step.name, step.work);
+
     return this.#aroundTransaction({ flushesHandler: !step.isPage }, storeDeferred =>
       this.#entities.transaction({
         ...step,
+        work,
         onOutsideChange: () => this.#warnOfOutsideChange(step.name),
         checkpoint: async (store, result) => {
           step.signal.throwIfAborted();
@@ -108,6 +121,14 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
         store => storeDeferred(store as StoresSteps).catch(ignoreRefusal),
       ),
     );
+  }
+
+  beforeBranches(): void {
+    this.#tenants.beforeBranches();
+  }
+
+  onceCallback<T>(key: string, work: () => Promise<T>): Promise<T> {
+    return this.#once.duringCallback(key, work);
   }
 
   releaseConnections(): Promise<boolean> {

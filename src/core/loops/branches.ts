@@ -1,4 +1,4 @@
-import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { AsyncVariable } from './async-context.ts';
 
 /** One function of a `job.parallel()` call, with the async work that it starts. */
 export interface Branch {

@@ -1,0 +1,119 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { inspect, isDeepStrictEqual } from 'node:util';
+import { areSiblings, currentBranch, type Branch } from '../../core/loops/branches.ts';
+import { listedName, permanentStepError } from '../../core/job/steps.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { observeSelections } from '../patches/tenant-selections.ts';
+import { currentEms, type ModeParts } from './mode-parts.ts';
+
+type Parts = Pick<ModeParts<EntityManager>, 'em' | 'globalEm' | 'context' | 'attempt' | 'logger'>;
+
+interface Selection {
+  readonly branch: Branch | undefined;
+  readonly value: unknown;
+  /** Whether the callback of a shared step made it, which may have meant it only for that step. */
+  readonly isOfStep: boolean;
+}
+
+interface Conflict {
+  readonly setting: string;
+  /** Whether the calling branch has selected another value for its steps. */
+  readonly isCertain: boolean;
+}
+
+/**
+ * Keeps a step from running as the tenant that another branch of `job.parallel()` has selected. Branches share their
+ * EntityManagers, because they may select a schema or load an entity for the code that follows them.
+ */
+export class BranchTenants {
+  readonly #parts: Parts;
+  /** For each setting of a shared EntityManager, the last selection of each branch, oldest first. */
+  readonly #selections = new WeakMap<EntityManager, Map<string, Selection[]>>();
+  readonly #isInStep = new AsyncVariable<boolean>();
+  #hasWarned = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  beforeBranches(): void {
+    const { em: own, globalEm, context } = this.#parts;
+
+    for (const em of currentEms(this.#parts).filter(each => !this.#selections.has(each))) {
+      const settings = new Map<string, Selection[]>();
+      this.#selections.set(em, settings);
+      observeSelections(em, [own, globalEm, ...context], (setting, value) => {
+        const branch = currentBranch.get();
+        const others = settings.get(setting)?.filter(each => each.branch !== branch) ?? [];
+        settings.set(setting, [...others, { branch, value, isOfStep: this.#isInStep.get() === true }]);
+      });
+    }
+  }
+
+  /** @throws a permanent StepError: a retry skips the stored steps, so it would depend on timing again */
+  beforeStep(step: string): void {
+    const conflicts = this.#conflicts();
+    const certain = conflicts.find(({ isCertain }) => isCertain);
+    if (certain === undefined) return this.#warn(step, conflicts);
+
+    const message =
+      `The step "${listedName(step)}" can't begin, because another branch of \`job.parallel()\` has replaced the ` +
+      `${certain.setting} that this branch had set on their shared EntityManager. Set it inside each step instead; ` +
+      'with `defineJob({ steps })`, inside each transactional step.';
+    throw this.#parts.attempt.fail(permanentStepError(step, message));
+  }
+
+  /**
+   * Like `beforeStep`, for a step that forks later or never, so that other branches can still change its tenant.
+   *
+   * @returns the callback to run in place of `work`
+   */
+  beforeSharedStep<Args extends unknown[], T>(step: string, work: (...args: Args) => Promise<T>): typeof work {
+    if (currentBranch.get() === undefined) return work;
+
+    this.beforeStep(step);
+    const shared = currentEms(this.#parts);
+
+    return (...args) => {
+      this.#warn(step, this.#conflicts(shared));
+      return this.#isInStep.run(true, () => work(...args)).finally(() => this.#warn(step, this.#conflicts()));
+    };
+  }
+
+  #conflicts(ems = currentEms(this.#parts)): Conflict[] {
+    const branch = currentBranch.get();
+    if (branch === undefined) return [];
+
+    return ems
+      .flatMap(em => [...(this.#selections.get(em) ?? [])])
+      .flatMap(([setting, selections]) => conflictIn(setting, selections, branch) ?? []);
+  }
+
+  #warn(step: string, [conflict]: readonly Conflict[]): void {
+    if (conflict === undefined || this.#hasWarned) return;
+
+    this.#hasWarned = true;
+    this.#parts.logger.warn(
+      { event: 'context_of_other_branch', ...this.#parts.attempt.logFields, step, setting: conflict.setting },
+      'a step runs with a schema, filter or session context that another branch of `job.parallel()` has set; ' +
+        'set it before `job.parallel()`, or inside each step of a `defineWorkflow()`',
+    );
+  }
+}
+
+function conflictIn(setting: string, selections: readonly Selection[], branch: Branch): Conflict | undefined {
+  const latest = selections.at(-1)!;
+  const own = selections.findLast(each => !areSiblings(each.branch, branch));
+  if (own === undefined) return { setting, isCertain: false };
+  if (isDeepStrictEqual(own.value, latest.value)) return undefined;
+
+  // A selection from before the two branches isn't this branch's own.
+  const isReplaced = areSiblings(own.branch, latest.branch) && !own.isOfStep;
+  return { setting, isCertain: isReplaced && withoutFunctions(own.value) !== withoutFunctions(latest.value) };
+}
+
+/** Describes a value. Two different closures may select the same tenant, so all functions look alike. */
+function withoutFunctions(value: unknown): string {
+  const text = inspect(value, { depth: 6, sorted: true, breakLength: Infinity, maxArrayLength: null });
+  return text.replaceAll(/\[(Async)?Function[^\]]*\]/g, '');
+}
