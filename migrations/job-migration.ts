@@ -41,7 +41,8 @@ export abstract class JobMigration extends Migration {
    * @internal
    */
   protected async alterFor(statements: Required<Statements>): Promise<void> {
-    if (this.#dialect() !== 'mysql' || this.#isTransactional()) return this.addFor(statements);
+    if (this.#dialect() !== 'mysql') return this.addFor(statements);
+    if (this.#isTransactional()) return this.addFor({ mysql: schema => withScopedTimeout(statements.mysql(schema)) });
 
     await this.driver.getConnection().transactional(async transaction => {
       try {
@@ -97,6 +98,21 @@ export abstract class JobMigration extends Migration {
 
     return schema === this.driver.getPlatform().getDefaultSchemaName() ? undefined : schema;
   }
+}
+
+/**
+ * On MariaDB, applies the lock timeout of `alterOnMysql` to each change instead of the session, where a failure would leave
+ * it. MySQL has no such syntax. A `finally` isn't possible: the migrator sends these statements, after the `use` of
+ * `migrator.up({ schema })`, and doesn't report their failure to the migration.
+ */
+function withScopedTimeout([setup, ...changes]: readonly string[]): string[] {
+  const forOneStatement = `/*M! set statement ${/lock_wait_timeout = \d+/.exec(setup!)![0]} for */ `;
+
+  return [
+    setup!,
+    'set lock_wait_timeout = coalesce(/*M! @durable_job_ddl_wait, */ @@lock_wait_timeout)',
+    ...changes.map(sql => (sql.startsWith('execute ') ? forOneStatement + sql : sql)),
+  ];
 }
 
 /** To keep the locks short on large tables, an operator may add a column and build its indexes concurrently beforehand. */

@@ -145,12 +145,13 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
         await failed;
       });
       expect(await orm.em.execute('select subject from durable_job')).toEqual([{ subject: null }]);
+      if (driver === 'mariadb') expect(await lockTimeoutsOf(orm, 10)).not.toContain(5);
       await (await hostOn(driver, dbNameOf(orm), { migrationsList: jobMigrations })).migrator.up();
 
       expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
     });
 
-    test.each([{ transactional: false }])(
+    test.each([{ transactional: false }, ...(driver === 'mariadb' ? [{}] : [])])(
       'restores the lock timeout after a failure, with the options %j',
       async options => {
         const orm = await openOrm(driver, jobEntities, {
