@@ -188,7 +188,7 @@ const aboveTheDriver = [
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
   'test/steps/isolated/',
-  'test/adapter/{handler-context,patches,transaction-boundary}.test.ts',
+  'test/adapter/{handler-context,nested-rollback,patches,transaction-boundary,transaction-patterns}.test.ts',
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
   'test/executor/{aborted-transactions,transactional}.test.ts',
@@ -224,6 +224,8 @@ const onMysql = {
       'test/released/data.test.ts',
       'test/unit-of-work/outbox.test.ts',
       'test/unit-of-work/savepoints.test.ts',
+      'test/adapter/nested-rollback.test.ts',
+      'test/adapter/transaction-patterns.test.ts',
     ],
     mariadb: [
       'test/mysql/',
@@ -246,6 +248,7 @@ const onMysql = {
       'test/steps/isolated/commits.test.ts',
       'test/unit-of-work/consume.test.ts',
       'test/unit-of-work/request-context.test.ts',
+      'test/adapter/tables/searched-schema.test.ts',
     ],
   },
   6: {
@@ -275,6 +278,8 @@ const onMysql = {
       'test/adapter/tenant-hooks.test.ts',
       'test/mysql/connections.test.ts',
       'test/unit-of-work/services.test.ts',
+      'test/adapter/nested-rollback.test.ts',
+      'test/adapter/transaction-patterns.test.ts',
       'test/entities/values.test.ts',
     ],
   },
