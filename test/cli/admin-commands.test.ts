@@ -84,6 +84,19 @@ test('recurring shows an interval, and a declared schedule that no executor fire
   expect((await operator.types('recurring')).out).not.toContain('no executor declares it');
 });
 
+test("a message's error is masked in JSON too", async () => {
+  await on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, aMessage({ id: 'm1' })));
+  await on.orm.em
+    .fork()
+    .execute(
+      `update durable_outbox_message set state = 'review', stop_code = 'rejected', last_error = 'amqp://app:hunter2@mq token=abc'`,
+    );
+
+  expect(JSON.parse((await operator.types('messages', '--json')).out)).toMatchObject({
+    outgoing: { messages: [{ id: 'm1', lastError: 'amqp://app:‹hidden›@mq token=‹hidden›' }] },
+  });
+});
+
 test('messages in review are listed, resent and discarded', async () => {
   await on.orm.em.fork().transactional(async em => {
     for (const id of ['m1', 'm2', 'm3']) {

@@ -1,8 +1,8 @@
 import type { JobSnapshot, JobState } from '../../index.ts';
-import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
 import { formatTime } from '../output/format.ts';
+import { maskedJob } from '../output/masking.ts';
 
 export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,
@@ -10,21 +10,10 @@ export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'Q
 
 /** A job's table row. The scope cell is empty for a job without a scope. */
 export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
-  const { id, scope, name, version, queue, lastErrorMessage, lastError } = withMaskedError(job);
+  const { id, scope, name, version, queue, lastErrorMessage, lastError } = maskedJob(job);
   const error = lastErrorMessage ?? lastError?.split('\n')[0] ?? '';
 
   return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, formatTime(whenOf(job), now), error];
-}
-
-/** Redacts values after a key such as `password` in the job's errors and progress message, as the dashboard does. */
-export function withMaskedError<J extends JobSnapshot>(job: J, hidden?: readonly string[]): J {
-  const mask = (text: string | null) => (text === null ? null : withoutSecrets(text, { redact: 'secrets' }, hidden));
-  return {
-    ...job,
-    lastError: mask(job.lastError),
-    lastErrorMessage: mask(job.lastErrorMessage ?? null),
-    progressMessage: mask(job.progressMessage),
-  };
 }
 
 /** Formats a job's name and version as `report.build@2`. Version 1 is omitted. */

@@ -10,10 +10,11 @@ import {
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
+import { maskedJob } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
 import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
-import { jobColumns, jobRow, withMaskedError } from './job-table.ts';
+import { jobColumns, jobRow } from './job-table.ts';
 import { withBatch } from './locate-job.ts';
 
 const defaultLimit = 50;
@@ -80,7 +81,7 @@ function orderOf({ states }: JobFilter): JobOrder {
 function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching, howToSeeMore: string): void {
   const { stdout, terminal, isJson } = invocation;
   if (isJson) {
-    stdout.json({ jobs: jobs.map(job => withMaskedError(job)), next, searchedTo });
+    stdout.json({ jobs: jobs.map(job => maskedJob(job)), next, searchedTo });
     return;
   }
 

@@ -15,6 +15,7 @@ import { explainExactNames, limitOf, oneOf } from '../options/job-filter.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatTime } from '../output/format.ts';
+import { maskedMessages } from '../output/masking.ts';
 import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
@@ -52,7 +53,7 @@ export const messages: Command = {
       explainExactNames(values, invocation.stderr);
     }
     if (isJson) {
-      stdout.json({ counts, outgoing, received });
+      stdout.json({ counts, outgoing: maskedMessages(outgoing), received: maskedMessages(received) });
       return exitCodes.ok;
     }
 

@@ -15,9 +15,10 @@ import type {
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel, formatDuration, formatTime, shellQuote } from '../output/format.ts';
+import { maskedAuditEntry, maskedJob, withoutUrlPasswords } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { singleArg, type Command, type Invocation } from './command.ts';
-import { nameOf, stateOf, withMaskedError } from './job-table.ts';
+import { nameOf, stateOf } from './job-table.ts';
 import { requireJob } from './locate-job.ts';
 import { printSteps } from './step-table.ts';
 
@@ -46,7 +47,7 @@ export const show: Command = {
       ...(log.lines.length > 0 && { log }),
       family: graphWithoutErrors(await scoped.family(id, { limit: 20 })),
       audit: (await jobs.admin.audit({ scope, targets: [id] }, { limit: 10 })).entries.map(entry =>
-        withMaskedNames(entry, redactor),
+        maskedAuditEntry(withMaskedNames(entry, redactor)),
       ),
     };
 
@@ -104,7 +105,7 @@ function masked(
 
   return {
     job: {
-      ...withMaskedError(job, [...hidden.values()]),
+      ...maskedJob(job, [...hidden.values()]),
       payload,
       // If an operator replaced (repaired) the payload, both fields hold the redacted replacement: the original could
       // reveal values that were redacted from it.
@@ -116,6 +117,7 @@ function masked(
     },
     attempts: attempts.map(attempt => ({
       ...attempt,
+      resultRef: withoutUrlPasswords(attempt.resultRef),
       error: mask(attempt.error),
       errorMessage: mask(attempt.errorMessage),
       progressMessage: attempt.progressMessage && mask(attempt.progressMessage),

@@ -2,9 +2,10 @@ import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../inde
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';
 import { databaseLabel, formatTime } from '../output/format.ts';
+import { maskedAuditEntry, maskedJob } from '../output/masking.ts';
 import { styled, type Span } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
-import { nameOf, stateOf, withMaskedError } from './job-table.ts';
+import { nameOf, stateOf } from './job-table.ts';
 
 const { limit: _, before: __, 'batch-of': ___, since, ...filters } = filterOptions;
 const pollIntervalMs = 1000;
@@ -98,7 +99,8 @@ async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date):
     lists.push(
       await readPages(
         page => jobs.admin.audit({ from, ...(scope !== undefined && { scope }) }, page),
-        page => page.entries.map(entry => ({ event: 'done', key: entry.id, at: entry.at, entry })),
+        page =>
+          page.entries.map(maskedAuditEntry).map(entry => ({ event: 'done', key: entry.id, at: entry.at, entry })),
       ),
     );
   }
@@ -134,7 +136,7 @@ function withFinishedStates({ states, ...others }: JobFilter): JobFilter {
 }
 
 function jobEvent(event: 'created' | 'ended', job: JobSnapshot, at: Date): TailEvent {
-  return { event, key: JSON.stringify([event, job.scope, job.id, at]), at, job: withMaskedError(job) };
+  return { event, key: JSON.stringify([event, job.scope, job.id, at]), at, job: maskedJob(job) };
 }
 
 function printEvent({ stdout, isJson }: Invocation, tailEvent: TailEvent, now: number): void {

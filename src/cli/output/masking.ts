@@ -1,0 +1,45 @@
+import { withMasks } from '../../dashboard/redaction/quoted-values.ts';
+import { createRedactor } from '../../dashboard/redaction/secrets.ts';
+import { urlPasswords } from '../../dashboard/redaction/url-passwords.ts';
+import type { AuditEntry, JobSnapshot } from '../../index.ts';
+
+/**
+ * Masks a job's errors and progress message as the dashboard does. Its other texts lose only the passwords of URLs,
+ * because scripts read them, and a subject such as `password-reset:42` looks like a labelled secret.
+ *
+ * @param hidden the values hidden in the payload, if that is loaded
+ */
+export function maskedJob<J extends JobSnapshot>(job: J, hidden?: readonly string[]): J {
+  const mask = createRedactor({ redact: 'secrets' }, hidden);
+  const { metadata, subject, uniqueKey, dedupe, limitKey, resultRef, cancelReason } = job;
+  const { lastError, lastErrorMessage = null, progressMessage } = job;
+
+  return {
+    ...job,
+    ...withoutUrlPasswords({ metadata, subject, uniqueKey, dedupe, limitKey, resultRef, cancelReason }),
+    lastError: lastError && mask(lastError),
+    lastErrorMessage: lastErrorMessage && mask(lastErrorMessage),
+    progressMessage: progressMessage && mask(progressMessage),
+  };
+}
+
+/** Masks the errors in a page of outbox or inbox messages. */
+export function maskedMessages<Page extends { readonly messages: ReadonlyArray<{ lastError: string | null }> }>(
+  page: Page,
+): Page {
+  const mask = createRedactor({ redact: 'secrets' });
+  const messages = page.messages.map(each => ({ ...each, lastError: each.lastError && mask(each.lastError) }));
+
+  return { ...page, messages };
+}
+
+export function maskedAuditEntry(entry: AuditEntry): AuditEntry {
+  return { ...entry, details: withoutUrlPasswords(entry.details) };
+}
+
+/** Copies JSON data, and masks the passwords of the URLs in its strings. */
+export function withoutUrlPasswords<T extends object | string | null>(data: T): T {
+  const mask = (_: string, value: unknown) =>
+    typeof value === 'string' ? withMasks(value, urlPasswords(value)) : value;
+  return JSON.parse(JSON.stringify(data, mask)) as T;
+}
