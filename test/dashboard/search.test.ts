@@ -294,9 +294,9 @@ forEachDriver(driver => {
     });
 
     test('whose prefix names a secret is found only if the payload shows the rest', async () => {
-      const shown = ['password-reset:42', 'api-key:42', 'shop:1:token:user:42', 'password-reset:ann@example.org'];
+      const shown = ['password-reset:42', 'api-key:team:7', 'shop:1:token:user:42', 'password-reset:ann@example.org'];
       const masked = ['token:hunter2', 'token:4', 'token:42:hunter2', 'cvv:123', 'token:abcd', 'token:guess'];
-      const payload = { userId: 42, to: ['ann@example.org'], cvv: 123, token: 'abcd', copy: 'abcd' };
+      const payload = { userId: 42, team: { id: 7 }, to: ['ann@example.org'], cvv: 123, token: 'abcd', copy: 'abcd' };
       await on.jobs.submit([...shown, ...masked].map((subject, index) => job(`${index}`, payload, { subject })));
       await on.orm.em.fork().execute(`update durable_job set payload_override = '["guess"]' where id = '9'`);
 

@@ -1,9 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { shortened } from '../../src/core/basics/text.ts';
 import { redacted, restored, withoutSecrets } from '../../src/dashboard/redaction/secrets.ts';
+import { redactedResult } from '../../src/dashboard/redaction/values.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
-import { useJobs } from '../support/builders.ts';
+import { sendMail, useJobs } from '../support/builders.ts';
 import { forSeeds } from '../support/property.ts';
 import { failJob } from './support/failed-job.ts';
 import { idsIn } from './support/listed.ts';
@@ -42,6 +43,8 @@ describe('in a text', () => {
     'mongodb://a:1,b:2/shop?appName=a@b',
     'sqlserver://db:1433;user=app@db',
     'postgres://app:@db',
+    '<p>https://example.org<br>Email:ann@example.org</p>',
+    'https://example.org/password?next=password',
     'file://C:/node_modules/@scope',
     '{"url":"http://db:80","to":"ann@example.org"}',
     'http://localhost:\u001b[1m5173\u001b[0m/@vite',
@@ -100,6 +103,27 @@ describe('in a payload', () => {
     expect(() => restored(edited, hidden)).toThrow('enter a new value');
   });
 
+  test.each([
+    'jdbc:mysql://db:3306/shop?user=app&password=QXZJ&ssl=true',
+    'sqlserver://db:1433;user=app;Password=QX@ZJ;ssl=true',
+    'postgres://app:QX@db/shop?sslpassword=ZJ&ssl=true',
+    'mysql://db?pwd=QXZJ&ssl=true',
+  ])('the password parameter of %s is masked, and survives an edit', url => {
+    const stored = JSON.stringify({ url });
+    const { text, hidden } = payloadOf(stored);
+
+    expect(text + masked(url)).not.toMatch(/[QXZJ]/);
+    expect(restored(text.replace('true', 'false'), hidden)).toBe(stored.replace('true', 'false'));
+    expect(() => restored(text.replace(/\w+=‹/, 'note=‹'), hidden)).toThrow('enter a new value');
+    expect(() => restored(text.replaceAll('/url', '/uri'), hidden)).toThrow('enter a new value');
+  });
+
+  test("a result shows one mask for a URL's password that follows a label", () => {
+    const job = { result: '{"url":"mysql://db?password=QXZJ&ssl=true"}' } as JobDetails;
+
+    expect(redactedResult(job, payloadOf('{}'), 'secrets')).toBe('{"url":"mysql://db?password=‹hidden›&ssl=true"}');
+  });
+
   test('an object with a password in a key is hidden whole', () => {
     expect(payloadOf('{"a":{"x://a:hunter2@db":{"token":1},"b":[2]},"c":3}').text).toBe('{"a":"‹hidden /a›","c":3}');
   });
@@ -140,6 +164,43 @@ describe('of a job', () => {
     }
 
     expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('app:‹hidden'))).toEqual([]);
+  });
+
+  test("the password is masked in a job's other fields, and in its audit entries", async () => {
+    await on.jobs.submit(sync.create({ url }, { id: 'a', subject: url, uniqueKey: url, metadata: { url } }));
+    await on.jobs.cancel('a', { actor: 'ann', reason: url });
+    await failJob(on, sync.create({ url }, { id: 'b', dedupe: { key: url } }));
+    await on.jobs.markSucceeded('b', { actor: 'ann', resultRef: url });
+    await on.jobs.submit(sendMail.create({}, { id: 'c' }));
+    await on.jobs.executor({ lease: false, handlers: [on.jobs.handler(sendMail, () => url)] }).runUntilIdle();
+    await on.jobs.recurring.upsert('r', { every: '1h', job: sync.create({ url }, { metadata: { url } }) });
+    const stop = new AbortController();
+    const operator = new Operator(on, { interrupted: stop.signal, onWait: () => stop.abort() });
+
+    const outputs = [(await operator.types('show', 'a')).out, (await operator.types('show', 'b')).out];
+    for (const command of [
+      'show a',
+      'show b',
+      'show c',
+      'list',
+      'find a',
+      'recurring run r --yes --database shop',
+      'tail --since 1h',
+    ]) {
+      outputs.push((await operator.types(...command.split(' '), '--json')).out);
+    }
+    for (const query of ['page=audit', 'page=jobs&view=cancelled', 'page=job&id=a', 'page=job&id=b']) {
+      outputs.push((await visitor.get(Object.fromEntries(new URLSearchParams(query)))).text);
+    }
+
+    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('app:‹hidden'))).toEqual([]);
+  });
+
+  test('a script still reads the fields that only look like labelled secrets', async () => {
+    const fields = { subject: 'password-reset:42', uniqueKey: 'token:42', metadata: { cardId: '42' } };
+    await on.jobs.submit(sync.create({ url }, fields));
+
+    expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({ jobs: [fields] });
   });
 
   test('a search finds the host, but not the password', async () => {

@@ -39,14 +39,13 @@ export function maskedSubject(job: JobDetails, options: CheckedOptions, payload:
   return createRedactor(options, secrets, rest => isShown(rest) || rest.split(':').every(isShown))(job.subject);
 }
 
-/** What a subject may be built from: the strings and numbers of a payload, and the `user` of its key `userId`. */
+/** What a subject may be built from: the strings and numbers of a payload, and the `user` of a key `user` or `userId`. */
 function wordsOf(json: string): ReadonlySet<string> {
   const words = new Set<string>();
   for (const { key, start, end } of valuesIn(json)) {
     const text = json.slice(start, end);
     if (/^["\d-]/.test(text)) words.add(text.startsWith('"') ? (JSON.parse(text) as string) : text);
-    const noun = key?.match(/^(.+)(?:Id|_id)$/)?.[1];
-    if (noun !== undefined) words.add(noun);
+    if (key !== null) words.add(key.replace(/(?:Id|_id)$/, ''));
   }
 
   return words;

@@ -80,7 +80,7 @@ export function restored(edited: string, hidden: Redacted['hidden']): string {
 
 /** Detects an edited placeholder, which would otherwise be stored as the value. */
 function isAltered(text: string, hidden: Redacted['hidden']): boolean {
-  return hidden.size > 0 && /(?:^|:)‹hidden /.test(text) && ![...hidden.keys()].some(known => text.includes(known));
+  return hidden.size > 0 && /(?:^|[:=])‹hidden /.test(text) && ![...hidden.keys()].some(known => text.includes(known));
 }
 
 /** Restores the URL passwords of a JSON string literal, unless its edit would leave one of them unmasked. */
@@ -263,7 +263,7 @@ function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDe
     }
     const urlMembersBefore = urlMembers.findLastIndex(start => start < value.start) + 1;
     const hasUrlMember = urlMembers.splice(urlMembersBefore).length > 0;
-    if (value.key?.includes('@') && urlPasswords(value.key).length > 0) {
+    if (value.key?.includes('/') && urlPasswords(value.key).length > 0) {
       urlMembers.push(value.start);
     }
 

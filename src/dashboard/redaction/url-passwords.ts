@@ -2,8 +2,8 @@ import type { Span } from './quoted-values.ts';
 
 /** JSON may escape the slashes, once for each time that it was quoted. */
 const afterScheme = /:\\*\/\\*\//g;
-/** A user name may be empty or an email address. A bracket starts an IPv6 address instead. */
-const userAndColon = /^[^\s:/?#"[]*:/;
+/** A user name may be empty or an email address. `[` starts an IPv6 address instead, and `<` or `>` is markup. */
+const userAndColon = /^[^\s:/?#"<>[]*:/;
 /** A quote alone may belong to the password, so it only ends a URL where JSON continues after it. */
 const endOfUrl = /\s|"(?:[,:]\\*["{[]|[}\]])|$/;
 /** A port, or what a faulty configuration leaves in its place. In a group's pattern, it is an ellipsis. */
@@ -12,12 +12,14 @@ const endOfHosts = /[/?"'`\\<>]|[;,&]\w+=|$/;
 /** An `@` before an unmistakable host and its path or parameters. Any later `@` belongs to those. */
 const beforeHost = /@(?:(?:localhost|[\w-]+[.:][\w.:,-]+)\\*\/|[\w.:,/-]+[?;]\w+=)/;
 const passphrase = /^[^\s/@"]+(?: [^\s/@"]+){1,5}(?=@)/;
+const passwordParameter = /[?&;](?:\w*password|pwd)=[^&;"]+/gi;
 /** The library cuts no text before this offset. */
 const minCutOffset = 180;
 
 /**
- * Finds the password of each `scheme://user:password@host`, in linear time. `new URL()` can't: it rejects several hosts
- * and an unescaped `/` or `#`, and an invalid URL is the likeliest to be quoted in an error.
+ * Finds the password of each `scheme://user:password@host` and `scheme://host?password=…`, in linear time. `new URL()`
+ * can't: it rejects several hosts and an unescaped `/` or `#`, and an invalid URL is the likeliest to be quoted in an
+ * error.
  *
  * @param mayBeCut whether to include a password whose `@` was lost when the text was shortened
  */
@@ -26,23 +28,42 @@ export function urlPasswords(text: string, mayBeCut = false): Span[] {
 
   return urls.flatMap(({ 0: slashes, index }, ordinal) => {
     const scheme = text.slice(Math.max(index - 5, 0), index);
-    const limit = urls[ordinal + 1]?.index ?? text.length;
-    const user = userAndColon.exec(text.slice(index + slashes.length, limit))?.[0];
-    if (user === undefined || /file$/i.test(scheme)) {
-      return [];
-    }
+    const start = index + slashes.length;
+    const end = urls[ordinal + 1]?.index ?? text.length;
+    const password = passwordAfterUser(text, { start, end }, scheme, mayBeCut);
 
-    const start = index + slashes.length + user.length;
-    const rest = text.slice(start, limit);
-    const word = rest.slice(0, rest.search(endOfUrl));
-    if (user !== ':' && startsWithPort(word, scheme)) {
-      return [];
-    }
-
-    const isCut = mayBeCut && isCutAt(text, start + word.length);
-    const length = passwordLength(word, isCut) ?? passphrase.exec(rest)?.[0].length ?? 0;
-    return length > 0 ? { start, end: start + length } : [];
+    return password === null
+      ? passwordParameters(text, { start, end })
+      : [password, ...passwordParameters(text, { start: password.end, end })];
   });
+}
+
+/** @param url the text between the slashes of this URL and those of the next */
+function passwordAfterUser(text: string, url: Span, scheme: string, mayBeCut: boolean): Span | null {
+  const user = userAndColon.exec(text.slice(url.start, url.end))?.[0];
+  if (user === undefined || /file$/i.test(scheme)) {
+    return null;
+  }
+
+  const start = url.start + user.length;
+  const rest = text.slice(start, url.end);
+  const word = rest.slice(0, rest.search(endOfUrl));
+  if (user !== ':' && startsWithPort(word, scheme)) {
+    return null;
+  }
+
+  const isCut = mayBeCut && isCutAt(text, start + word.length);
+  const length = passwordLength(word, isCut) ?? passphrase.exec(rest)?.[0].length ?? 0;
+  return length > 0 ? { start, end: start + length } : null;
+}
+
+function passwordParameters(text: string, { start, end }: Span): Span[] {
+  const [url = ''] = text.slice(start, end).split(endOfUrl, 1);
+
+  return Array.from(url.matchAll(passwordParameter), ({ 0: found, index }) => ({
+    start: start + index + found.indexOf('=') + 1,
+    end: start + index + found.length,
+  }));
 }
 
 /** Only web addresses have fragments, so `2024#x` is a password in any other URL. */
@@ -78,7 +99,7 @@ export function urlPasswordEnds(text: string): Span[] {
 
 /** The passwords in a JSON string literal, as positions in its source text, whose escapes must survive an edit. */
 export function urlPasswordsInLiteral(literal: string): Span[] {
-  if (!literal.startsWith('"') || !/@|\\u0040/.test(literal)) {
+  if (!literal.startsWith('"') || !/[@=]|\\u00/.test(literal)) {
     return [];
   }
 

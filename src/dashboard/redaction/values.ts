@@ -1,6 +1,7 @@
 import type { JobDetails, StepSnapshot } from '../../index.ts';
 import type { CheckedOptions } from '../options.ts';
 import { tokensOf } from './json-text.ts';
+import { mask } from './quoted-values.ts';
 import { createRedactor, isSecretKey, redacted, type Redacted } from './secrets.ts';
 
 /** Each value of a result is searched for each secret of the payload. More pairs than this would take seconds. */
@@ -48,7 +49,8 @@ function createValueRedactor(
     let offset = 0;
     for (const { start, text: token } of scalars) {
       const value = token.startsWith('"') ? (JSON.parse(token) as string) : token;
-      const masked = redactText(value);
+      // After a label, as in `x-access-token:`, only the first word of a URL's placeholder would be replaced.
+      const masked = redactText(value.replace(/‹hidden password[^‹›]*›\d*/g, mask));
       if (masked !== value) {
         parts.push(text.slice(offset, start), JSON.stringify(masked));
         offset = start + token.length;
