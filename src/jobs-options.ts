@@ -66,7 +66,7 @@ export interface JobsOptions<Em extends EntityManager> {
   /** Spans and metrics: `openTelemetry()` of `mikro-orm-jobs/opentelemetry`, or your own. @default none */
   readonly telemetry?: Telemetry | undefined;
   /** The request context of units of work, and the lease, retries and delays of received messages. */
-  readonly unitOfWork?: UnitOfWorkOptions<Em>;
+  readonly unitOfWork?: UnitOfWorkOptions<NoInfer<Em>>;
 }
 
 /** The options of `jobs.executor()`. */

@@ -1,6 +1,7 @@
 import { RequestContext, type EntityManager } from '@mikro-orm/core';
 import { haveSameTenant } from '../adapter/handlers/same-tenant.ts';
 import {
+  callerOf,
   callersOrigins,
   currentOf,
   withContext,
@@ -30,7 +31,7 @@ export class UnitContexts<Em extends EntityManager> {
   readonly #option: ResolvedUnitOfWorkOptions<Em>['requestContext'];
   readonly #roots: readonly EntityManager[];
   /** Broker consumers run in the context in which the library was loaded, which may be some tenant's request. */
-  readonly #detachedEm: Em;
+  readonly #detachedEm: EntityManager;
   /** Keeps a function that calls `execute()` itself from recursing. */
   readonly #entered = new AsyncVariable<{ isRunning: boolean }>();
   #mayWarn: boolean;
@@ -39,8 +40,8 @@ export class UnitContexts<Em extends EntityManager> {
     this.#dependencies = dependencies;
     this.#option = requestContext;
     this.#roots = [dependencies.em, ...dependencies.context];
-    this.#detachedEm = runDetached(() => currentOf(dependencies.em));
-    this.#mayWarn = requestContext === undefined;
+    this.#detachedEm = runDetached(() => callerOf(dependencies.em));
+    this.#mayWarn = requestContext !== false;
   }
 
   /** Returns the EntityManagers from which a unit that is called now takes its tenant. */
@@ -48,12 +49,11 @@ export class UnitContexts<Em extends EntityManager> {
     if (!this.#option && !this.#mayWarn) return this.#roots;
 
     const { em } = this.#dependencies;
-    const caller = currentOf(em);
+    const caller = callerOf(em);
     if (isBrokerCall && caller !== em && caller === this.#detachedEm) return this.#roots;
-    if (this.#option) return callersOrigins(this.#roots);
 
-    if (caller !== em && !caller.global) this.#warnIfTenantIsDropped(caller);
-    return this.#roots;
+    if (this.#mayWarn && caller !== em && !caller.global) this.#warnIfTenantIsDropped(caller);
+    return this.#option ? callersOrigins(this.#roots) : this.#roots;
   }
 
   run<T>(call: UnitCall, owner: ContextOwner, open: Open<Em, T>): Promise<T> {
@@ -72,14 +72,22 @@ export class UnitContexts<Em extends EntityManager> {
     return this.#dependencies.em.fork({ disableContextResolution: true }) as Em;
   }
 
-  #warnIfTenantIsDropped(caller: Em): void {
-    if (haveSameTenant(caller, this.#rootFork())) return;
+  #warnIfTenantIsDropped(caller: EntityManager): void {
+    // A fork that was given to `new Jobs()` may have a tenant of its own, so the caller's never replaces it.
+    const canInherit = currentOf(this.#dependencies.em) === caller;
+    if (this.#option && canInherit) return;
 
+    const own = this.#rootFork();
+    // A caller without a schema has none to lose.
+    if (caller.schema === undefined) own.schema = undefined;
+    if (haveSameTenant(caller, own)) return;
+
+    const advice = canInherit ? '' : 'give `new Jobs()` the ORM instead of a fork, and ';
     this.#mayWarn = false;
     this.#dependencies.logger.warn(
       { event: 'context_not_inherited' },
       "a unit of work doesn't use its caller's schema, filters or session context, so it may reach other tenants' " +
-        'rows; set `unitOfWork.requestContext` to true, or to false if that is intended',
+        `rows; ${advice}set \`unitOfWork.requestContext\` to true, or to false if that is intended`,
     );
   }
 

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
-import { RequestContext } from '@mikro-orm/core';
-import { defineJob, PermanentError, type ExecutorOptions, type Jobs, type UnitOfWorkOptions } from '../../src/index.ts';
+import { RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
+import { defineJob, Jobs, PermanentError, type ExecutorOptions, type UnitOfWorkOptions } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';
 import { fail, plainJob, useApplication, workflow, type Application } from './application.ts';
@@ -77,6 +77,14 @@ forEachDriver(driver => {
       expect(app.events).toEqual([]);
     });
 
+    test("options of the type `UnitOfWorkOptions` leave `unit.em` with its driver's type", async () => {
+      const options: UnitOfWorkOptions = { lease: '1m' };
+      const { unitOfWork } = new Jobs({ orm: app.orm, unitOfWork: options });
+      await unitOfWork.execute(({ em }) => em.execute('update payment set amount = 1'));
+
+      expect(await app.amounts()).toBe('x1 y1');
+    });
+
     test('`@EnsureRequestContext()` still gets a context of its own after the commit', async () => {
       const afterTransactionCommit = () => app.decorated('EnsureRequestContext', app.chargeFee);
       await app
@@ -93,6 +101,7 @@ forEachDriver(driver => {
       await inRequestOfX(() => withOption(true).unitOfWork.execute(app.chargeFee), select);
 
       expect(await app.amounts()).toBe('x2 y0');
+      expect(app.events).toEqual([]);
     });
 
     test('a unit takes the tenant that was selected at its call', async () => {
@@ -115,6 +124,43 @@ forEachDriver(driver => {
       });
 
       expect(await app.amounts()).toBe('x0 y0');
+    });
+  });
+
+  describe('with a fork in place of the ORM', () => {
+    const onFork = (requestContext: Option, schema?: string) =>
+      app.jobs({ orm: { em: app.em.fork({ schema }) }, unitOfWork: { requestContext } });
+
+    test.each([undefined, true])("a unit warns that it drops its caller's tenant (%s)", async option => {
+      const jobs = onFork(option);
+      await inRequestOfX(() => consume(jobs));
+
+      expect(await app.amounts()).toBe('x1 y1');
+      expect(app.events).toEqual(['context_not_inherited']);
+    });
+
+    if (driver === 'postgresql') {
+      test("a request without a tenant gets the fork's schema, and no warning", async () => {
+        const { unitOfWork } = onFork(true, 'public');
+
+        expect(await RequestContext.create(app.em, () => unitOfWork.execute(async () => app.em.schema))).toBe('public');
+        expect(app.events).toEqual([]);
+      });
+    }
+  });
+
+  describe('with `allowGlobalContext`', () => {
+    const script = useApplication(driver, { allowGlobalContext: true });
+
+    test('a unit takes the tenant that the global EntityManager had at its call', async () => {
+      const jobs = script.jobs({ unitOfWork: { requestContext: true } });
+      const consumeAs = (tenant: string, index: number) => {
+        script.select(tenant);
+        return consume(jobs, script.chargeFee, `m-${index}`);
+      };
+      await Promise.all(['x', 'x', 'y'].map(consumeAs));
+
+      expect(await script.amounts()).toBe('x2 y1');
     });
   });
 
@@ -294,6 +340,39 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
+    test("`jobs.outbox.add()` writes to the tenant's outbox, even if the unit holds its key", async () => {
+      await app.sql(
+        'create schema x; create table x.durable_outbox_message (like durable_outbox_message including all)',
+      );
+      const jobs = withOption(({ em }, next) => {
+        em.schema = 'x';
+        return next();
+      });
+      await jobs.unitOfWork.execute(async ({ em, outbox }) => {
+        outbox.add(aMessage({ id: 'shared' }), { key: 'k' });
+        await jobs.outbox.add(em, aMessage({ id: 'own' }), { key: 'k' });
+      });
+
+      expect((await stored(app)).outbox).toEqual(['shared']);
+      expect(await app.sql('select id from x.durable_outbox_message')).toEqual([{ id: 'own' }]);
+    });
+
+    describe("with a `search_path` from the function's async context", () => {
+      const afterTransactionStart = async ({ em, transaction }: TransactionEventArgs) => {
+        const tenant = storage.getStore()?.tenant;
+        if (tenant) await em.getConnection().execute(`set local search_path to ${tenant}`, [], 'run', transaction);
+      };
+      const shop = useApplication(driver, { subscribers: [{ afterTransactionStart }] });
+
+      test('the first message finds the inbox', async () => {
+        await shop.sql("create schema x; create table x.payment as select * from payment where id = 'x'");
+        const requestContext: Option = ({ em }, next) => storage.run({ tenant: 'x', em }, next);
+        const consumed = await consume(shop.jobs({ unitOfWork: { requestContext } }), shop.chargeFee);
+
+        expect([consumed.outcome, await shop.amounts('x.payment')]).toEqual(['processed', 'x1']);
+      });
+    });
+
     describe('with shared job tables', () => {
       const onMetadata = (meta: { tableName: string; schema?: string }) => {
         if (meta.tableName?.startsWith('durable_')) meta.schema = 'public';

@@ -49,6 +49,12 @@ export function currentOf<Em extends EntityManager>(em: Em): Em {
   return current.getDriver() === em.getDriver() ? current : em;
 }
 
+/** The EntityManager of the calling code's context, or else `em`. Unlike `currentOf`, it finds it for a fork too. */
+export function callerOf(em: EntityManager): EntityManager {
+  const caller = TransactionContext.getEntityManager(em.name) ?? em.config.get('context')(em.name);
+  return caller?.getDriver() === em.getDriver() ? caller : em;
+}
+
 /**
  * The origins for `withNewContext`: one EntityManager for each of these ORMs and for any other in the caller's context.
  * The caller's are copied, because it may select its next tenant before the unit of work begins.
@@ -61,8 +67,7 @@ export function callersOrigins(roots: readonly EntityManager[]): EntityManager[]
     if (em === undefined || origins.has(em.name)) continue;
 
     const current = currentOf(em);
-    const isCopied = !current.global && !hasOpenTransaction(current);
-    origins.set(em.name, isCopied ? current.fork({ disableContextResolution: true }) : current);
+    origins.set(em.name, hasOpenTransaction(current) ? current : current.fork({ disableContextResolution: true }));
   }
 
   return [...origins.values()];
