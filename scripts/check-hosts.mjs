@@ -29,6 +29,8 @@ const pnpm = 'npx --yes pnpm@12.30.1';
 const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ../mikro-orm-jobs.tgz`;
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
 
+const startRabbitmq = () => startBroker(RabbitmqServer);
+
 const recipes = {
   application: 'recipes',
   install: `${addTarballStrictly} && node copy-samples.js ${recipePages.join(' ')}`,
@@ -37,13 +39,13 @@ const recipes = {
 
 /**
  * Each scenario's commands run in its application's folder. `servers` maps an environment variable to the function that starts the
- * server whose URL it gets. The slowest scenarios come first.
+ * server whose URL it gets. Scenarios with the same function share the server. The slowest scenarios come first.
  */
 const scenarios = [
   {
     ...recipes,
     name: 'recipes for Nest microservices',
-    servers: { AMQP_URL: () => startBroker(RabbitmqServer), NATS_URL: () => startBroker(NatsServer) },
+    servers: { AMQP_URL: startRabbitmq, NATS_URL: () => startBroker(NatsServer) },
     runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
     timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
   },
@@ -93,6 +95,7 @@ const scenarios = [
     name: `tarball with Nest ${version}`,
     isVariant: version === 12, // the examples use it too
     application: 'nest',
+    servers: { AMQP_URL: startRabbitmq },
     install: `cp ${version}/* . && ${addTarballStrictly}`,
     types: ['tsconfig.json'],
     runs: ['npm start'],
@@ -165,6 +168,7 @@ await inTemporaryFolder(async folder => {
   fs.symlinkSync(root, path.join(folder, 'mikro-orm-jobs'));
   const GIT_URL = createRepository(path.join(folder, 'repository'));
   const prepared = new Set();
+  const servers = new Map();
   const problems = [];
 
   // Beside the suites, this process may get no CPU for minutes. So it runs no application until they have ended and stdin closes, and a
@@ -190,6 +194,7 @@ await inTemporaryFolder(async folder => {
     recordResults(1 - failures.length, failures);
     console.log(`${failures.length ? 'failed' : 'ok'}: ${scenario.name}, ${Math.round((Date.now() - since) / 1000)} s`);
   });
+  for (const { value: server } of await Promise.allSettled(servers.values())) await server?.stop();
   await postgres.stop();
   report(`${chosen.length} install scenarios`, problems);
 
@@ -209,16 +214,13 @@ await inTemporaryFolder(async folder => {
     const DATABASE_URL = Object.assign(new URL(postgres.url), { pathname: database }).href;
     await query(postgres.url, `create database ${database}`);
     const urls = { DATABASE_URL };
-    const servers = [];
     try {
       for (const [variable, start] of Object.entries(scenario.servers ?? {})) {
-        const server = await start();
-        servers.push(server);
-        urls[variable] = server.url;
+        if (!servers.has(start)) servers.set(start, start());
+        urls[variable] = (await servers.get(start)).url;
       }
       for (const command of scenario.runs) await shell(scenario, command, { urls, timeout: scenario.timeout });
     } finally {
-      await Promise.all(servers.map(server => server.stop()));
       await query(postgres.url, `drop database ${database} with (force)`);
     }
     await promisify(execFile)('rm', ['-rf', folderOf(scenario)]); // much faster than `fs.rm`

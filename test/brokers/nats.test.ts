@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import { propagation } from '@opentelemetry/api';
 import { jetstreamManager, type ConsumerInfo, type JetStreamManager, type JsMsg } from '@nats-io/jetstream';
 import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
+import { RequestContext } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/sqlite';
 import { Test } from '@nestjs/testing';
 import { Jobs, PermanentError } from '../../src/index.ts';
@@ -109,6 +110,22 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     await app.close();
 
     expect([log, moduleLog].map(each => each.troubles.includes('message_rejected'))).toEqual([hasLogger, !hasLogger]);
+  });
+
+  test("with `requestContext`, messages don't inherit the tenant of the request that started their consumer", async () => {
+    const jobs = new Jobs({ orm: world.orm, logger: log, unitOfWork: { requestContext: true } });
+    const seen: unknown[] = [];
+    const record = async () => void seen.push(world.orm.em.getFilterParams('tenant'));
+
+    await RequestContext.create(world.orm.em, async () => {
+      world.orm.em.setFilterParams('tenant', { id: 'north' });
+      await jobs.unitOfWork.consume(aMessage({ id: 'direct' }), 'billing', record);
+      consumers.push(await broker.consume(jobs, { stream: 'events', durable: 'billing' }, record));
+    });
+    say('delivered');
+    await until(() => seen.length === 2);
+
+    expect(seen).toEqual([{ id: 'north' }, undefined]);
   });
 
   test('a resent message is stored once, and ids that differ only in spaces are distinct', async () => {
