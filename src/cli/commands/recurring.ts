@@ -4,7 +4,6 @@ import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { confirm, type Impact } from './confirm.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime, shellQuote } from '../output/format.ts';
-import { maskedJob } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
@@ -93,10 +92,7 @@ const actions: readonly Action[] = [
     impact: 'one',
     previewText: 'would enqueue one job now',
     doneText: 'enqueued a job',
-    act: async (recurring, id, by) => {
-      const job = await recurring.runNow(id, by);
-      return job && maskedJob(job);
-    },
+    act: (recurring, id, by) => recurring.runNow(id, by),
   },
   {
     name: 'remove',

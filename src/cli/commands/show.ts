@@ -66,7 +66,7 @@ export const show: Command = {
         ...(unstored.length > 0 && { failedSteps: unstored }),
       });
     } else {
-      printReport(invocation, report, steps, redactor, await heldMemberOf(scoped, id, why));
+      printReport(invocation, forDisplay(report), steps, redactor, await heldMemberOf(scoped, id, why));
     }
     return exitCodes.ok;
   },
@@ -88,6 +88,17 @@ interface DependencyGraph extends Omit<JobFamily, 'jobs'> {
 
 function graphWithoutErrors({ jobs, ...others }: JobFamily): DependencyGraph {
   return { jobs: jobs.map(({ id, name, version, state }) => ({ id, name, version, state })), ...others };
+}
+
+/** Masks the passwords of URLs in the fields that `--json` prints as stored, because scripts read them. */
+function forDisplay({ job, attempts, ...others }: JobReport): JobReport {
+  const { metadata, subject, uniqueKey, resultRef, cancelReason } = job;
+
+  return {
+    ...others,
+    job: { ...job, ...withoutUrlPasswords({ metadata, subject, uniqueKey, resultRef, cancelReason }) },
+    attempts: attempts.map(attempt => ({ ...attempt, resultRef: withoutUrlPasswords(attempt.resultRef) })),
+  };
 }
 
 /** Redacts secrets as the dashboard does, including where an error quotes them. */
@@ -117,7 +128,6 @@ function masked(
     },
     attempts: attempts.map(attempt => ({
       ...attempt,
-      resultRef: withoutUrlPasswords(attempt.resultRef),
       error: mask(attempt.error),
       errorMessage: mask(attempt.errorMessage),
       progressMessage: attempt.progressMessage && mask(attempt.progressMessage),

@@ -4,19 +4,16 @@ import { urlPasswords } from '../../dashboard/redaction/url-passwords.ts';
 import type { AuditEntry, JobSnapshot } from '../../index.ts';
 
 /**
- * Masks a job's errors and progress message as the dashboard does. Its other texts lose only the passwords of URLs,
- * because scripts read them, and a subject such as `password-reset:42` looks like a labelled secret.
+ * Masks a job's errors and progress message as the dashboard does.
  *
  * @param hidden the values hidden in the payload, if that is loaded
  */
 export function maskedJob<J extends JobSnapshot>(job: J, hidden?: readonly string[]): J {
   const mask = createRedactor({ redact: 'secrets' }, hidden);
-  const { metadata, subject, uniqueKey, dedupe, limitKey, resultRef, cancelReason } = job;
   const { lastError, lastErrorMessage = null, progressMessage } = job;
 
   return {
     ...job,
-    ...withoutUrlPasswords({ metadata, subject, uniqueKey, dedupe, limitKey, resultRef, cancelReason }),
     lastError: lastError && mask(lastError),
     lastErrorMessage: lastErrorMessage && mask(lastErrorMessage),
     progressMessage: progressMessage && mask(progressMessage),
