@@ -78,7 +78,7 @@ export const layers: readonly Layer[] = [
   folder(
     'adapter/handlers',
     ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection'],
-    ['@mikro-orm/core'],
+    ['@mikro-orm/core', 'node:util'],
   ),
   folder(
     'adapter/staging',
@@ -123,7 +123,16 @@ export const layers: readonly Layer[] = [
   folder('relay', ['core'], ['node:timers/promises']),
   folder(
     'unit-of-work',
-    ['core', 'entities', 'adapter/sql', 'adapter/connection', 'adapter/store', 'adapter/handlers'],
+    [
+      'core',
+      'entities',
+      'adapter/sql',
+      'adapter/transactions',
+      'adapter/patches',
+      'adapter/connection',
+      'adapter/store',
+      'adapter/handlers',
+    ],
     ['@mikro-orm/core', 'node:crypto'],
   ),
 
