@@ -9,14 +9,15 @@ const keywords = {
   'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate'],
   'bulk-calls': ['batchSize', 'getBatch', 'batch processing', 'bulk endpoint'],
   concurrency: ['pause queue', 'setGlobalConcurrency', 'parallelism'],
-  'crash-recovery': ['stalled', 'lockDuration', 'stalledInterval', 'maxStalledCount'],
+  'crash-recovery': ['stalled', 'worker crash', 'lockDuration', 'stalledInterval', 'maxStalledCount'],
   'cron-jobs': ['repeatable jobs', 'repeat', 'job scheduler', 'upsertJobScheduler', 'recurring', 'periodic'],
   dashboard: ['Bull Board', 'bullboard', 'Arena', 'Taskforce', 'UI'],
   'dead-letters': ['DLQ', 'dead letter queue', 'failed jobs', 'retryJobs'],
   deduplication: ['jobId', 'unique jobs', 'singleton', 'throttle', 'debounce'],
-  'delayed-jobs': ['delay', 'promote', 'changeDelay'],
+  'delayed-jobs': ['delay', 'promote', 'changeDelay', 'later', 'tomorrow'],
+  deployment: ['Docker', 'container'],
   encryption: ['encrypt', 'encryption', 'key rotation', 'sensitive data'],
-  events: ['QueueEvents', 'OnWorkerEvent', 'listeners'],
+  events: ['QueueEvents', 'OnWorkerEvent', 'listeners', 'logger', 'pino'],
   fairness: ['groups', 'round robin'],
   'graceful-shutdown': ['worker.close', 'SIGTERM'],
   handlers: ['worker', 'processor'],
@@ -25,14 +26,17 @@ const keywords = {
   jobs: ['queue.add', 'addBulk', 'producer', 'priority', 'prioritized', 'defaultJobOptions'],
   monitoring: ['metrics', 'health check'],
   nestjs: ['BullModule', 'InjectQueue', 'WorkerHost', 'registerQueue'],
+  'ordered-jobs': ['in order', 'sequential'],
+  outbox: ['publish events'],
   progress: ['updateProgress'],
   prometheus: ['exportPrometheusMetrics', 'KEDA', 'autoscaling', 'HPA', 'alerts', 'Grafana'],
   'rate-limiting': ['limiter', 'rate limit', 'throttle'],
   results: ['returnvalue', 'waitUntilFinished', 'getChildrenValues'],
-  retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup'],
+  retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup', 'growing'],
   retries: ['attempts', 'backoff', 'UnrecoverableError', 'moveToDelayed'],
   'tcp-keepalive': ['keepAlive', 'keep-alive', 'ETIMEDOUT', 'network partition'],
   testing: ['Jest', 'Vitest'],
+  troubleshooting: ['stuck', 'twice', 'executed two times', 'never starts'],
   'worker-threads': ['sandboxed processors', 'useWorkerThreads', 'worker_threads', 'CPU intensive'],
 };
 
@@ -61,16 +65,22 @@ export const miniSearch = {
     fields: ['title', 'titles', 'text', 'keywords'],
     extractField: (section, field) => (field === 'keywords' ? keywordsOf(section) : section[field]),
     tokenize: text => text.replace(/&#?\w+;/g, ' ').match(/[\p{L}\p{N}_]+/gu) ?? [],
-    processTerm: term =>
-      /^(a|an|the|to|of|in|for|with|i|my|it|is|are|do|does|can|how|why|what|when|where|use|jobs?)$/i.test(term)
-        ? null
-        : term.toLowerCase(),
+    processTerm: term => {
+      const word = term.toLowerCase();
+      const stopWords =
+        'a an the to of in on for from with if i my it is are was do does can how why what when where use';
+      if (stopWords.split(' ').includes(word)) return null;
+
+      // Removes endings, so that "retrying" finds "retries". The stem stays a prefix, which the results highlight.
+      return word.replace(/(?<=\w{3})(?<!s)s$/, '').replace(/(?<=\w{4})(ying|ied|ie|y|ing|ed|e)$/, '');
+    },
   },
   searchOptions: {
     combineWith: 'OR',
     prefix: true,
+    boostTerm: term => (term === 'job' ? 0.1 : 1),
     fuzzy: term => (term.length > 4 ? 1 : false),
-    boost: { keywords: 30, title: 5, text: 2, titles: 1 },
+    boost: { keywords: 15, title: 5, text: 2, titles: 1 },
     boostDocument: id => {
       // These pages mention every topic, and would outrank its guide.
       const folders = /\/(api|decisions|stores)\//;
