@@ -66,8 +66,11 @@ export interface JobsOptions<Em extends EntityManager> {
   /** Spans and metrics: `openTelemetry()` of `mikro-orm-jobs/opentelemetry`, or your own. @default none */
   readonly telemetry?: Telemetry | undefined;
   /** The request context of units of work, and the lease, retries and delays of received messages. */
-  readonly unitOfWork?: UnitOfWorkOptions<NoInfer<Em>>;
+  readonly unitOfWork?: UnitOfWorkOptions<NotInferred<Em>>;
 }
+
+/** `NoInfer`, which TypeScript lacks before 5.4. */
+type NotInferred<T> = [T][T extends unknown ? 0 : never];
 
 /** The options of `jobs.executor()`. */
 export interface ExecutorOptions<Em extends EntityManager = EntityManager> extends Options {

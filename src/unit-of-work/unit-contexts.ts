@@ -58,14 +58,21 @@ export class UnitContexts<Em extends EntityManager> {
 
   run<T>(call: UnitCall, owner: ContextOwner, open: Open<Em, T>): Promise<T> {
     const option = this.#option;
-    if (!option) {
-      const fork = this.#rootFork();
-      return withContext(owner, this.#dependencies.context, () => open(fork));
-    }
+    if (!option) return open(this.#rootFork());
 
     return option === true || (call.message === null && this.#entered.get()?.isRunning)
       ? withNewContext(owner, call.origins, () => open(inRequest(owner)))
       : this.#through(option, call, owner, open);
+  }
+
+  /**
+   * Without the option, only the callback gets a request context. A hook of the final flush may call a method with
+   * `@EnsureRequestContext()` that flushes, which needs a context of its own.
+   */
+  runCallback<T>(transaction: Em, work: () => T): T {
+    return this.#option
+      ? work()
+      : withContext({ name: transaction.name, transaction }, this.#dependencies.context, work);
   }
 
   #rootFork(): Em {

@@ -3,12 +3,13 @@ import type { EntityManager } from '@mikro-orm/core';
 import {
   defineJob,
   type AnyDefinition,
+  type UnitOfWorkOptions,
   type DefinitionOptions,
   type HandlerResult,
   type JobDefinition,
   type JobHandler,
   type JobOf,
-  type Jobs,
+  Jobs,
   type JobSnapshot,
   type Payload,
   type RunningJob,
@@ -100,4 +101,8 @@ export function overloads(): void {
   expectType<Promise<JobSnapshot>>()({} as ReturnType<Jobs['wait']>);
   expectType<Promise<JobSnapshot | null>>()({} as ReturnType<Jobs['get']>);
   void ({ name: 'a' } satisfies Parameters<ReturnType<typeof defineJob>>[0]);
+}
+
+export function withUnitOptions<Em extends EntityManager>(orm: { em: Em }, unitOfWork: UnitOfWorkOptions): Jobs<Em> {
+  return new Jobs({ orm, unitOfWork });
 }

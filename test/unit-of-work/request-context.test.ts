@@ -85,6 +85,20 @@ forEachDriver(driver => {
       expect(await app.amounts()).toBe('x1 y1');
     });
 
+    test('a listener with `@EnsureRequestContext()` that the final flush starts can flush its own rows', async () => {
+      let listener: Promise<void> | undefined;
+      const record = () => app.em.persist(new Payment('audit')).flush();
+      await app.jobs().unitOfWork.execute(async ({ em }) => {
+        em.getEventManager().registerSubscriber({
+          afterCreate: () => void (listener ??= app.decorated('EnsureRequestContext', record)),
+        });
+        em.persist(new Payment('z'));
+      });
+      await listener;
+
+      expect(await app.amounts()).toBe('audit1 x0 y0 z1');
+    });
+
     test('`@EnsureRequestContext()` still gets a context of its own after the commit', async () => {
       const afterTransactionCommit = () => app.decorated('EnsureRequestContext', app.chargeFee);
       await app

@@ -15,7 +15,7 @@ type Service = [
   name: string,
   actions: Action[],
   inRequest: string,
-  differences?: { unit?: string; job?: string; step?: string },
+  differences?: { unit?: string; unitWithContext?: string; job?: string; step?: string },
 ];
 
 const events = [
@@ -105,8 +105,13 @@ forEachDriver(driver => {
       "uses the request's EntityManager in the final flush",
       [pay, hook('beforeFlush', () => void requestEm().persist(new Payment('z')))],
       audited,
+      { unit: failed, unitWithContext: audited },
     ],
-    ['adds a message before the commit', [pay, hook('beforeTransactionCommit', publish)], `${paid}+`],
+    [
+      'adds a message before the commit',
+      [pay, hook('beforeTransactionCommit', () => jobs.outbox.add(app.em, aMessage()))],
+      `${paid}+`,
+    ],
     ['throws before the commit', [pay, hook('beforeTransactionCommit', fail)], failed],
 
     ['throws after the commit', [pay, hook('afterTransactionCommit', fail)], 'failed x1 y0', { unit: paid, job: paid }],
@@ -199,8 +204,8 @@ forEachDriver(driver => {
         await app.reset();
       }
 
-      const { unit = request, job = request, step = request } = differences ?? {};
-      expect(results).toEqual({ request, unit, unitWithContext: unit, job, step });
+      const { unit = request, unitWithContext = unit, job = request, step = request } = differences ?? {};
+      expect(results).toEqual({ request, unit, unitWithContext, job, step });
     });
   }
 
