@@ -76,11 +76,19 @@ forEachDatabase(world => {
       ['one reused object', 'parameters', (job, id) => job.em.setFilterParams('tenant', Object.assign(reused, { id }))],
       ['the global EntityManager', 'parameters', (_, id) => byParams(world.orm.em, id)],
       ['another ORM', 'schema', (_, id) => bySchema(other.em, id)],
-    ])('a step is refused if another branch has used %s to replace its %s', async (_, setting, select) => {
-      const result = await run(job => branches(job, id => (select(job, id), fee(job, id))), definition);
+    ])("a step doesn't run as another branch that has used %s to replace its %s", async (_, setting, select) => {
+      const seen: unknown[] = [];
+      const tenantOf = async (em: Em) =>
+        other.em.schema ?? em.schema ?? (await em.findAll(Note)).map(({ id }) => id).join();
+      const step = (job: Job, id: string) =>
+        job.transactionalStep(`fee:${id}`, async em => seen.push(await tenantOf(em)));
+      const result = await run(job => branches(job, id => (select(job, id), step(job, id))), definition);
 
-      expect(result).toMatchObject({ ...refused, fees: [0, 0] });
-      expect(result.error).toContain(`has replaced the ${setting}`);
+      expect({ ...result, seen }).toMatchObject(
+        definition === isolated
+          ? { ...warned, seen: tenants }
+          : { state: 'failed', error: expect.stringContaining(`has replaced the ${setting}`), seen: [] },
+      );
     });
 
     test('branches may select the same tenant', async () => {
@@ -97,9 +105,38 @@ forEachDatabase(world => {
     });
   });
 
-  test("a nested branch has its parent's selection, and can't catch the refusal", async () => {
-    const result = await run(job =>
-      branches(job, id => (byParams(job.em, id), job.parallel([() => fee(job, id)]).catch(() => {}))),
+  test.each<[string, (job: Job, id: string) => unknown]>([
+    ['a plain step', (job, id) => job.step(`fee:${id}`, () => charge(world.orm.em))],
+    [
+      'a later page',
+      (job, id) => job.iterate(`fee:${id}`, 0, async (em, page) => (page === 0 ? 1 : void (await charge(em)))),
+    ],
+    ['a nested branch', (job, id) => job.parallel([() => fee(job, id)])],
+    [
+      'a step that selects it again',
+      (job, id) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em))),
+    ],
+    [
+      'a fork that the branch has taken',
+      (job, id) => {
+        const em = job.em.fork();
+        return job.step(`fee:${id}`, () => em.nativeUpdate(Note, {}, { text: '+' }));
+      },
+    ],
+  ])("%s runs as its branch's tenant", async (_, work) => {
+    const result = await run(job => branches(job, id => (byParams(job.em, id), work(job, id))));
+    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+  });
+
+  test("a step gets its branch's filter if that differs only in a closure", async () => {
+    const result = await run(job => branches(job, id => (addFilter(job.em, 'tenant', () => ({ id })), fee(job, id))));
+    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+  });
+
+  test("a nested branch with shared steps can't catch the refusal", async () => {
+    const result = await run(
+      job => branches(job, id => (byParams(job.em, id), job.parallel([() => fee(job, id)]).catch(() => {}))),
+      shared,
     );
     expect(result).toMatchObject({ ...refused, fees: [0, 0] });
   });
@@ -126,8 +163,8 @@ forEachDatabase(world => {
   test.each<[string, Select]>([
     ['has selected nothing', (em, id) => id === 'y' && byParams(em, id)],
     ['differs only in a closure', (em, id) => addFilter(em, 'tenant', () => ({ id }))],
-  ])('a branch that %s gets a warning', async (_, select) => {
-    expect(await run(job => branches(job, id => (select(job.em, id), empty(job, id))))).toMatchObject(warned);
+  ])('a branch with shared steps that %s gets a warning', async (_, select) => {
+    expect(await run(job => branches(job, id => (select(job.em, id), empty(job, id))), shared)).toMatchObject(warned);
   });
 
   test('shared steps that select a tenant in their callbacks get a warning', async () => {
@@ -141,12 +178,28 @@ forEachDatabase(world => {
   });
 
   if (world.driver === 'postgresql' && 'setSessionContext' in EntityManager.prototype) {
-    type WithSession = { setSessionContext(context: object): void; clearSessionContext(): void };
+    type WithSession = {
+      setSessionContext(context: object): void;
+      clearSessionContext(): void;
+      getSessionContext(): unknown;
+    };
+
+    test("a step gets its branch's session context", async () => {
+      const contextOf = (id: string) => ({ role: id, variables: { 'app.tenant': id } });
+      let seen: unknown;
+      await run(async job => {
+        const em = job.em as unknown as WithSession;
+        seen = await branches(
+          job,
+          id => (em.setSessionContext(contextOf(id)), job.step(`fee:${id}`, () => em.getSessionContext())),
+        );
+      });
+
+      expect(seen).toEqual(tenants.map(contextOf));
+    });
 
     test.each<[string, object, (em: WithSession, id: string) => void]>([
-      ['replace a variable', refused, (em, id) => em.setSessionContext({ variables: { 'a.b': id, [`a.${id}`]: 1 } })],
-      ['replace the role', refused, (em, role) => em.setSessionContext({ role })],
-      ['clear it', refused, (em, role) => (role === 'x' ? em.setSessionContext({ role }) : em.clearSessionContext())],
+      ['clear it', refused, (em, role) => (em.setSessionContext({ role }), role === 'x' && em.clearSessionContext())],
       ['set different variables', warned, (em, id) => em.setSessionContext({ variables: { [`a.${id}`]: 1 } })],
     ])('branches that share a session context and %s are reported', async (_, expected, select) => {
       const result = await run(job =>

@@ -1,8 +1,14 @@
 import * as core from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/core';
 
-/** @param setting as a message names it, such as `filter "tenant"` */
-type Listener = (setting: string, value: unknown) => void;
+/** Makes the same selection on another EntityManager. */
+export type Repeat = (em: EntityManager) => void;
+
+/**
+ * @param setting as a message names it, such as `filter "tenant"`
+ * @param repeat absent for a cleared session context, because MikroORM can't clear a part of one
+ */
+type Listener = (setting: string, value: unknown, repeat?: Repeat) => void;
 type Settings = Array<Parameters<Listener>>;
 type Selecting = EntityManager & { getSessionContext?(): SessionContext | undefined };
 
@@ -13,10 +19,10 @@ interface SessionContext {
 
 /** What a call of each method is about to set. */
 const settingsOf: Readonly<Record<string, (em: Selecting, args: unknown[]) => Settings>> = {
-  setFilterParams: (_, [name, params]) => [[`parameters of the filter "${String(name)}"`, copyOf(params)]],
+  setFilterParams: (_, args) => [settingOf(`parameters of the filter "${String(args[0])}"`, 'setFilterParams', args)],
   // MikroORM 6 takes the name as the first argument, and 7 as an option.
   addFilter: (_, args) => [
-    [`filter "${(args[0] as { name?: string } | null)?.name ?? String(args[0])}"`, args.map(copyOf)],
+    settingOf(`filter "${(args[0] as { name?: string } | null)?.name ?? String(args[0])}"`, 'addFilter', args),
   ],
   setSessionContext: (_, [context]) => sessionSettings(context as SessionContext),
   clearSessionContext: em => sessionSettings(em.getSessionContext?.()).map(([setting]) => [setting, undefined]),
@@ -56,7 +62,9 @@ function observeSchema(em: EntityManager): void {
     },
     set(this: EntityManager, schema: unknown) {
       Reflect.set(prototype, 'schema', schema, this);
-      listeners.get(this.getContext(false))?.('schema', schema ?? undefined);
+      listeners.get(this.getContext(false))?.('schema', schema ?? undefined, fork =>
+        Reflect.set(fork, 'schema', schema),
+      );
     },
   });
 }
@@ -80,11 +88,16 @@ function observeMethod(em: EntityManager, method: string): void {
 
 /** MikroORM merges session contexts, so the role and each variable are settings of their own. */
 function sessionSettings(context: SessionContext | undefined): Settings {
-  const variables: Settings = Object.entries(context?.variables ?? {}).map(([name, value]) => [
-    `session variable "${name}"`,
-    value,
-  ]);
-  return context?.role == null ? variables : [...variables, ['session role', context.role]];
+  const { role, variables } = context ?? {};
+  const settings = Object.entries(variables ?? {}).map(([name, value]: [string, unknown]) =>
+    settingOf(`session variable "${name}"`, 'setSessionContext', [{ variables: { [name]: value } }]),
+  );
+  return role == null ? settings : [...settings, settingOf('session role', 'setSessionContext', [{ role }])];
+}
+
+function settingOf(setting: string, method: string, args: readonly unknown[]): Parameters<Listener> {
+  const copies = args.map(copyOf);
+  return [setting, copies, em => void Reflect.apply(Reflect.get(em, method) as () => void, em, copies.map(copyOf))];
 }
 
 /** The application may reuse one object for all tenants. */

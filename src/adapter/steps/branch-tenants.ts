@@ -3,7 +3,7 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { areSiblings, currentBranch, type Branch } from '../../core/loops/branches.ts';
 import { listedName, permanentStepError } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
-import { observeSelections } from '../patches/tenant-selections.ts';
+import { observeSelections, type Repeat } from '../patches/tenant-selections.ts';
 import { currentEms, type ModeParts } from './mode-parts.ts';
 
 type Parts = Pick<ModeParts<EntityManager>, 'em' | 'globalEm' | 'context' | 'attempt' | 'logger'>;
@@ -11,6 +11,7 @@ type Parts = Pick<ModeParts<EntityManager>, 'em' | 'globalEm' | 'context' | 'att
 interface Selection {
   readonly branch: Branch | undefined;
   readonly value: unknown;
+  readonly repeat: Repeat | undefined;
   /** Whether the callback of a shared step made it, which may have meant it only for that step. */
   readonly isOfStep: boolean;
 }
@@ -19,6 +20,8 @@ interface Conflict {
   readonly setting: string;
   /** Whether the calling branch has selected another value for its steps. */
   readonly isCertain: boolean;
+  /** Repeats the calling branch's own selection, if it has one. */
+  readonly repeat?: Repeat | undefined;
 }
 
 /**
@@ -42,37 +45,40 @@ export class BranchTenants {
     for (const em of currentEms(this.#parts).filter(each => !this.#selections.has(each))) {
       const settings = new Map<string, Selection[]>();
       this.#selections.set(em, settings);
-      observeSelections(em, [own, globalEm, ...context], (setting, value) => {
+      observeSelections(em, [own, globalEm, ...context], (setting, value, repeat) => {
         const branch = currentBranch.get();
         const others = settings.get(setting)?.filter(each => each.branch !== branch) ?? [];
-        settings.set(setting, [...others, { branch, value, isOfStep: this.#isInStep.get() === true }]);
+        settings.set(setting, [...others, { branch, value, repeat, isOfStep: this.#isInStep.get() === true }]);
       });
     }
   }
 
-  /** @throws a permanent StepError: a retry skips the stored steps, so it would depend on timing again */
-  beforeStep(step: string): void {
-    const conflicts = this.#conflicts();
-    const certain = conflicts.find(({ isCertain }) => isCertain);
-    if (certain === undefined) return this.#warn(step, conflicts);
-
-    const message =
-      `The step "${listedName(step)}" can't begin, because another branch of \`job.parallel()\` has replaced the ` +
-      `${certain.setting} that this branch had set on their shared EntityManager. Set it inside each step instead; ` +
-      'with `defineJob({ steps })`, inside each transactional step.';
-    throw this.#parts.attempt.fail(permanentStepError(step, message));
+  /** Call in a step's new request context. Gives the forks of `shared` what the step's own branch has selected. */
+  beforeIsolatedStep(step: string, shared: readonly EntityManager[]): void {
+    currentEms(this.#parts).forEach((fork, index) => {
+      const conflicts = this.#conflicts([shared[index]!]);
+      for (const conflict of conflicts) {
+        if (conflict.repeat === undefined) this.#refuseIfCertain(step, conflict);
+        else conflict.repeat(fork);
+      }
+      // The code between the steps still has the other branch's tenant.
+      this.#warn(step, conflicts);
+    });
   }
 
   /**
-   * Like `beforeStep`, for a step that forks later or never, so that other branches can still change its tenant.
+   * Refuses a step whose tenant was replaced, because it may write entities that its branch has loaded as the other
+   * tenant. It forks later or never, so other branches can still change its tenant while it runs.
    *
    * @returns the callback to run in place of `work`
    */
   beforeSharedStep<Args extends unknown[], T>(step: string, work: (...args: Args) => Promise<T>): typeof work {
     if (currentBranch.get() === undefined) return work;
 
-    this.beforeStep(step);
     const shared = currentEms(this.#parts);
+    const conflicts = this.#conflicts(shared);
+    conflicts.forEach(conflict => this.#refuseIfCertain(step, conflict));
+    this.#warn(step, conflicts);
 
     return (...args) => {
       this.#warn(step, this.#conflicts(shared));
@@ -89,13 +95,24 @@ export class BranchTenants {
       .flatMap(([setting, selections]) => conflictIn(setting, selections, branch) ?? []);
   }
 
+  /** @throws a permanent StepError: a retry skips the stored steps, so it would depend on timing again */
+  #refuseIfCertain(step: string, { setting, isCertain }: Conflict): void {
+    if (!isCertain) return;
+
+    const message =
+      `The step "${listedName(step)}" can't begin, because another branch of \`job.parallel()\` has replaced the ` +
+      `${setting} that this branch had set on their shared EntityManager. Set it only inside each step; ` +
+      'with `defineJob({ steps })`, inside each transactional step.';
+    throw this.#parts.attempt.fail(permanentStepError(step, message));
+  }
+
   #warn(step: string, [conflict]: readonly Conflict[]): void {
     if (conflict === undefined || this.#hasWarned) return;
 
     this.#hasWarned = true;
     this.#parts.logger.warn(
       { event: 'context_of_other_branch', ...this.#parts.attempt.logFields, step, setting: conflict.setting },
-      'a step runs with a schema, filter or session context that another branch of `job.parallel()` has set; ' +
+      'a branch of `job.parallel()` has set a schema, filter or session context that other branches share; ' +
         'set it before `job.parallel()`, or inside each step of a `defineWorkflow()`',
     );
   }
@@ -108,12 +125,13 @@ function conflictIn(setting: string, selections: readonly Selection[], branch: B
   if (isDeepStrictEqual(own.value, latest.value)) return undefined;
 
   // A selection from before the two branches isn't this branch's own.
-  const isReplaced = areSiblings(own.branch, latest.branch) && !own.isOfStep;
-  return { setting, isCertain: isReplaced && withoutFunctions(own.value) !== withoutFunctions(latest.value) };
+  if (!areSiblings(own.branch, latest.branch) || own.isOfStep) return { setting, isCertain: false };
+
+  return { setting, isCertain: withoutFunctions(own.value) !== withoutFunctions(latest.value), repeat: own.repeat };
 }
 
 /** Describes a value. Two different closures may select the same tenant, so all functions look alike. */
 function withoutFunctions(value: unknown): string {
-  const text = inspect(value, { depth: 6, sorted: true, breakLength: Infinity, maxArrayLength: null });
+  const text = inspect(value, { depth: 7, sorted: true, breakLength: Infinity, maxArrayLength: null });
   return text.replaceAll(/\[(Async)?Function[^\]]*\]/g, '');
 }

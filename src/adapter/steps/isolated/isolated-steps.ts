@@ -173,11 +173,12 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   /** @param work calls `check` after its last flush, and before its checkpoint */
-  async #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
-    this.#tenants.beforeStep(name);
-    const [parent, ...otherParents] = currentEms(this.#parts).map(em => this.#observed(em));
+  #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
+    const shared = currentEms(this.#parts);
+    const [parent, ...otherParents] = shared.map(em => this.#observed(em));
 
     return this.#parts.inForks(parent as Em, otherParents, async () => {
+      this.#tenants.beforeIsolatedStep(name, shared);
       const [em, ...others] = currentEms(this.#parts);
       const scope = new StepScope(name, em as Em, others);
       const checkForeign = this.#owners.watchDuring(name);
