@@ -76,7 +76,7 @@ forEachDatabase(world => {
       ['one reused object', 'parameters', (job, id) => job.em.setFilterParams('tenant', Object.assign(reused, { id }))],
       ['the global EntityManager', 'parameters', (_, id) => byParams(world.orm.em, id)],
       ['another ORM', 'schema', (_, id) => bySchema(other.em, id)],
-    ])("a step doesn't run as another branch that has used %s to replace its %s", async (_, setting, select) => {
+    ])("a step doesn't run as another branch that has used %s to replace its %s", async (via, setting, select) => {
       const seen: unknown[] = [];
       const tenantOf = async (em: Em) =>
         other.em.schema ?? em.schema ?? (await em.findAll(Note)).map(({ id }) => id).join();
@@ -85,10 +85,16 @@ forEachDatabase(world => {
       const result = await run(job => branches(job, id => (select(job, id), step(job, id))), definition);
 
       expect({ ...result, seen }).toMatchObject(
-        definition === isolated
+        definition === isolated || via !== 'another ORM'
           ? { ...warned, seen: tenants }
           : { state: 'failed', error: expect.stringContaining(`has replaced the ${setting}`), seen: [] },
       );
+    });
+
+    test("a transactional step may select its branch's tenant again", async () => {
+      const step = (job: Job, id: string) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)));
+      const result = await run(job => branches(job, id => (byParams(job.em, id), step(job, id))), definition);
+      expect(result).toMatchObject({ ...warned, fees: [1, 1] });
     });
 
     test('branches may select the same tenant', async () => {
@@ -113,10 +119,6 @@ forEachDatabase(world => {
     ],
     ['a nested branch', (job, id) => job.parallel([() => fee(job, id)])],
     [
-      'a step that selects it again',
-      (job, id) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em))),
-    ],
-    [
       'a fork that the branch has taken',
       (job, id) => {
         const em = job.em.fork();
@@ -135,10 +137,18 @@ forEachDatabase(world => {
 
   test("a nested branch with shared steps can't catch the refusal", async () => {
     const result = await run(
-      job => branches(job, id => (byParams(job.em, id), job.parallel([() => fee(job, id)]).catch(() => {}))),
+      job =>
+        branches(
+          job,
+          id => (
+            byParams(job.em, id),
+            job.parallel([() => job.step(`fee:${id}`, () => charge(job.em))]).catch(() => {})
+          ),
+        ),
       shared,
     );
-    expect(result).toMatchObject({ ...refused, fees: [0, 0] });
+    // The branch that selected last has its own tenant.
+    expect(result).toMatchObject({ ...refused, fees: [0, 1] });
   });
 
   test('one branch may visit several tenants, and select one for later branches', async () => {
@@ -183,6 +193,13 @@ forEachDatabase(world => {
       clearSessionContext(): void;
       getSessionContext(): unknown;
     };
+
+    test('a shared transactional step is refused if its session context was replaced', async () => {
+      const select = (em: unknown, id: string) =>
+        (em as WithSession).setSessionContext({ variables: { 'app.tenant': id } });
+      const result = await run(job => branches(job, id => (select(job.em, id), fee(job, id))), shared);
+      expect(result).toMatchObject({ ...refused, fees: [0, 0] });
+    });
 
     test("a step gets its branch's session context", async () => {
       const contextOf = (id: string) => ({ role: id, variables: { 'app.tenant': id } });

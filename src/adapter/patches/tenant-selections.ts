@@ -124,7 +124,7 @@ export function filtersOf(em: EntityManager): object[] {
   const sources: unknown[] = [];
   try {
     helper.getActiveFilters = (...args: unknown[]) => (sources.push(args.at(-1)), []);
-    em.applyFilters(meta.class, {}, false, 'read').catch(() => {});
+    em.applyFilters(meta.class as never, {}, false, 'read').catch(() => {});
   } catch {
     return [];
   } finally {

@@ -67,23 +67,44 @@ export class BranchTenants {
   }
 
   /**
-   * Refuses a step whose tenant was replaced, because it may write entities that its branch has loaded as the other
-   * tenant. It forks later or never, so other branches can still change its tenant while it runs.
+   * Refuses a plain step whose tenant was replaced, because it has no fork that could get its branch's. Other branches
+   * can still change its tenant while it runs.
    *
    * @returns the callback to run in place of `work`
    */
-  beforeSharedStep<Args extends unknown[], T>(step: string, work: (...args: Args) => Promise<T>): typeof work {
+  beforeSharedStep<T>(step: string, work: () => Promise<T>): typeof work {
     if (currentBranch.get() === undefined) return work;
 
-    const shared = currentEms(this.#parts);
-    const conflicts = this.#conflicts(shared);
+    const conflicts = this.#conflicts();
     conflicts.forEach(conflict => this.#refuseIfCertain(step, conflict));
-    this.#warn(step, conflicts);
+    return () => this.#runShared(step, conflicts, work);
+  }
 
-    return (...args) => {
-      this.#warn(step, this.#conflicts(shared));
-      return this.#isInStep.run(true, () => work(...args)).finally(() => this.#warn(step, this.#conflicts()));
+  /** Like `beforeSharedStep`, but gives the transaction's fork what the step's own branch has selected. */
+  beforeSharedTransaction<Em extends EntityManager, T>(step: string, work: (em: Em) => Promise<T>): typeof work {
+    if (currentBranch.get() === undefined) return work;
+
+    const [own, ...others] = currentEms(this.#parts);
+    const before = this.#conflicts([own!]);
+
+    return async transaction => {
+      // The fork was made between these two moments.
+      const [conflicts, ofOthers] = [[...before, ...this.#conflicts([own!])], this.#conflicts(others)];
+      ofOthers.forEach(conflict => this.#refuseIfCertain(step, conflict));
+      for (const conflict of conflicts) {
+        // MikroORM refuses a new session context once the transaction has begun.
+        const repeat = conflict.setting.startsWith('session ') ? undefined : conflict.repeat;
+        if (repeat === undefined) this.#refuseIfCertain(step, conflict);
+        else repeat(transaction);
+      }
+
+      return await this.#runShared(step, [...conflicts, ...ofOthers], () => work(transaction));
     };
+  }
+
+  #runShared<T>(step: string, conflicts: readonly Conflict[], work: () => Promise<T>): Promise<T> {
+    this.#warn(step, conflicts);
+    return this.#isInStep.run(true, work).finally(() => this.#warn(step, this.#conflicts()));
   }
 
   #conflicts(ems = currentEms(this.#parts)): Conflict[] {

@@ -97,7 +97,7 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
-    const work = this.#tenants.beforeSharedStep(step.name, step.work);
+    const work = this.#tenants.beforeSharedTransaction(step.name, step.work);
 
     return this.#aroundTransaction({ flushesHandler: !step.isPage }, storeDeferred =>
       this.#entities.transaction({
