@@ -39,7 +39,7 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     await jetstream(sender).publish('order.placed', '{"eventId":"e-1","orderId":"1"}');
     await sender.close();
 
-    await eventually(async () => (await app.get(Jobs).get('e-1')) !== null);
+    await eventually(async () => (await app.get(Jobs).admin.list({})).jobs.length > 0);
     expect(await testJobs(app.get(Jobs)).staged(shop.orm.em.fork(), charge)).toMatchObject([
       { payload: { orderId: '1' } },
     ]);
