@@ -88,8 +88,9 @@ export class BranchTenants {
     const before = this.#conflicts([own!]);
 
     return async transaction => {
-      // The fork was made between these two moments.
-      const [conflicts, ofOthers] = [[...before, ...this.#conflicts([own!])], this.#conflicts(others)];
+      // The transaction's fork copied the settings after `before` was read, so either list may apply to it.
+      const conflicts = [...before, ...this.#conflicts([own!])];
+      const ofOthers = this.#conflicts(others);
       ofOthers.forEach(conflict => this.#refuseIfCertain(step, conflict));
       for (const conflict of conflicts) {
         // MikroORM refuses a new session context once the transaction has begun.
