@@ -14,17 +14,21 @@ export function keepSamples(version, pages) {
   fs.mkdirSync(folder, { recursive: true });
 
   const samples = pages.flatMap(page => {
+    const name = fileNameOf(page);
     const blocks = samplesOf(page).map(({ code }) => `\`\`\`ts\n${code}\n\`\`\`\n`);
-    if (blocks.length > 0) fs.writeFileSync(path.join(folder, path.basename(page)), blocks.join('\n'));
-    return samplesOf(page).flatMap(({ code }, index) =>
-      needsMore.test(code) ? [] : [`${path.basename(page)}#${index + 1}`],
-    );
+    if (blocks.length > 0) fs.writeFileSync(path.join(folder, name), blocks.join('\n'));
+    return samplesOf(page).flatMap(({ code }, index) => (needsMore.test(code) ? [] : [`${name}#${index + 1}`]));
   });
 
   // A fragment throws, and a result that depends on chance differs between two runs.
   const [first, second] = [resultsOf(version, samples), resultsOf(version, samples)];
   const results = first.filter((line, index) => line === second[index] && !('threw' in JSON.parse(line)[1]));
   fs.writeFileSync(path.join(folder, 'results.jsonl'), `${results.join('\n')}\n`);
+}
+
+/** The name includes the page's folder, because a reference page can have the name of a guide. */
+function fileNameOf(page) {
+  return page.replace(/^docs\//, '').replaceAll('/', '.');
 }
 
 function resultsOf(version, samples) {
