@@ -7,6 +7,7 @@ import { distFolder, siteUrl } from './locations.mjs';
 /** What users of BullMQ and other queues call a page's topic. The search finds the page by these terms too. */
 const keywords = {
   'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate'],
+  batches: ['wait for all jobs', 'map reduce'],
   'bulk-calls': ['batchSize', 'getBatch', 'batch processing', 'bulk endpoint'],
   concurrency: ['pause queue', 'setGlobalConcurrency', 'parallelism'],
   'crash-recovery': ['stalled', 'worker crash', 'lockDuration', 'stalledInterval', 'maxStalledCount'],
@@ -42,6 +43,7 @@ const keywords = {
   results: ['returnvalue', 'waitUntilFinished', 'getChildrenValues'],
   retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup', 'growing'],
   retries: ['attempts', 'backoff', 'UnrecoverableError', 'moveToDelayed'],
+  tables: ['tables', 'migrations', 'setup', 'installation'],
   'tcp-keepalive': ['keepAlive', 'keep-alive', 'ETIMEDOUT', 'network partition'],
   testing: ['Jest', 'Vitest'],
   troubleshooting: ['stuck', 'twice', 'executed two times', 'never starts'],
@@ -64,6 +66,9 @@ const questions = {
   deduplication: ['prevent duplicate jobs'],
   events: ['use pino logger'],
   retention: ['delete old jobs'],
+  sagas: ['undo a step'],
+  signals: ['wait for approval'],
+  tables: ['create the tables', 'add to an existing project'],
   troubleshooting: ['why is my job not running', 'the job ran twice', 'job runs twice', 'job stuck after deploy'],
 };
 
