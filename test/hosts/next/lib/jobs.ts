@@ -11,14 +11,18 @@ export async function startExecutor() {
     concurrency: 4,
     drainTimeout: '20s',
   });
-  const removeListeners = executor.stopOnSignals(['SIGTERM', 'SIGINT'], { deferListeners: true });
+  const removeListeners = executor.stopOnSignals(['SIGTERM', 'SIGINT'], {
+    deferListeners: true,
+  });
 
-  void shared.stopExecutor?.(); // after a hot reload, the previous executor finishes its running jobs
+  // After a hot reload, the previous executor finishes its running jobs.
+  void shared.stopExecutor?.();
   shared.stopExecutor = () => executor.stop().then(removeListeners);
   await executor.start();
 }
 
-// `next dev` evaluates this module again after an edit, but doesn't call `register()` again.
+// `next dev` evaluates this module again after an edit, but doesn't call
+// `register()` again.
 if (process.env.NODE_ENV === 'development' && shared.stopExecutor) {
   await startExecutor();
 }
