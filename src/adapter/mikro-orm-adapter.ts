@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { TransactionControl } from '../control/control.ts';
 import { CreationClock, type SettableClock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import type { Message, OutboxOptions } from '../core/messages/message.ts';
+import type { Publication } from '../core/messages/publication.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
 import type { PolledJobs } from '../core/contracts/polled-jobs.ts';
 import type { Stage } from '../core/contracts/step-environment.ts';
@@ -28,16 +28,17 @@ import { sqlDialectOf } from './sql/sql-dialect-of.ts';
 import type { Tables } from './sql/tables.ts';
 import { CommitWatch } from './staging/commit-watch.ts';
 import {
-  addMessage,
+  addMessages,
   callInTransaction,
   controlInTransaction,
   listByKeyIn,
   stage,
+  stageBuffered,
   storeInTransaction,
   transactionParts,
   type CallerDeps,
 } from './staging/stage.ts';
-import { stageAndFlush, type StageIn } from './staging/stage-and-flush.ts';
+import { stageAndFlush, type FlushMethod, type StageIn } from './staging/stage-and-flush.ts';
 import { observeTransactions } from './staging/transaction-lifecycle.ts';
 import { HeldAttempts } from './store/held-attempts.ts';
 import { MikroOrmJobStore } from './store/job-store.ts';
@@ -176,18 +177,23 @@ export class MikroOrmAdapter<Em extends EntityManager> {
     return this.#warnOfSharedKeys(submissions, await stage(this.#callers, em, submissions));
   }
 
-  /** `jobs.stageAndFlush()`: flushes `em`, and calls the prepared function in the transaction of that flush. */
-  stageAndFlush<T>(em: EntityManager, prepare: () => StageIn<T>): Promise<T> {
-    return stageAndFlush(this.#callers, em, prepare);
+  /** Flushes `em`, and calls the prepared function in the transaction of that flush. */
+  stageAndFlush<T>(em: EntityManager, method: FlushMethod, prepare: () => StageIn<T>): Promise<T> {
+    return stageAndFlush(this.#callers, em, method, prepare);
   }
 
   listByKeyIn(em: EntityManager, key: DedupeKey): Promise<readonly JobSnapshot[]> {
     return listByKeyIn(this.#callers, em, key);
   }
 
-  /** `jobs.outbox.add()`: stores an outgoing message in the open transaction of `em`. */
-  addMessage(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void> {
-    return addMessage(this.#callers, em, message, options);
+  /** `jobs.outbox.add()`: stores outgoing messages and their subscribers' jobs in the open transaction of `em`. */
+  addMessages(em: EntityManager, publications: readonly Publication[]): Promise<void> {
+    return addMessages(this.#callers, em, publications);
+  }
+
+  /** Enqueues the subscribers of `unit.outbox.add()`, after the unit's final flush. */
+  stageBuffered(em: EntityManager, submissions: readonly Submission[], tables: Tables): Promise<void> {
+    return stageBuffered(this.#callers, em, submissions, tables);
   }
 
   /** Notifies the outbox relays (`jobs.relay()`), which publish outgoing messages, that messages were committed. */

@@ -7,6 +7,7 @@ import { Backoff, settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { runDetached } from '../core/loops/async-context.ts';
 import { consumerLoggerOf } from '../core/messages/consumer-logger.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
+import { asReceived } from '../core/messages/publication.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
 import { ConsumerStatus } from './held/consumer-status.ts';
@@ -263,7 +264,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
       this.#held.inboxReached();
       this.#units.add(unit);
       try {
-        return await this.#handle(unit, message);
+        return await this.#handle(unit, asReceived(message));
       } finally {
         this.#units.delete(unit);
       }

@@ -1,13 +1,15 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { OwnSession } from '../adapter/connection/sessions.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
+import type { Tables } from '../adapter/sql/tables.ts';
 import type { SendingDialect } from '../adapter/store/write-messages.ts';
 import type { AcquireTimeout } from '../adapter/connection/run.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
+import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
-import type { OutboxOptions } from '../core/messages/message.ts';
+import type { Traced } from '../core/messages/publication.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 import type { UnitOfWorkOptions } from './options.ts';
 
@@ -27,8 +29,9 @@ export interface UnitOfWorkDependencies<Em> {
   refuseAmbientTransaction(operation: string): void;
   /** `jobs.stage()`: enqueues one job or several, in the EntityManager's transaction. */
   stage(em: Em, ...given: readonly unknown[]): Promise<StageResult | StageResult[]>;
-  /** Adds the current trace context to an outgoing message's options, unless they have one. @default no change */
-  traced?(options?: OutboxOptions): OutboxOptions | undefined;
+  /** Enqueues the subscribers of `unit.outbox.add()`, after the unit's final flush. */
+  stageBuffered(em: Em, submissions: readonly Submission[], tables: Tables): Promise<void>;
+  readonly traced: Traced;
   /** Notifies the outbox relays (`jobs.relay()`) that messages were committed. */
   notifyRelays(): void;
   /** Resolves after `ms`, or as soon as the signal is aborted. */

@@ -1,16 +1,20 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
+import { tablesOf, type Tables } from '../adapter/sql/tables.ts';
 import {
   assertSameMessage,
   assertStorable,
   writeMessages,
   type InsertMessages,
   type PendingMessage,
-  type SendingDialect,
 } from '../adapter/store/write-messages.ts';
 import { startSavepointLog } from '../adapter/transactions/pending-calls.ts';
-import type { TransactionRecord } from '../adapter/transactions/transaction-record.ts';
+import type { BufferedJob, MessageBuffer, TransactionRecord } from '../adapter/transactions/transaction-record.ts';
 import type { CreationClock } from '../core/basics/clock.ts';
-import { freezeMessage, type FrozenMessage, type Message, type OutboxOptions } from '../core/messages/message.ts';
+import type { Submission } from '../core/job/submission.ts';
+import type { FrozenMessage, Message, OutboxOptions } from '../core/messages/message.ts';
+import { publicationOf, type Publication } from '../core/messages/publication.ts';
+import { isOrdered, orderedKeysOf } from '../core/stores/insert-rules.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 
 interface Entry {
@@ -19,69 +23,118 @@ interface Entry {
   readonly addedIn: TransactionRecord[];
 }
 
-/** Buffers the outbox messages of one `jobs.unitOfWork` transaction until its commit. */
-export class PendingMessages {
+interface PendingJob extends BufferedJob {
+  /** Those of the EntityManager that added the message, as for `unit.stage()`. Its schema may change before the commit. */
+  readonly tables: Tables;
+  readonly addedIn: TransactionRecord;
+}
+
+/** Buffers the outbox messages of one `jobs.unitOfWork` transaction, and their subscribers' jobs, until its commit. */
+export class PendingMessages<Em extends EntityManager> implements MessageBuffer {
   readonly #clock: CreationClock;
-  readonly #dialect: SendingDialect;
-  readonly #traced: UnitOfWorkDependencies<unknown>['traced'];
+  readonly #dependencies: UnitOfWorkDependencies<Em>;
+  readonly #tables: Tables;
   readonly #entries = new Map<string, Entry>();
   readonly #keys = new Set<string | null>();
+  readonly #jobs: PendingJob[] = [];
 
-  constructor(clock: CreationClock, { dialect, traced }: Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'traced'>) {
+  /** @param tables where the unit writes its messages */
+  constructor(clock: CreationClock, dependencies: UnitOfWorkDependencies<Em>, tables: Tables) {
     this.#clock = clock;
-    this.#dialect = dialect;
-    this.#traced = traced;
+    this.#dependencies = dependencies;
+    this.#tables = tables;
   }
 
-  get isEmpty(): boolean {
-    return ![...this.#entries.values()].some(isKept);
+  get hasRows(): boolean {
+    return [...this.#entries.values()].some(isKept);
   }
 
-  /** Implements `unit.outbox.add()`. @throws InvalidMessageError @throws MessageContractError */
-  add(message: Message, options: OutboxOptions | undefined, addedIn: TransactionRecord): void {
-    const frozen = freezeMessage(message, this.#traced === undefined ? options : this.#traced(options));
-    assertStorable(frozen, this.#dialect);
-    this.#hold(frozen, addedIn);
-    if (addedIn.isSavepoint) expectNoConflict(frozen, addedIn);
+  get hasJobs(): boolean {
+    return this.#jobs.some(isUnwritten);
   }
 
-  /**
-   * Takes a message of `jobs.outbox.add()` if it would otherwise overtake a buffered one with the same key.
-   *
-   * @throws MessageContractError
-   */
-  defer(message: FrozenMessage, addedIn: TransactionRecord): boolean {
-    if (message.key === null || !this.#keys.has(message.key)) {
+  /** Implements `unit.outbox.add()`. @throws InvalidMessageError, InvalidSubmissionError, MessageContractError */
+  add(message: Message, options: OutboxOptions | undefined, em: EntityManager, addedIn: TransactionRecord): void {
+    const { dialect, traced } = this.#dependencies;
+    const publication = publicationOf(message, options, traced);
+    if (publication.row !== null) assertStorable(publication.row, dialect);
+
+    this.#checkRepeated(publication);
+    this.#hold(publication, tablesOf(em), addedIn);
+    if (addedIn.isSavepoint) expectNoConflict(publication, addedIn);
+  }
+
+  defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean {
+    const isOwnOutbox = [this.#tables, this.#dependencies.session.tables].some(
+      ({ outbox }) => outbox.sql === tables.outbox.sql,
+    );
+    if (!isOwnOutbox || !publications.some(({ row }) => row?.key != null && this.#keys.has(row.key))) {
       return false;
     }
 
-    this.#hold(message, addedIn);
-    expectNoConflict(message, addedIn);
+    publications.forEach(publication => this.#checkRepeated(publication));
+    for (const publication of publications) {
+      this.#hold(publication, tables, addedIn);
+      expectNoConflict(publication, addedIn);
+    }
     return true;
+  }
+
+  jobsBefore(submissions: readonly Submission[], { job: table }: Tables): BufferedJob[] {
+    if (this.#jobs.length === 0 || !submissions.some(isOrdered)) return [];
+
+    const keys = new Set<unknown>(orderedKeysOf(submissions));
+    return this.#jobs.filter(
+      job => keys.has(job.submission.limitKey) && job.tables.job.sql === table.sql && isUnwritten(job),
+    );
+  }
+
+  /** Call it after the final flush, whose row locks determine the order of concurrent transactions. */
+  async stageJobs(em: Em): Promise<void> {
+    const byTable = new Map<string, { readonly tables: Tables; readonly submissions: Submission[] }>();
+    for (const { tables, submission } of this.#jobs.splice(0).filter(isUnwritten)) {
+      const group = byTable.get(tables.job.sql) ?? { tables, submissions: [] };
+      byTable.set(tables.job.sql, group);
+      group.submissions.push(submission);
+    }
+
+    for (const { tables, submissions } of byTable.values()) {
+      await this.#dependencies.stageBuffered(em, submissions, tables);
+    }
   }
 
   drop(): void {
     this.#entries.clear();
     this.#keys.clear();
+    this.#jobs.length = 0;
   }
 
   /** @throws MessageContractError if a different stored message has the id */
-  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<unknown> {
+  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<void> {
     const messages = [...this.#entries.values()].filter(isKept).map(({ message }) => message);
     this.drop();
 
     return writeMessages(
-      { tables, write, isTransaction, dialect: this.#dialect },
+      { tables, write, isTransaction, dialect: this.#dependencies.dialect },
       messages,
       this.#clock.now(),
-      insertLast,
+      { insertLast },
     );
   }
 
-  #hold(message: FrozenMessage, addedIn: TransactionRecord): void {
+  #checkRepeated({ id, row }: Publication): void {
+    const known = this.#entries.get(id);
+    if (row !== null && known !== undefined && isKept(known)) assertSameMessage(known.message, row);
+  }
+
+  #hold({ row, jobs }: Publication, tables: Tables, addedIn: TransactionRecord): void {
+    if (row !== null) this.#holdRow(row, addedIn);
+    for (const submission of jobs) this.#jobs.push({ submission, tables, addedIn });
+  }
+
+  #holdRow(message: FrozenMessage, addedIn: TransactionRecord): void {
     const known = this.#entries.get(message.id);
     if (known !== undefined && isKept(known)) {
-      assertSameMessage(known.message, message);
       known.addedIn.push(addedIn);
       return;
     }
@@ -97,7 +150,11 @@ function isKept({ addedIn }: Entry): boolean {
   return addedIn.some(each => !each.isRolledBack);
 }
 
+function isUnwritten({ addedIn, writtenIn }: PendingJob): boolean {
+  return !addedIn.isRolledBack && (writtenIn === undefined || writtenIn.isRolledBack);
+}
+
 /** The rollback of a parallel savepoint would undo the rows that the message announces, so it must fail the commit. */
-function expectNoConflict({ id }: FrozenMessage, addedIn: TransactionRecord): void {
+function expectNoConflict({ id }: Publication, addedIn: TransactionRecord): void {
   startSavepointLog(addedIn).expect(addedIn, `the outbox message "${id}"`);
 }

@@ -28,11 +28,12 @@ export interface Unit<Em> {
 /** The transactional outbox: its messages are stored if and only if the transaction commits. */
 export interface Outbox {
   /**
-   * Serializes the message now, and stores it just before the commit, as `pending` in `durable_outbox_message`. Adding
+   * Serializes the message now, and stores it and its subscribers' jobs just before the commit. Adding
    * the same message again has no effect. If this call fails, everything is rolled back, even if the error is caught.
    * In a nested `em.transactional()`, the message is rolled back with that savepoint.
    *
    * @throws InvalidMessageError if the message or its options are invalid
+   * @throws InvalidSubmissionError if a subscriber refuses the payload
    * @throws EntityManagerMismatchError outside this transaction and its open savepoints
    * @throws MessageContractError if a different message of this unit has the same id. If a different stored message has
    * it, the commit fails with this error.

@@ -32,8 +32,8 @@ export const layers: readonly Layer[] = [
   folder('core/input', [], []),
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
   folder('core/loops', ['core/input', 'core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
-  folder('core/messages', ['core/basics'], []),
   folder('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
+  folder('core/messages', ['core/basics', 'core/job'], ['uuid']),
   folder('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
   folder('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
@@ -186,6 +186,7 @@ export const layers: readonly Layer[] = [
 
   // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
+  file('jobs-outbox.ts', ['core', 'control', 'adapter/mikro-orm-adapter.ts'], ['type @mikro-orm/core']),
   file(
     'jobs.ts',
     [
@@ -198,12 +199,23 @@ export const layers: readonly Layer[] = [
       'relay',
       'unit-of-work',
       'jobs-options.ts',
+      'jobs-outbox.ts',
     ],
     ['type @mikro-orm/core'],
   ),
   file(
     'index.ts',
-    ['core', 'control', 'entities', 'executor', 'relay', 'unit-of-work', 'jobs-options.ts', 'jobs.ts'],
+    [
+      'core',
+      'control',
+      'entities',
+      'executor',
+      'relay',
+      'unit-of-work',
+      'jobs-options.ts',
+      'jobs-outbox.ts',
+      'jobs.ts',
+    ],
     [],
   ),
   // The dashboard uses only the public API, so scripts can read everything that it shows.
@@ -221,7 +233,7 @@ export const layers: readonly Layer[] = [
       'jobs-options.ts',
       'jobs.ts',
     ],
-    ['@mikro-orm/core', '@nestjs/common', '@nestjs/core'],
+    ['@mikro-orm/core', '@nestjs/common', '@nestjs/core', 'node:util'],
   ),
   folder('nestjs/dashboard', ['dashboard', 'nestjs'], ['@nestjs/common', '@nestjs/core']),
   // The OpenTelemetry integration, another user of the public API.

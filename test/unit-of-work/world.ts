@@ -87,7 +87,8 @@ export function createUnitOfWork(
   const log = (fields: LogFields) => void logged.push(fields);
   const logger: Logger = { info: log, warn: log, error: log };
 
-  const { dialect, session, budget } = adapterOf(orm.em as EntityManager, time, { preparedStatements: false });
+  const adapter = adapterOf(orm.em as EntityManager, time, { preparedStatements: false });
+  const { dialect, session, budget } = adapter;
   const unitOfWork = new UnitOfWork<Em>({
     dialect,
     session,
@@ -98,6 +99,8 @@ export function createUnitOfWork(
     refuseAmbientTransaction: operation => assertNoAmbientTransaction(orm.em, operation, 'Call it outside.'),
     notifyRelays: () => {},
     stage: (em, ...given) => jobs.stage(em, ...(given as [Submission])),
+    stageBuffered: adapter.stageBuffered.bind(adapter),
+    traced: given => given,
     delay: time.delay,
     setTimer: time.setTimer,
     clock: time,

@@ -117,6 +117,10 @@ export function readOutboxMessages({ outbox, syntax }: Tables, ids: readonly str
   `;
 }
 
+export function deleteOutboxMessages({ outbox, syntax }: Tables, ids: readonly string[]) {
+  return syntax.delete({ table: outbox, key: ['id'], chosen: syntax.rows(ids.map(id => [id])) });
+}
+
 /**
  * The messages that an outbox relay (`jobs.relay()`, which sends them) claims, and the fencing token and lease that it
  * sets on them.

@@ -220,6 +220,6 @@ function takeAll(calls: Set<FlushCall>): FlushCall[] {
 
 function notStagedError(reason: string): TransactionEndedError {
   return new TransactionEndedError(
-    `${reason}, so \`stageAndFlush()\` stored no job. Repeat the changes and the call on a new fork, or after \`em.clear()\`.`,
+    `${reason}, so \`stageAndFlush()\` or \`addAndFlush()\` stored no job or message. Repeat the changes and the call on a new fork, or after \`em.clear()\`.`,
   );
 }

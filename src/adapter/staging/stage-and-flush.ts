@@ -4,7 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { boundToCaller } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { isNew } from '../transactions/entity-graph.ts';
-import { callersEntityManager, stagingTransaction } from '../transactions/open-transaction.ts';
+import { callersEntityManager, stagingTransaction, type TransactionUse } from '../transactions/open-transaction.ts';
 import { trackRejection } from '../transactions/pending-calls.ts';
 import { seriesFor, type FlushSeries } from './flush-series.ts';
 import { callInTransaction, watchedTransaction, type CallerDeps } from './stage.ts';
@@ -12,27 +12,35 @@ import { subscribe } from './transaction-lifecycle.ts';
 
 export type StageIn<T> = (transaction: EntityManager) => Promise<T>;
 
-const use = {
-  operation: 'stageAndFlush()',
-  call: 'jobs.stageAndFlush(em, …)',
-  otherwise:
-    "It can't flush in `beforeFlush`, `onFlush` or `afterFlush`, or with the EntityManager of a transaction that has ended.",
-};
+export type FlushMethod = 'stageAndFlush' | 'outbox.addAndFlush';
 
 /**
- * Implements `jobs.stageAndFlush()`: flushes, and stages jobs in the transaction that writes the flush's rows.
+ * Implements `jobs.stageAndFlush()` and `jobs.outbox.addAndFlush()`: flushes, and stages jobs or messages in the
+ * transaction that writes the flush's rows.
  *
- * @param prepare validates the submissions, and returns the function that stages them
+ * @param prepare validates the arguments, and returns the function that stages them
  */
-export function stageAndFlush<T>(callers: CallerDeps, given: EntityManager, prepare: () => StageIn<T>): Promise<T> {
+export function stageAndFlush<T>(
+  callers: CallerDeps,
+  given: EntityManager,
+  method: FlushMethod,
+  prepare: () => StageIn<T>,
+): Promise<T> {
+  const use: TransactionUse = {
+    operation: `${method}()`,
+    call: `jobs.${method}(em, …)`,
+    otherwise:
+      "It can't flush in `beforeFlush`, `onFlush` or `afterFlush`, or with the EntityManager of a transaction that has ended.",
+  };
+
   try {
     const em = callersEntityManager(given, callers.em, use);
     // The flush may run in another caller's async context, whose trace the jobs must not get.
     const stageIn = boundToCaller(prepare());
-    assertFlushIsAtomic(em);
+    assertFlushIsAtomic(em, use);
     subscribe(em);
 
-    return join(callers, em, seriesFor(em), stageIn);
+    return join(callers, em, seriesFor(em), stageIn, use);
   } catch (error) {
     return callInTransaction(callers, given, () => Promise.reject(error as Error));
   }
@@ -44,19 +52,25 @@ interface TransactionSwitch {
   readonly disableTransactions?: boolean;
 }
 
-function assertFlushIsAtomic(em: EntityManager): void {
+function assertFlushIsAtomic(em: EntityManager, use: TransactionUse): void {
   const fork = em as unknown as TransactionSwitch;
   const isDisabled = fork.isTransactionDisabled?.() ?? fork.disableTransactions ?? em.config.get('disableTransactions');
   if (!em.isInTransaction() && (isDisabled || !em.config.get('implicitTransactions'))) {
     const option = isDisabled ? 'disableTransactions: true' : 'implicitTransactions: false';
     throw new TransactionRequiredError(
       use.operation,
-      `with \`${option}\`, a flush can't commit rows and jobs together.`,
+      `with \`${option}\`, a flush can't commit rows and jobs or messages together.`,
     );
   }
 }
 
-function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, stageIn: StageIn<T>): Promise<T> {
+function join<T>(
+  callers: CallerDeps,
+  em: EntityManager,
+  series: FlushSeries,
+  stageIn: StageIn<T>,
+  use: TransactionUse,
+): Promise<T> {
   let result: T;
   let settle!: (outcome: Promise<T>) => void;
   const outcome = new Promise<T>(resolve => (settle = resolve));
@@ -74,7 +88,7 @@ function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, st
     stageInHook: () => {
       settleBeforeCommit(async () => {
         const target = stagingTransaction(em, callers.em, use);
-        callers.commits.afterCommit(target, () => void warnOfUnwritten(series, callers.parts.logger));
+        callers.commits.afterCommit(target, () => void warnOfUnwritten(series, use, callers.parts.logger));
         return stageIn(target);
       });
     },
@@ -94,14 +108,14 @@ function join<T>(callers: CallerDeps, em: EntityManager, series: FlushSeries, st
 }
 
 /** A call in a hook can't refuse a pending entity, because a queued flush or the transaction's last one may write it. */
-async function warnOfUnwritten(series: FlushSeries, logger: Logger): Promise<void> {
+async function warnOfUnwritten(series: FlushSeries, { operation }: TransactionUse, logger: Logger): Promise<void> {
   await series.ended;
   const unwritten = series.unwritten.splice(0).filter(isNew);
 
   for (const entity of new Set(unwritten.map(each => helper(each).__meta.className))) {
     logger.warn(
       { event: 'unflushed_work', entity },
-      `a new ${entity} was not committed with the jobs of \`stageAndFlush()\`, which can't flush in an ORM hook; ` +
+      `a new ${entity} was not committed with the writes of \`${operation}\`, which can't flush in an ORM hook; ` +
         'persist it in `beforeFlush`, or write it with `em.insert(entity)`',
     );
   }

@@ -8,7 +8,7 @@ import { emitStaged, type EventStream } from '../../core/events/event-stream.ts'
 import type { DedupeKey } from '../../core/job/dedupe.ts';
 import { createdOf, type JobSnapshot, type StageResult } from '../../core/job/snapshot.ts';
 import type { Submission } from '../../core/job/submission.ts';
-import { freezeMessage, type Message, type OutboxOptions } from '../../core/messages/message.ts';
+import type { Publication } from '../../core/messages/publication.ts';
 import { dueLanesOf } from '../../core/stores/claim-rules.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
 import { guardCall } from '../patches/guard-transactions.ts';
@@ -18,7 +18,7 @@ import { insertOrGet } from '../store/inserts.ts';
 import { MikroOrmJobStore } from '../store/job-store.ts';
 import { MikroOrmRecurringStore } from '../store/recurring-store.ts';
 import { postCommitWorkOf, type StoreDeps } from '../store/store-deps.ts';
-import { assertStorable, writeMessages } from '../store/write-messages.ts';
+import { assertStorable, distinctMessages, undoMessages, writeMessages } from '../store/write-messages.ts';
 import { enclosingTransaction, stagingTransaction } from '../transactions/open-transaction.ts';
 import { recordCall, serialize, trackCall } from '../transactions/pending-calls.ts';
 import type { Effect, EffectsOf } from '../transactions/savepoint-log.ts';
@@ -36,17 +36,54 @@ export function stage(
   given: EntityManager,
   submissions: readonly Submission[],
 ): Promise<StageResult[]> {
-  const { em: own, parts, commits, events } = callers;
+  const em = stagingTransaction(given, callers.em);
+  return queueInsert(callers, em, submissions, tablesOf(em));
+}
+
+/** Enqueues the subscribers that a unit of work has buffered. Its commit has begun, and has already looked for due jobs. */
+export async function stageBuffered(
+  callers: CallerDeps,
+  em: EntityManager,
+  submissions: readonly Submission[],
+  tables: Tables,
+): Promise<void> {
+  const { transaction, shared } = recordOf(em.getTransactionContext<DriverTransaction>()!);
+  await queueInsert(callers, em, submissions, tables);
+  for (const changed of shared.changedJobs) await changed.notifyWithCommit(transaction);
+}
+
+async function queueInsert(
+  callers: CallerDeps,
+  em: EntityManager,
+  submissions: readonly Submission[],
+  tables: Tables,
+): Promise<StageResult[]> {
+  const insert = prepareInsert(callers, em, submissions, tables);
+  const results = await queueCall(callers, em, insert, all => all.map(effectOf));
+
+  return results.slice(results.length - submissions.length);
+}
+
+/** Returns the function that inserts jobs. Its results begin with the buffered jobs that these must not overtake. */
+function prepareInsert(
+  { parts, commits, events }: CallerDeps,
+  em: EntityManager,
+  submissions: readonly Submission[],
+  tables: Tables,
+): () => Promise<StageResult[]> {
   const { dialect, creationClock, session } = parts;
-  const em = stagingTransaction(given, own);
-  const { tables, write } = session.inTransaction(em);
-  const transaction = em.getTransactionContext<DriverTransaction>()!;
+  const { write } = session.inTransaction(em, tables);
+  const record = recordOf(em.getTransactionContext<DriverTransaction>()!);
   const inTurn = <T>(hashes: readonly string[], send: () => Promise<T>) =>
-    insertInTurn(tables, transaction, hashes, send);
+    insertInTurn(tables, record.transaction, hashes, send);
   // A dialect has `readStored` if its inserts lock duplicates and index gaps, as InnoDB's do.
   const target = { dialect, tables, run: write, ...(dialect.readStored !== undefined && { inTurn }) };
-  const insert = async () => {
-    const results = await insertOrGet(target, submissions, creationClock);
+  const earlier = record.shared.messageBuffer?.jobsBefore(submissions, tables) ?? [];
+
+  return async () => {
+    const results = await insertOrGet(target, [...earlier.map(job => job.submission), ...submissions], creationClock);
+    for (const job of earlier) job.writtenIn = record;
+
     const created = createdOf(results);
     if (created.length > 0) {
       const isAwaiting = created.some(({ state }) => state === 'awaiting');
@@ -56,8 +93,6 @@ export function stage(
 
     return results;
   };
-
-  return queueCall(callers, em, insert, results => results.map(effectOf));
 }
 
 function effectOf({ job: { scope, id, name }, created }: StageResult): Effect {
@@ -77,38 +112,53 @@ export function listByKeyIn(
 }
 
 /**
- * Implements `jobs.outbox.add()`: stores an outgoing message in the application's open transaction. The outbox relays
- * (`jobs.relay()`), which publish it, are notified after the outermost commit.
+ * Implements `jobs.outbox.add()`: stores outgoing messages and their subscribers' jobs in the application's open
+ * transaction. The outbox relays (`jobs.relay()`), which publish the messages, are notified after the outermost commit.
  */
-export async function addMessage(
+export async function addMessages(
   callers: CallerDeps,
   given: EntityManager,
-  message: Message,
-  options?: OutboxOptions,
+  publications: readonly Publication[],
 ): Promise<void> {
   const { em: own, parts, commits } = callers;
-  const frozen = freezeMessage(message, options);
-  assertStorable(frozen, parts.dialect);
+  const { dialect, creationClock } = parts;
+  const rows = distinctMessages(publications.flatMap(({ row }) => row ?? []));
+  rows.forEach(row => assertStorable(row, dialect));
   const em = stagingTransaction(given, own, {
     operation: 'outbox.add()',
     call: 'jobs.outbox.add(em, …)',
-    otherwise: 'If you have no transaction of your own, use `jobs.unitOfWork`.',
+    otherwise:
+      'If your code only flushes, replace `em.flush()` with `jobs.outbox.addAndFlush(em, …)`. ' +
+      'If you have no transaction of your own, use `jobs.unitOfWork`.',
   });
   const record = recordOf(em.getTransactionContext<DriverTransaction>()!);
-  if (record.shared.deferMessage?.(frozen, tablesOf(em).outbox.sql, record)) return;
+  const session = { ...parts.session.inTransaction(em), dialect };
+  if (record.shared.messageBuffer?.defer(publications, session.tables, record)) return;
 
-  const insert = async () => {
-    const createdAt = parts.creationClock.next();
-    const session = parts.session.inTransaction(em);
-    const messages = [{ ...frozen, createdAt }];
-    const inserted = await writeMessages({ ...session, dialect: parts.dialect }, messages, parts.creationClock.now());
-    commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
+  const jobs = publications.flatMap(publication => publication.jobs);
+  const insertJobs = jobs.length === 0 ? undefined : prepareInsert(callers, em, jobs, session.tables);
+  const insert = async (): Promise<Effect[]> => {
+    const inserted = new Set<string>();
+    const messages = rows.map(row => ({ ...row, createdAt: creationClock.next() }));
+    try {
+      await writeMessages(session, messages, creationClock.now(), { inserted });
+      const results = insertJobs === undefined ? [] : await insertJobs();
+      if (rows.length > 0) commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
 
-    return inserted > 0;
+      return [...rows.map(({ id }) => messageEffectOf(id, inserted.has(id))), ...results.map(effectOf)];
+    } catch (error) {
+      // The caller may catch the error and commit, which must not send a message without its subscribers.
+      await undoMessages(session, [...inserted]);
+      throw error;
+    }
   };
-  const subject = `the outbox message "${frozen.id}"`;
 
-  await queueCall(callers, em, insert, isWritten => [{ subject, key: subject, isWritten }]);
+  await queueCall(callers, em, insert, effects => effects);
+}
+
+function messageEffectOf(id: string, isWritten: boolean): Effect {
+  const subject = `the outbox message "${id}"`;
+  return { subject, key: subject, isWritten };
 }
 
 type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>>;

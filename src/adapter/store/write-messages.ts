@@ -1,3 +1,4 @@
+import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import {
@@ -8,7 +9,13 @@ import {
   type FrozenMessage,
 } from '../../core/messages/message.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { insertOutboxMessages, readOutboxMessages, type MessageIdRow, type NewMessage } from '../sql/outbox.ts';
+import {
+  deleteOutboxMessages,
+  insertOutboxMessages,
+  readOutboxMessages,
+  type MessageIdRow,
+  type NewMessage,
+} from '../sql/outbox.ts';
 import type { Session } from '../sql/session.ts';
 import type { Raw } from '../sql/statement.ts';
 
@@ -26,35 +33,58 @@ type Sending = Pick<Session, 'tables' | 'write' | 'isTransaction'> & {
 /** Does the work of `insertOutboxMessages`. */
 export type InsertMessages = (messages: readonly NewMessage[]) => Promise<MessageIdRow[]>;
 
+interface WriteOptions {
+  /** Inserts the last batch, and may add another write to that statement. Called at most once. */
+  readonly insertLast?: InsertMessages | undefined;
+  /** Collects the ids of the inserted messages, even if the call fails. */
+  readonly inserted?: Set<string>;
+}
+
 const batchSize = 100;
 const maxTries = 3;
 
 /**
  * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
  *
- * @param insertLast inserts the last batch, and may add another write to that statement. Called at most once
- * @returns how many were inserted
  * @throws MessageContractError if the id is already stored with a different message
  */
 export async function writeMessages(
   session: Sending,
   messages: readonly PendingMessage[],
   now: Micros,
-  insertLast?: InsertMessages,
-): Promise<number> {
+  { insertLast, inserted = new Set() }: WriteOptions,
+): Promise<void> {
   const keys = messages.flatMap(({ key }) => key ?? []);
   const newest = keys.length === 0 ? new Map<string, Micros>() : await newestOf(session, [...new Set(keys)]);
   const placed = orderAfter(newest, messages, now);
   // Insert in id order, so that two transactions that add the same messages can't deadlock.
   placed.sort((a, b) => compareTexts(a.id, b.id));
 
-  let inserted = 0;
   for (let start = 0; start < placed.length; start += batchSize) {
     const isLast = start + batchSize >= placed.length;
-    inserted += await write(session, placed.slice(start, start + batchSize), isLast ? insertLast : undefined);
+    await write(session, placed.slice(start, start + batchSize), inserted, isLast ? insertLast : undefined);
+  }
+}
+
+/** Deletes the messages that a failed call has inserted. */
+export async function undoMessages({ tables, write }: Sending, ids: readonly string[]): Promise<void> {
+  try {
+    for (const some of slicesOf(ids, batchSize)) await write(deleteOutboxMessages(tables, some));
+  } catch {
+    // The database has aborted the transaction, which also undoes the inserts. The original error is reported.
+  }
+}
+
+/** Keeps the first message of each id. @throws MessageContractError if a later one differs */
+export function distinctMessages(messages: readonly FrozenMessage[]): FrozenMessage[] {
+  const byId = new Map<string, FrozenMessage>();
+  for (const message of messages) {
+    const first = byId.get(message.id);
+    if (first === undefined) byId.set(message.id, message);
+    else assertSameMessage(first, message);
   }
 
-  return inserted;
+  return [...byId.values()];
 }
 
 /** @throws InvalidMessageError if the message is too large for the database */
@@ -110,10 +140,14 @@ function orderAfter(newest: Map<string, Micros>, messages: readonly PendingMessa
  * Where an insert locks the message that it repeats, the relay would wait for the caller's commit, so most duplicates
  * are found by a read beforehand. The others may be newer than the caller's snapshot, and only a locking read sees them.
  */
-async function write(session: Sending, messages: readonly NewMessage[], firstTry?: InsertMessages): Promise<number> {
+async function write(
+  session: Sending,
+  messages: readonly NewMessage[],
+  inserted: Set<string>,
+  firstTry?: InsertMessages,
+): Promise<void> {
   const { tables, write, dialect } = session;
   let missing = dialect.locksDuplicates ? await withoutStored(session, messages) : messages;
-  let inserted = 0;
 
   for (let tries = 0; missing.length > 0; tries++) {
     if (tries === maxTries) {
@@ -121,15 +155,12 @@ async function write(session: Sending, messages: readonly NewMessage[], firstTry
     }
 
     const rows = await (tries === 0 && firstTry ? firstTry(missing) : write(insertOutboxMessages(tables, missing)));
-    const written = new Set(rows.map(({ id }) => id));
-    inserted += written.size;
-    const skipped = missing.filter(({ id }) => !written.has(id));
+    for (const { id } of rows) inserted.add(id);
+    const skipped = missing.filter(({ id }) => !inserted.has(id));
     if (skipped.length === 0) break;
     // A message that conflicted but no longer exists was pruned in between, so insert it again.
     missing = await withoutStored(session, skipped, dialect.locksDuplicates && dialect.rowLock);
   }
-
-  return inserted;
 }
 
 /** @throws MessageContractError if an id is stored with a different message */

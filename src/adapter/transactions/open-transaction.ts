@@ -28,7 +28,7 @@ function isWithinOpenTransaction(em: EntityManager): boolean {
 }
 
 /** The texts with which the errors of `stagingTransaction` name the public method that was called. */
-interface TransactionUse {
+export interface TransactionUse {
   readonly operation: string;
   /** A sample call that shows how to pass the EntityManager. */
   readonly call: string;

@@ -1,7 +1,9 @@
 import type { Logger } from '../../core/basics/logger.ts';
-import type { FrozenMessage } from '../../core/messages/message.ts';
+import type { Submission } from '../../core/job/submission.ts';
+import type { Publication } from '../../core/messages/publication.ts';
 import type { KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyTransaction } from '../drivers/kysely.ts';
+import type { Tables } from '../sql/tables.ts';
 import type { MysqlTransactionGuard } from './mysql-guard.ts';
 import type { SavepointLog } from './savepoint-log.ts';
 
@@ -103,8 +105,8 @@ class SharedState {
   lockedKeys: Set<string> | undefined;
   /** PostgreSQL: wraps the driver's commit, to send a notification in its round trip. */
   aroundCommit: ((commit: () => Promise<unknown>) => Promise<unknown>) | undefined;
-  /** Set by a unit of work. Takes a message that must follow one in the unit's buffer, and returns whether it did. */
-  deferMessage: ((message: FrozenMessage, table: string, addedIn: TransactionRecord) => boolean) | undefined;
+  /** Set while a unit of work accepts messages. */
+  messageBuffer: MessageBuffer | undefined;
   readonly commitCallbacks: CommitCallback[] = [];
   readonly changedJobs: ChangedJobs[] = [];
 }
@@ -127,4 +129,18 @@ export interface ChangedJobs {
   notifyWithCommit(transaction: DriverTransaction): Promise<void> | undefined;
   /** Wakes executors, merges the jobs of `dedupe` keys, and resolves dependencies. */
   afterCommit(): Promise<void>;
+}
+
+/** What a unit of work writes just before its commit. Calls that write at once use it to keep the order of a key. */
+export interface MessageBuffer {
+  /** Takes the messages if one must follow a buffered one, and returns whether it did. @throws MessageContractError */
+  defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean;
+  /** The subscribers' jobs that must be inserted before these submissions, because they have the same ordered key. */
+  jobsBefore(submissions: readonly Submission[], tables: Tables): BufferedJob[];
+}
+
+export interface BufferedJob {
+  readonly submission: Submission;
+  /** Where it was inserted ahead of the commit. After a rollback there, it is inserted again. */
+  writtenIn?: TransactionRecord;
 }

@@ -208,7 +208,8 @@ function defaultsOf(options: DefinitionOptions<string>, stepFields: WithSteps | 
   };
 }
 
-function checkedSchema(caller: string, schema: unknown): StandardSchema {
+/** @throws InvalidOptionError */
+export function checkedSchema(caller: string, schema: unknown): StandardSchema {
   if (!isStandardSchema(schema)) {
     throw new InvalidOptionError(
       'schema',

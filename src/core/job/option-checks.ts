@@ -117,11 +117,15 @@ export function checkedTimeout(timeout: Duration): number {
 
 /** @throws InvalidSubmissionError unless the id is 1 to 128 printable ASCII characters without spaces */
 export function checkedId(id: unknown): string {
-  if (typeof id !== 'string' || !/^[\x21-\x7e]{1,128}$/.test(id)) {
+  if (typeof id !== 'string' || !isJobId(id)) {
     throw new InvalidSubmissionError('id', 'be 1 to 128 printable ASCII characters without spaces', { got: id });
   }
 
   return id;
+}
+
+export function isJobId(id: string): boolean {
+  return /^[\x21-\x7e]{1,128}$/.test(id);
 }
 
 /** Runs an option check, and rethrows its error as an `InvalidSubmissionError` that names the field. */

@@ -126,7 +126,7 @@ function invalidJson(problem: string, options?: ErrorOptions): InvalidSubmission
 }
 
 /** The parser's message, without the excerpt that it may quote: payloads must stay out of logs. */
-function syntaxProblem(json: string, { message }: Error): string {
+export function syntaxProblem(json: string, { message }: Error): string {
   return json.startsWith('\ufeff')
     ? 'It starts with a byte order mark (U+FEFF)'
     : storable(message.replace(/, (\.{3})?".*is not valid JSON$/s, ''));

@@ -22,14 +22,35 @@ export function subjectFunctionOf(option: unknown, schema: StandardSchema | unde
 
   return json => {
     const payload: unknown = schema === undefined ? JSON.parse(json) : checkAgainstSchema(json, schema);
-    const subject = checkedSubject(returnedBy(option as (payload: unknown) => unknown, payload));
-    refuseMissingValue(subject, json);
-
-    return subject;
+    return subjectFrom(option as (payload: unknown) => unknown, payload, json, ofSubject);
   };
 }
 
-function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown): unknown {
+/** How errors name the option, and what they advise for a missing payload field. */
+interface Wording {
+  readonly field: string;
+  readonly advice: string;
+}
+
+const ofSubject: Wording = {
+  field: 'subject',
+  advice: 'For a generated id, use `stageAndFlush()`. For a job without a subject, return null.',
+};
+
+/** Calls a job's `subject` or a message's `key` function, and validates its result. @throws InvalidSubmissionError */
+export function subjectFrom(
+  subjectOf: (payload: unknown) => unknown,
+  payload: unknown,
+  json: string,
+  wording: Wording,
+): string | null {
+  const subject = checkedSubject(returnedBy(subjectOf, payload, wording), wording.field);
+  refuseMissingValue(subject, json, wording);
+
+  return subject;
+}
+
+function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown, { field }: Wording): unknown {
   try {
     const returned = subjectOf(payload);
     // A promise is refused later, and its rejection would end the process.
@@ -37,26 +58,26 @@ function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown):
 
     return returned;
   } catch (error) {
-    throw new InvalidSubmissionError('subject', 'return a string or null, but it threw an error', { cause: error });
+    throw new InvalidSubmissionError(field, 'return a string or null, but it threw an error', { cause: error });
   }
 }
 
 /** @throws InvalidSubmissionError */
-export function checkedSubject(subject: unknown): string | null {
-  return subject === null ? null : checkedName('subject', subject);
+export function checkedSubject(subject: unknown, field = 'subject'): string | null {
+  return subject === null ? null : checkedName(field, subject);
 }
 
 /**
  * Refuses subjects such as `order:undefined`, which the jobs of unrelated entities would share. Text that the payload
  * contains is accepted, because a user may be named "undefined".
  */
-function refuseMissingValue(subject: string | null, json: string): void {
+function refuseMissingValue(subject: string | null, json: string, { field, advice }: Wording): void {
   const [text] = subject?.match(/(?<![a-z])undefined(?![a-z])|\[object Object]/) ?? [];
   if (text !== undefined && !json.toLowerCase().includes(text.toLowerCase())) {
-    throw new InvalidSubmissionError('subject', 'be built from strings and numbers of the payload', {
+    throw new InvalidSubmissionError(field, 'be built from strings and numbers of the payload', {
       message:
-        `Invalid submission: \`subject\` returned ${JSON.stringify(subject)}, so a payload field is missing or is an object. ` +
-        'For a generated id, use `stageAndFlush()`. For a job without a subject, return null.',
+        `Invalid submission: \`${field}\` returned ${JSON.stringify(subject)}, so a payload field is missing or is an object. ` +
+        advice,
     });
   }
 }

@@ -144,7 +144,8 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
 }
 
 const brand = Symbol.for('mikro-orm-jobs.submission');
-const generatedId = Symbol.for('mikro-orm-jobs.submission.madeId');
+/** As an option, it marks an `id` that is derived from a generated one, so that no read looks for it before the insert. */
+export const generatedId = Symbol.for('mikro-orm-jobs.submission.madeId');
 const delayMs = Symbol.for('mikro-orm-jobs.submission.delayMs');
 const notBeforeMs = Symbol.for('mikro-orm-jobs.submission.notBeforeMs');
 /**
@@ -220,7 +221,7 @@ export function createSubmission<Name extends string>(
   if (options.delay !== undefined) {
     Object.defineProperty(submission, delayMs, { value: delayMsOf(options) });
   }
-  if (id === undefined) {
+  if (id === undefined || Reflect.get(options, generatedId) === true) {
     Object.defineProperty(submission, generatedId, { value: true });
   } else if (options.keep === undefined && submission.keep !== defaults.keep) {
     Object.defineProperty(submission, keepOverridden, { value: true });
@@ -262,8 +263,11 @@ export function withField<Field extends keyof Submission>(
 /** @throws InvalidSubmissionError unless the value was created by a job definition */
 export function checkedSubmission(value: unknown): Submission {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, brand)) {
+    const advice = ['id', 'name', 'content'].every(field => Object.hasOwn(Object(value) as object, field))
+      ? 'Pass a message to `outbox.add()` or `outbox.addAndFlush()`.'
+      : 'Pass `definition.create(payload)`.';
     throw new InvalidSubmissionError('submission', 'be created by `definition.create()` or `createFromJson()`', {
-      message: 'Invalid submission: the value was not created by a job definition. Pass `definition.create(payload)`.',
+      message: `Invalid submission: the value was not created by a job definition. ${advice}`,
     });
   }
 
@@ -458,16 +462,22 @@ export function deferredSubmissions([given, ...others]: readonly unknown[]): () 
       : checkedSubmission(given);
     return () => checked;
   }
+
+  return synchronous(given as () => unknown, asynchronousError);
+}
+
+/** Wraps a function that runs during a flush. Throws at once if it is `async`, and otherwise when it returns a promise. */
+export function synchronous<T>(given: () => T, refusal: () => Error): () => T {
   if (given.constructor.name === 'AsyncFunction') {
-    throw asynchronousError();
+    throw refusal();
   }
 
   return () => {
-    const value = (given as () => unknown)();
+    const value = given();
     if (typeof (value as Partial<PromiseLike<unknown>> | null)?.then === 'function') {
       // Its rejection would otherwise end the process.
       void Promise.allSettled([value]);
-      throw asynchronousError();
+      throw refusal();
     }
 
     return value;

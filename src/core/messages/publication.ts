@@ -1,0 +1,112 @@
+import { InvalidSubmissionError, shown } from '../basics/errors.ts';
+import { sha256 } from '../basics/text.ts';
+import type { AnyDefinition } from '../job/definition.ts';
+import { isJobId } from '../job/option-checks.ts';
+import { generatedId, type Submission } from '../job/submission.ts';
+import { traceContextOf, type TraceContext } from '../job/trace-context.ts';
+import {
+  checkedMessage,
+  freezeMessage,
+  InvalidMessageError,
+  type FrozenMessage,
+  type Message,
+  type OutboxOptions,
+} from './message.ts';
+
+/** What adding one message writes. */
+export interface Publication {
+  readonly id: string;
+  /** Null for a `local` message. */
+  readonly row: FrozenMessage | null;
+  /** One for each subscriber. */
+  readonly jobs: readonly Submission[];
+}
+
+/** Adds the current trace context to the options of a message, unless they have one. */
+export type Traced = (options?: OutboxOptions) => OutboxOptions | undefined;
+
+/**
+ * Validates a message, and builds its outbox row and its subscribers' jobs, which share one trace context.
+ *
+ * @throws InvalidMessageError
+ * @throws InvalidSubmissionError if a subscriber refuses the payload
+ */
+export function publicationOf(given: Message, options: OutboxOptions | undefined, traced: Traced): Publication {
+  const route = (given as Routed | null | undefined)?.[routing]?.route;
+  if (route === undefined) {
+    const row = freezeMessage(given, traced(options));
+    return { id: row.id, row, jobs: [] };
+  }
+
+  const message = checkedMessage(given);
+  if (route.isLocal) refuseOptions(options);
+  const key = message.content === route.created.content ? route.created.key : route.keyOf(message.content);
+  const row = route.isLocal ? null : freezeMessage(message, traced(options), key);
+  const trace = traceContextOf(row ?? traced());
+
+  return { id: message.id, row, jobs: route.subscribers.map(each => jobFor(each, message, route, trace)) };
+}
+
+/** The message as a receiver sees it, so that forwarding the result of `create()` enqueues no subscriber. */
+export function asReceived(message: Message): Message {
+  if (!(routing in message)) return message;
+
+  const { [routing]: _, ...received } = message as Routed;
+  return Object.freeze(received);
+}
+
+/** An enumerable property of a created message, so that a spread copy keeps its key and subscribers. */
+export const routing = Symbol.for('mikro-orm-jobs.message.routing');
+
+type Routed = Message & { readonly [routing]?: Routing };
+
+/** Has only a private field, so that logs, snapshots and equality assertions don't include the subscribers' definitions. */
+export class Routing {
+  readonly #route: Route;
+
+  constructor(route: Route) {
+    this.#route = route;
+  }
+
+  get route(): Route {
+    return this.#route;
+  }
+}
+
+interface Route {
+  readonly isLocal: boolean;
+  readonly subscribers: readonly AnyDefinition[];
+  readonly scope: string;
+  /** What `create()` has computed. A spread copy may have another id or content. */
+  readonly created: { readonly content: string; readonly key: string | null; readonly generatedId: string | null };
+  /** Validates other content, and returns its key. @throws InvalidMessageError */
+  keyOf(content: string): string | null;
+}
+
+function refuseOptions(options: OutboxOptions = {}): void {
+  if (typeof options !== 'object' || options === null || Object.values(options).some(value => value !== undefined)) {
+    throw new InvalidMessageError('options', "be omitted for a `local` message, which isn't sent");
+  }
+}
+
+function jobFor(subscriber: AnyDefinition, message: Message, route: Route, trace: TraceContext | null): Submission {
+  const readableId = `${message.id}:${subscriber.name}`;
+  const options = {
+    id: isJobId(readableId) ? readableId : sha256(readableId),
+    scope: route.scope,
+    metadata: { messageId: message.id, messageName: message.name },
+    trace,
+    [generatedId]: message.id === route.created.generatedId,
+  };
+
+  try {
+    return subscriber.createFromJson(message.content, options);
+  } catch (error) {
+    if (!(error instanceof InvalidSubmissionError)) throw error;
+
+    throw new InvalidSubmissionError(error.field, error.rule, {
+      message: `The subscriber ${shown(subscriber.name)} refuses the message ${shown(message.name)}. ${error.message}`,
+      ...('cause' in error && { cause: error.cause }),
+    });
+  }
+}

@@ -1,0 +1,115 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { EntityManager } from '@mikro-orm/core';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import type { HandleMessage } from '../transports/message-handler.ts';
+import { messageHandler, routeMessages } from '../unit-of-work/message-handlers.ts';
+import type { ConsumerMethodMetadata } from './decorators.ts';
+import type { DiscoveredMethod } from './discover-methods.ts';
+
+type Method = DiscoveredMethod<ConsumerMethodMetadata>;
+
+/** The arguments of one `consume()` call of the broker. */
+export interface Subscription {
+  /** Names its methods in errors and logs. */
+  readonly name: string;
+  readonly options: object;
+  readonly handle: HandleMessage<EntityManager>;
+}
+
+/**
+ * Turns the `@ConsumeMessage` methods of each queue into one routed consumer. If none of them has a definition, each is
+ * a consumer of its own, because they may compete on purpose.
+ *
+ * @throws InvalidOptionError
+ */
+export function subscriptionsOf(methods: readonly Method[], logger: Logger): Subscription[] {
+  return groupedByQueue(methods).flatMap(group => {
+    if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group);
+
+    if (group.length > 1) {
+      logger.warn(
+        { event: 'queue_shared', queue: queueOf(group[0]!), methods: namesOf(group) },
+        'several `@ConsumeMessage` methods consume one queue, so each message reaches only one of them, whatever its ' +
+          'name; give each method a message definition to route by name',
+      );
+    }
+    return group.map(method => ({ name: method.name, options: method.metadata.options, handle: handleOf(method) }));
+  });
+}
+
+function groupedByQueue(methods: readonly Method[]): Method[][] {
+  const groups: Method[][] = [];
+  for (const method of methods) {
+    const group = groups.find(([first]) => isSameQueue(first!, method));
+    if (group === undefined) groups.push([method]);
+    else group.push(method);
+  }
+
+  return groups;
+}
+
+/** A custom broker may name its queues with other options. */
+function isSameQueue(a: Method, b: Method): boolean {
+  return queueOf(a) === queueOf(b) && (queueOf(a) !== undefined || differingOption(a, b) === undefined);
+}
+
+function queueOf({ metadata }: Method): string | undefined {
+  const { queue, stream, durable } = metadata.options;
+  return queue ?? (durable === undefined ? undefined : `${stream}/${durable}`);
+}
+
+function routed(group: readonly Method[]): Subscription {
+  refuseRepeated(group);
+  group.forEach(method => refuseOtherOptions(group[0]!, method));
+
+  const fallback = group.find(({ metadata }) => metadata.definition === undefined);
+  const handlers = group
+    .filter(method => method !== fallback)
+    .map(method => messageHandler(method.metadata.definition!, handleOf(method)));
+
+  return {
+    name: namesOf(group),
+    options: group[0]!.metadata.options,
+    handle: routeMessages(handlers, fallback && { otherwise: handleOf(fallback) }),
+  };
+}
+
+function refuseRepeated(group: readonly Method[]): void {
+  const byType = new Map<string, Method>();
+  for (const method of group) {
+    const { definition } = method.metadata;
+    const type = definition === undefined ? 'without a definition' : `for ${definition.name}@${definition.version}`;
+    const other = byType.get(type);
+    if (other !== undefined) {
+      const advice = `Both ${other.name} and ${method.name} have it. To run both, give each its own queue.`;
+      throw new InvalidOptionError('@ConsumeMessage', `decorate only one method ${type} per queue`, queueOf(method), {
+        advice,
+      });
+    }
+    byType.set(type, method);
+  }
+}
+
+function refuseOtherOptions(first: Method, method: Method): void {
+  const option = differingOption(first, method);
+  if (option !== undefined) {
+    throw new InvalidOptionError('@ConsumeMessage', 'have the same options on all methods of a queue', queueOf(first), {
+      advice: `\`${option}\` differs between ${first.name} and ${method.name}. Pass one constant to both.`,
+    });
+  }
+}
+
+function differingOption({ metadata: a }: Method, { metadata: b }: Method): string | undefined {
+  return Object.keys({ ...a.options, ...b.options }).find(
+    option => !isDeepStrictEqual(Reflect.get(a.options, option), Reflect.get(b.options, option)),
+  );
+}
+
+function namesOf(group: readonly Method[]): string {
+  return group.map(({ name }) => name).join(', ');
+}
+
+function handleOf({ call }: Method): HandleMessage<EntityManager> {
+  return async (unit, message) => void (await call(message, unit, message));
+}
