@@ -119,7 +119,7 @@ class Batch {
   }
 
   async #send(group: Group): Promise<Rejection | null> {
-    const { call, rejections, size } = this.#parts;
+    const { call, rejections, size, rejectsOnlyInOutage } = this.#parts;
     const result = await call(group);
 
     if ('error' in result) {
@@ -128,8 +128,13 @@ class Batch {
       return result;
     }
 
-    rejections.succeeded(group);
-    rejections.taken(group.filter((_, index) => deliveryOf(result.answers[index]).was === 'taken'));
+    const taken = group.filter((_, index) => deliveryOf(result.answers[index]).was === 'taken');
+    rejections.answered(group);
+    // A broker's transport refuses some messages without asking the broker, as when `write` throws. Taking that for
+    // proof that the broker works would count an outage against the healthy messages.
+    if (taken.length > 0 || !rejectsOnlyInOutage) {
+      rejections.succeeded(taken);
+    }
     size.succeeded(group.length, result.elapsedMs);
     result.answers.forEach((answer, index) => this.deliveries.set(group[index]!.id, deliveryOf(answer)));
     return null;

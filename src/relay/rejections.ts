@@ -28,17 +28,18 @@ export class Rejections {
     return this.#recent.size > 1;
   }
 
-  succeeded(messages: readonly Identified[]): void {
-    this.#successes++;
-    this.#recent.clear();
+  /** Forgets the messages of a call that returned a result for each. */
+  answered(messages: readonly Identified[]): void {
     if (this.#entries.size > 0) {
       messages.forEach(({ id }) => this.#entries.delete(id));
     }
   }
 
-  /** Remembers the destinations of the messages that the last successful call delivered. */
-  taken(messages: readonly Addressed[]): void {
-    this.#workingDestinations = new Set(messages.map(destinationOf));
+  /** Records a call that showed the transport to work, and the destinations of the messages that it delivered. */
+  succeeded(taken: readonly Addressed[]): void {
+    this.#successes++;
+    this.#recent.clear();
+    this.#workingDestinations = new Set(taken.map(destinationOf));
   }
 
   /** Whether the last successful call delivered to the destination of one of these messages. */
