@@ -13,6 +13,7 @@ export interface Layer {
 const ofBrokers = [
   'transports/message-handler.ts',
   'transports/read-document.ts',
+  'transports/write-message.ts',
   'transports/missing-package-error.ts',
   'transports/lazy-connection.ts',
   'transports/source.ts',
@@ -154,6 +155,7 @@ export const layers: readonly Layer[] = [
   // Transports: each is its own subpath, which nothing imports.
   file('transports/message-handler.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
   file('transports/read-document.ts', ['core'], []),
+  file('transports/write-message.ts', ['core', 'transports/read-document.ts'], ['node:util/types']),
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lazy-connection.ts', [], []),
   file('transports/source.ts', ['core', 'transports/lazy-connection.ts'], []),

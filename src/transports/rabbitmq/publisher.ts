@@ -1,21 +1,22 @@
 import type { ChannelModel, ConfirmChannel, Message, Options } from 'amqplib';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
-import { sha256 } from '../../core/basics/text.ts';
 import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
 import { LazyConnection, type Connection } from '../lazy-connection.ts';
+import { writerOf, type Writer } from '../write-message.ts';
 import { openConnection } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
-
-/** The limit of an AMQP short string, such as a routing key, message id or type. */
-const maxBytes = 255;
+import { isShort, maxShortBytes, propertiesOf, writeRules, type RabbitmqWriteResult } from './wire-format.ts';
 
 /** Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms). */
 export class RabbitmqPublisher implements Transport {
   readonly #exchange: string;
+  readonly #write: Writer<RabbitmqWriteResult>;
   readonly #connection: LazyConnection<ConfirmChannels>;
 
+  /** @throws InvalidOptionError */
   constructor(options: ResolvedRabbitmqOptions) {
     this.#exchange = options.exchange;
+    this.#write = writerOf(options.write, writeRules);
     this.#connection = new LazyConnection(signal =>
       openConnection(options, signal, async (client, connection) => new ConfirmChannels(client, connection)),
     );
@@ -26,29 +27,56 @@ export class RabbitmqPublisher implements Transport {
     const unanswered = new Set<Publication>();
 
     for (const [index, message] of messages.entries()) {
+      const routingKey = message.destination ?? message.name;
+      const written = isShort(routingKey)
+        ? this.#write(message)
+        : new PermanentError(`The routing key exceeds ${maxShortBytes} bytes. Use a shorter \`destination\`.`);
+      if (written instanceof Error) {
+        answers[index] = written;
+        continue;
+      }
+
       const publication: Publication = {
-        routingKey: message.destination ?? message.name,
-        body: Buffer.from(message.document),
-        properties: propertiesOf(message),
+        exchange: written.exchange ?? this.#exchange,
+        routingKey,
+        body: written.body,
+        properties: propertiesOf(message, written),
         answer: error => {
           answers[index] = error;
           unanswered.delete(publication);
         },
       };
       unanswered.add(publication);
-      if (Buffer.byteLength(publication.routingKey) > maxBytes) {
-        publication.answer(
-          new PermanentError(`The routing key exceeds ${maxBytes} bytes. Use a shorter \`destination\`.`),
-        );
-      }
     }
-    await this.#connection.use(channels => this.#send(channels, [...unanswered], unanswered), signal);
+    await this.#connection.use(channels => this.#sendByExchange(channels, unanswered), signal);
 
     return answers;
   }
 
   close(): Promise<void> {
     return this.#connection.close();
+  }
+
+  /**
+   * Sends to one exchange at a time. A missing or denied exchange closes the channel, which would leave the messages to
+   * other exchanges unconfirmed, and so duplicate them with every retry.
+   */
+  async #sendByExchange(channels: ConfirmChannels, unanswered: ReadonlySet<Publication>): Promise<void> {
+    const exchanges = new Set([...unanswered].map(({ exchange }) => exchange));
+    // Losing the transport's own exchange is an outage, unless that would hold up messages to other exchanges.
+    const usesOnlyOwn = exchanges.size === 1 && exchanges.has(this.#exchange);
+
+    for (const exchange of exchanges) {
+      const remaining = () => [...unanswered].filter(publication => publication.exchange === exchange);
+      try {
+        await this.#send(channels, remaining(), unanswered);
+      } catch (error) {
+        if (usesOnlyOwn || !isMissingOrDenied(error)) {
+          throw error;
+        }
+        remaining().forEach(({ answer }) => answer(error));
+      }
+    }
   }
 
   /** Sends the unanswered publications of a group. If the server refuses some of them, resends the others. */
@@ -59,7 +87,7 @@ export class RabbitmqPublisher implements Transport {
     }
 
     try {
-      await channels.publish(this.#exchange, sent);
+      await channels.publish(sent);
     } catch (error) {
       const refusal = refusalOf(error);
       if (refusal === null) {
@@ -79,32 +107,14 @@ export class RabbitmqPublisher implements Transport {
   }
 }
 
-function propertiesOf({
-  id,
-  name,
-  key,
-  correlationId,
-  traceParent,
-  traceState,
-  baggage,
-}: OutgoingMessage): Options.Publish {
-  return {
-    persistent: true,
-    mandatory: true,
-    contentType: 'application/json',
-    messageId: Buffer.byteLength(id) > maxBytes ? sha256(id) : id,
-    type: Buffer.byteLength(name) > maxBytes ? undefined : name,
-    correlationId: correlationId ?? undefined,
-    headers: {
-      ...(typeof key === 'string' && { 'ordering-key': key }),
-      ...(traceParent !== null && { traceparent: traceParent }),
-      ...(traceState !== null && { tracestate: traceState }),
-      ...(baggage !== undefined && { baggage }),
-    },
-  };
+/** Whether the server closed the channel with the AMQP reply code NOT_FOUND or ACCESS_REFUSED. */
+function isMissingOrDenied(error: unknown): error is Error {
+  const { code } = error as { readonly code?: unknown };
+  return code === 404 || code === 403;
 }
 
 interface Publication {
+  readonly exchange: string;
   readonly routingKey: string;
   readonly body: Buffer;
   readonly properties: Options.Publish;
@@ -151,7 +161,7 @@ class ConfirmChannels implements Connection {
    * Resolves when each publication has its answer. Rejects if the server closes the channel or blocks the connection.
    * If the connection is lost, it may never settle: `closed` has the reason.
    */
-  async publish(exchange: string, publications: readonly Publication[]): Promise<void> {
+  async publish(publications: readonly Publication[]): Promise<void> {
     if (this.#blocked !== null) {
       throw this.#blocked;
     }
@@ -160,7 +170,7 @@ class ConfirmChannels implements Connection {
     try {
       await new Promise<void>((resolve, reject) => {
         this.#calls.add((fail = reject));
-        this.#publish(exchange, publications, reject).then(resolve, reject);
+        this.#publish(publications, reject).then(resolve, reject);
       });
     } finally {
       this.#calls.delete(fail);
@@ -171,7 +181,7 @@ class ConfirmChannels implements Connection {
     return this.#connection.close();
   }
 
-  async #publish(exchange: string, publications: readonly Publication[], fail: (error: Error) => void): Promise<void> {
+  async #publish(publications: readonly Publication[], fail: (error: Error) => void): Promise<void> {
     const [idle] = this.#idle;
     const pooled = idle ?? (await this.#open());
     this.#idle.delete(pooled);
@@ -179,7 +189,7 @@ class ConfirmChannels implements Connection {
     // A call that was rejected while its channel was opening must send nothing.
     if (this.#calls.has(fail)) {
       pooled.fail = fail;
-      await Promise.all(publications.map(publication => confirmed(pooled, exchange, publication)));
+      await Promise.all(publications.map(publication => confirmed(pooled, publication)));
       pooled.fail = null;
       pooled.returned.clear();
     }
@@ -203,8 +213,8 @@ class ConfirmChannels implements Connection {
   }
 }
 
-function confirmed(pooled: PooledChannel, exchange: string, publication: Publication): Promise<void> {
-  const { routingKey, body, properties, answer } = publication;
+function confirmed(pooled: PooledChannel, publication: Publication): Promise<void> {
+  const { exchange, routingKey, body, properties, answer } = publication;
 
   return new Promise(resolve => {
     pooled.channel.publish(exchange, routingKey, body, properties, (nack: Error | null) => {
@@ -220,7 +230,7 @@ function confirmed(pooled: PooledChannel, exchange: string, publication: Publica
 function unroutable({ fields: { exchange, routingKey } }: Message): Error {
   return new Error(
     `No queue is bound to the exchange "${exchange}" for the routing key "${routingKey}". Declare the queue or its ` +
-      'binding.',
+      'binding. If the message needs no subscriber, return `mandatory: false` from the `write` option.',
   );
 }
 
@@ -233,7 +243,7 @@ interface Refusal {
   readonly appliesTo: (publication: Publication) => boolean;
 }
 
-/** Returns null if the error would affect any message, as with a missing exchange. */
+/** Returns null if the error would affect any message to the exchange, as when that is missing. */
 function refusalOf(error: unknown): Refusal | null {
   const text = String(error);
   const maxSize = /PRECONDITION_FAILED - message size \d+ is larger than (?:configured )?max size (\d+)/.exec(

@@ -1,0 +1,298 @@
+import { inspect } from 'node:util';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { PermanentError, type Message, type OutgoingMessage } from '../../src/index.ts';
+import { nats } from '../../src/transports/nats/index.ts';
+import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { aMessage, ids, World } from '../relay/world.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { dropOrm } from '../support/orm.ts';
+import { NatsServer } from './support/nats-server.ts';
+import { RabbitmqServer } from './support/rabbitmq-server.ts';
+import { maxSize, NatsWire, RabbitmqWire, type Wire } from './support/wires.ts';
+
+type Mistake = readonly [error: string, write: () => unknown];
+
+const never = new AbortController().signal;
+const secret = 'hunter2';
+const rejected = () => Promise.reject(new Error('late'));
+const fail = (thrown: unknown) => {
+  throw thrown;
+};
+const reserved = (name: string): Mistake => [`"${name}", which is reserved`, () => ({ headers: { [name]: secret } })];
+const refusal = (text: string) => expect.objectContaining({ message: expect.stringContaining(text) });
+
+const mistakes: readonly Mistake[] = [
+  ['`write` option threw TypeError: no format', () => fail(new TypeError('no format'))],
+  ['`write` option threw a string', () => fail('a string')],
+  ['`write` option threw', () => fail(undefined)],
+  ['threw a getter', () => Object.defineProperty({}, 'body', { get: () => fail('a getter') })],
+  ['be synchronous', async () => ({ body: '' })],
+  ['be synchronous', rejected],
+  ['be synchronous', () => ({ body: rejected(), headers: { a: rejected(), b: rejected() } })],
+  ['return an object such as `{ body }`, got undefined', () => {}],
+  ['got null', () => null],
+  ['got string', () => secret],
+  ['got Array', () => []],
+  ['got Uint8Array', () => Buffer.alloc(0)],
+  ['the field "content". Valid fields: body, headers', () => ({ content: secret })],
+  ['as `body`, got Object', () => ({ body: { secret } })],
+  ['as `body`, got null', () => ({ body: null })],
+  ['as `body`, got Uint16Array', () => ({ body: new Uint16Array(1) })],
+  ['a well-formed string', () => ({ body: '\ud800' })],
+  ['as `headers`, got Map', () => ({ headers: new Map([['a', secret]]) })],
+  ['"a" a well-formed string, got number', () => ({ headers: { a: 1 } })],
+  ...['', 'a b', 'a:b', 'a\n', 'ü', 'a'.repeat(256)].map((name): Mistake => [
+    'header names',
+    () => ({ headers: { [name]: '' } }),
+  ]),
+  ['4096 bytes', () => ({ headers: { a: secret.repeat(30_000) } })],
+  ['4096 bytes', () => ({ headers: { a: 'ü'.repeat(2045) } })],
+  ['4096 bytes', () => ({ headers: Object.fromEntries(ids(500).map(({ id }) => [id, ''])) })],
+  ...['ordering-key', 'TraceParent', 'tracestate', 'baggage'].map(reserved),
+];
+
+let world: World;
+beforeAll(async () => void (world = await World.open('sqlite')));
+beforeEach(async () => void (world = await world.refreshed()));
+afterAll(() => dropOrm(world.orm));
+
+const untilPending = (count: number) => eventually(async () => (await world.jobs.outbox.counts()).pending === count);
+
+describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on RabbitMQ', () => {
+  const wire = new RabbitmqWire();
+  const exchangeOf = ({ id }: Message) => ({ exchange: id.split('-')[0] });
+
+  testWrite(wire, [
+    ...['CC', 'BCC', 'x-death', 'x-first-death-queue', 'x-delivery-count'].map(reserved),
+    ['255 bytes as `exchange`', () => ({ exchange: 'ü'.repeat(128) })],
+    ['as `exchange`, got null', () => ({ exchange: null })],
+    ['a boolean as `mandatory`', () => ({ mandatory: 'false' })],
+    ['at most 255 bytes', () => ({ headers: { 'content-type': 'x'.repeat(256) } })],
+  ]);
+
+  test('the AMQP properties stay, and two headers set the content type and encoding', async () => {
+    const headers = { 'Content-Type': 'text/csv', 'content-encoding': 'gzip', cc: ' a\nb ' };
+    const broker = wire.open(({ id }) => (id === 'a' ? { body: '1' } : { headers }));
+    await broker.publish([outgoing('a', { correlationId: 'c' }), outgoing('b')], never);
+
+    const [a, b] = await wire.received();
+    expect(a!.properties).toMatchObject({
+      messageId: 'a',
+      type: 'order.placed',
+      correlationId: 'c',
+      deliveryMode: 2,
+      contentType: 'application/json',
+    });
+    expect(b!.properties).toMatchObject({ contentType: 'text/csv', contentEncoding: 'gzip' });
+    expect(b!.headers).toEqual({ cc: ' a\nb ' });
+  });
+
+  test("the exchange '' routes by queue name", async () => {
+    const broker = wire.open(() => ({ exchange: '' }));
+
+    expect(await broker.publish([outgoing('a', { destination: 'billing' })], never)).toEqual([undefined]);
+    expect(await wire.received()).toMatchObject([{ id: 'a' }]);
+  });
+
+  test('among equal bodies, only the unroutable and mandatory messages fail', async () => {
+    const broker = wire.open(m => ({ ...exchangeOf(m), body: '', mandatory: !m.id.endsWith('optional') }));
+    const batch = [
+      ...['events-1', 'amq.topic-1', 'amq.topic-optional', 'events-optional'].map(id => outgoing(id)),
+      outgoing('events-2', { destination: 'nobody' }),
+    ];
+
+    expect(await broker.publish(batch, never)).toEqual([
+      undefined,
+      refusal('exchange "amq.topic"'),
+      undefined,
+      undefined,
+      refusal('`mandatory: false`'),
+    ]);
+    expect(await wire.received()).toMatchObject([{ id: 'events-1' }, { id: 'events-optional' }]);
+  });
+
+  test('a missing, denied or internal exchange fails only its messages, and the others arrive once and in order', async () => {
+    await wire.channel.assertExchange('denied', 'fanout');
+    await wire.channel.assertExchange('internal', 'fanout', { internal: true });
+    await wire.server.control('set_permissions', 'guest', '.*', '^(?!denied)', '.*');
+    await world.add(ids(10, 'events'), { key: 'healthy' });
+    for (const key of ['missing', 'denied', 'internal']) {
+      await world.add([{ id: `${key}-1` }, { id: `events-after-${key}` }], { key });
+    }
+    await world.relay({ transport: wire.open(exchangeOf) }).start();
+    await untilPending(6);
+
+    expect(await wire.received()).toMatchObject(ids(10, 'events'));
+    expect((await world.message('events-1')).failureCount).toBe(0);
+    for (const key of ['missing', 'denied', 'internal']) {
+      const lastError = expect.stringContaining(`exchange '${key}'`);
+      expect(await world.message(`${key}-1`)).toMatchObject({ state: 'pending', failureCount: 1, lastError });
+    }
+
+    await wire.channel.assertExchange('missing', 'fanout');
+    await wire.channel.bindQueue('billing', 'missing', '');
+    world.clock.advance(10_000);
+    await untilPending(4);
+    expect(await wire.received()).toMatchObject([{ id: 'missing-1' }, { id: 'events-after-missing' }]);
+    expect(wire.proxy.accepted).toBe(1);
+  }, 120_000);
+
+  test("a missing exchange is an outage only if it is the transport's own, and the batch uses no other", async () => {
+    const broker = wire.open(exchangeOf, 'own');
+    const publish = (...batch: string[]) =>
+      broker.publish(
+        batch.map(id => outgoing(id)),
+        never,
+      );
+
+    await expect(publish('own-1')).rejects.toThrow("no exchange 'own'");
+    expect(await publish('own-1', 'events-1')).toEqual([refusal("no exchange 'own'"), undefined]);
+    expect(await publish('other-1')).toEqual([refusal("no exchange 'other'")]);
+  });
+
+  test('a `write` that fails during an outage gets no failure counted against the other messages', async () => {
+    let hasFailed = false;
+    let triesSince = 0;
+    const write = ({ id }: Message) => {
+      if (id === 'bad') throw new Error('no format');
+      if (hasFailed) triesSince++;
+      return {};
+    };
+    await world.add([{ id: 'healthy' }]);
+    await world.relay({ transport: wire.open(write, 'own') }).start();
+    await world.log.until('relay_failed');
+    // A message with a key is claimed apart from those without, so it gets a call of its own.
+    await world.add([{ id: 'bad' }], { key: 'k' });
+    await world.log.until('message_not_sent');
+    hasFailed = true;
+    await eventually(async () => triesSince > 0 || (await world.message('healthy')).failureCount > 0);
+    await world.stop();
+
+    expect(await world.message('healthy')).toMatchObject({ state: 'pending', failureCount: 0 });
+  });
+});
+
+describeWith('nats-server', NatsServer.find() !== null)('`write` on NATS', () => {
+  const wire = new NatsWire();
+
+  testWrite(wire, [
+    ...['Nats-Msg-Id', 'nats-rollup', 'Nats-Expected-Stream', 'correlation-id'].map(reserved),
+    ['the field "exchange"', () => ({ exchange: 'events' })],
+    ['without line breaks', () => ({ headers: { a: `${secret}\r\nb: c` } })],
+    ['surrounding whitespace', () => ({ headers: { a: `${secret} ` } })],
+  ]);
+
+  test('the stream deduplicates by message id, whatever the body and the other headers say', async () => {
+    const broker = wire.open(() => ({ body: 'same', headers: { 'Original-Nats-Msg-Id': 'same' } }));
+    for (const id of ['a', 'b', 'a']) {
+      await broker.publish([outgoing(id, { correlationId: 'Nats-Msg-Id: same' })], never);
+    }
+
+    expect(await wire.received()).toMatchObject([{ id: 'a' }, { id: 'b' }]);
+  });
+});
+
+test.each([null, 'json', { body: '' }])('%j as `write` is an invalid option', given => {
+  const write = given as never;
+  const error = expect.objectContaining({ code: 'INVALID_OPTION', option: 'write' });
+
+  expect(() => rabbitmq({ url: 'amqp://host', write })).toThrow(error);
+  expect(() => nats({ connection: {}, write })).toThrow(error);
+});
+
+function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
+  beforeAll(() => wire.start(), 120_000);
+  beforeEach(() => wire.setUp());
+  afterEach(async () => {
+    await world.stop();
+    await wire.tearDown();
+  });
+  afterAll(() => wire.stop());
+
+  test('a body is a string or bytes, may be empty, and defaults to the document', async () => {
+    const bodies = ['größe', '', new Uint8Array([9, 0, 255, 9]).subarray(1, 3), Buffer.alloc(0), undefined];
+    const batch = bodies.map((_, index) => outgoing(String(index)));
+    await wire.open(({ id }) => ({ body: bodies[Number(id)] })).publish(batch, never);
+
+    expect((await wire.received()).map(({ body }) => body)).toEqual(
+      bodies.map(body => Buffer.from(body ?? 'document')),
+    );
+  });
+
+  test('`write` may reuse its buffer', async () => {
+    const buffer = Buffer.alloc(1);
+    await wire.open(({ id }) => ({ body: buffer.fill(id) })).publish([outgoing('a'), outgoing('b')], never);
+
+    expect((await wire.received()).map(({ body }) => String(body))).toEqual(['a', 'b']);
+  });
+
+  test('headers are sent beside the ordering key and the trace context', async () => {
+    const broker = wire.open(() => ({ headers: { 'X-Tenant': 'größe: 1', empty: '', unset: undefined } }));
+    await broker.publish([outgoing('a', { key: 'k', traceParent: 'p', traceState: 's', baggage: 'b' })], never);
+
+    const { headers } = (await wire.received())[0]!;
+    expect(headers).toMatchObject({ 'X-Tenant': 'größe: 1', empty: '' });
+    expect(headers).toMatchObject({ 'ordering-key': 'k', traceparent: 'p', tracestate: 's', baggage: 'b' });
+    expect(headers).not.toHaveProperty('unset');
+  });
+
+  test('the largest headers fit beside the largest metadata', async () => {
+    const wide = (length: number) => '注'.repeat(length);
+    const headers = { a: 'x'.repeat(4089) };
+    const trace = { correlationId: wide(85), traceParent: wide(128), traceState: wide(512) };
+    const message = outgoing(wide(85), { name: wide(85), destination: 'order.placed', key: wide(255), ...trace });
+    await wire.open(() => ({ headers })).publish([message], never);
+
+    expect(await wire.received()).toMatchObject([{ headers }]);
+  });
+
+  test("the broker's size limit applies to the written body", async () => {
+    const large = 'x'.repeat(maxSize + 1);
+    const broker = wire.open(({ id }) => ({ body: id === 'grown' ? large : '' }));
+    const answers = await broker.publish([outgoing('grown'), outgoing('shrunk', { document: large })], never);
+
+    expect(answers![0]).toBeInstanceOf(PermanentError);
+    expect(await wire.received()).toMatchObject([{ id: 'shrunk' }]);
+  });
+
+  test('a failing `write` is logged and holds only its key, and nothing is lost once it is fixed', async () => {
+    const all = [...mistakes, ...ownMistakes];
+    const failing = new Map(all.map((mistake, index) => [`bad-${index + 1}`, mistake]));
+    const transport = wire.open(({ id }) => (failing.has(id) ? (failing.get(id)![1]() as never) : {}));
+    await world.add(ids(5), { key: 'healthy' });
+    for (const id of failing.keys()) await world.add([{ id }], { key: id });
+    await world.add([{ id: 'behind' }], { key: 'bad-1' });
+    await world.relay({ transport }).start();
+    await untilPending(all.length + 1);
+
+    expect(await wire.received()).toMatchObject(ids(5));
+    expect(world.log.of('message_not_sent')[0]!.error).toContain('`write`');
+    for (const [id, [error]] of failing) {
+      const message = await world.message(id);
+      expect(message).toMatchObject({ state: 'pending', failureCount: 1, lastError: expect.stringContaining(error) });
+      expect(inspect(message)).not.toContain(secret);
+    }
+
+    failing.clear();
+    world.clock.advance(10_000);
+    await untilPending(0);
+    const received = (await wire.received()).map(({ id }) => id);
+    expect(received.toSorted()).toEqual([...ids(all.length, 'bad').map(({ id }) => id), 'behind'].sort());
+    expect(received.at(-1)).toBe('behind');
+    expect(wire.proxy.accepted).toBe(1);
+  });
+
+  test('a `PermanentError` from `write` sends the message to review', async () => {
+    await world.add(ids(1));
+    await world.relay({ transport: wire.open(() => fail(new PermanentError('no format'))) }).start();
+    await untilPending(0);
+
+    expect(await world.message('m-1')).toMatchObject({ state: 'review', stopCode: 'refused' });
+  });
+}
+
+function outgoing(id: string, fields: Partial<OutgoingMessage> = {}): OutgoingMessage {
+  const metadata = { destination: null, key: null, correlationId: null, traceParent: null, traceState: null };
+  return { ...aMessage({ id }), document: 'document', ...metadata, ...fields };
+}
