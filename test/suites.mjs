@@ -56,6 +56,7 @@ const rest = [
   'test/unit-of-work/loaded-in-request.test.ts',
   'test/unit-of-work/request-context.test.ts',
   'test/unit-of-work/services.test.ts',
+  'test/unit-of-work/subscribers.test.ts',
   'test/adapter/continuations/large-graphs.test.ts',
   'test/adapter/continuations/plans.test.ts',
   'test/adapter/staging/crashes.test.ts',
@@ -186,6 +187,7 @@ const aboveTheDriver = [
   'test/testing/drain.',
   'test/unit-of-work/failing-messages.',
   'test/unit-of-work/message-consumer.',
+  'test/unit-of-work/message-handlers.',
 ];
 
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
@@ -197,7 +199,7 @@ const oldest = [
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{branch-tenants,replay,transactions}.test.ts',
   'test/steps/shared/{entities,rollbacks-and-pages}.test.ts',
-  'test/unit-of-work/{request-context,savepoints}.test.ts',
+  'test/unit-of-work/{request-context,savepoints,subscribers}.test.ts',
 ];
 
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
@@ -228,6 +230,7 @@ const onMysql = {
       'test/steps/lost-checkpoints.test.ts',
       'test/unit-of-work/outbox.test.ts',
       'test/unit-of-work/savepoints.test.ts',
+      'test/unit-of-work/subscribers.test.ts',
       'test/adapter/nested-rollback.test.ts',
       'test/adapter/transaction-patterns.test.ts',
     ],
@@ -282,6 +285,7 @@ const onMysql = {
       'test/adapter/tenant-hooks.test.ts',
       'test/mysql/connections.test.ts',
       'test/unit-of-work/services.test.ts',
+      'test/unit-of-work/subscribers.test.ts',
       'test/adapter/nested-rollback.test.ts',
       'test/adapter/transaction-patterns.test.ts',
       'test/entities/values.test.ts',

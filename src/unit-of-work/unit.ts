@@ -36,7 +36,7 @@ export interface Outbox {
    * @throws InvalidSubmissionError if a subscriber refuses the payload
    * @throws EntityManagerMismatchError outside this transaction and its open savepoints
    * @throws MessageContractError if a different message of this unit has the same id. If a different stored message has
-   * it, the commit fails with this error.
+   * it, the commit fails with this error, or with the `JobIdentityConflictError` of a subscriber's job.
    */
   add(message: Message, options?: OutboxOptions): void;
 }

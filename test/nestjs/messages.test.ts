@@ -1,10 +1,11 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
-import { Jobs, type Consumed, type Message, type OutgoingMessage, type Unit } from '../../src/index.ts';
+import { defineMessage, Jobs, type Consumed, type Message, type OutgoingMessage, type Unit } from '../../src/index.ts';
 import { ConsumeMessage, JobsHealth } from '../../src/nestjs/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
+import { Log } from '../executor/support/log.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { openShop, decorate, Payment } from './shop.ts';
 
@@ -95,4 +96,74 @@ test('a shutdown listens for a repeated signal until those calls have ended', as
   await closed;
 
   expect([listeners, process.listenerCount('SIGTERM')]).toEqual([1, 0]);
+});
+
+describe('several methods on one queue', () => {
+  const placed = defineMessage<{ id: number }>()({ name: 'order.placed', key: null });
+  const cancelled = defineMessage<{ id: number }>()({ name: 'order.cancelled', key: null });
+  const queue = { queue: 'stock' };
+  const calls: unknown[] = [];
+
+  /** One request-scoped provider for each decorator. */
+  const providersWith = (...decorators: unknown[]) =>
+    decorators.map((decorator, index) => {
+      class Stock extends Refunds {
+        override async refunded(_: unknown, message: Message & { payload?: unknown }) {
+          calls.push([index, message.payload, this.request === message]);
+        }
+      }
+      decorate(Stock, 'refunded', decorator);
+      return Stock;
+    });
+
+  test('share a consumer that routes by definition, and to the method without one otherwise', async () => {
+    const broker = new Broker();
+    const decorators = [ConsumeMessage(queue), ConsumeMessage(placed, queue), ConsumeMessage(cancelled, { ...queue })];
+    await shop.start(providersWith(...decorators), { broker });
+
+    await broker.deliver(cancelled.create({ id: 1 }));
+    await broker.deliver(placed.create({ id: 2 }));
+    await broker.deliver({ id: 'other', name: 'order.paid', version: '1', content: '{}' });
+
+    expect(broker.log).toEqual(['consuming stock']);
+    expect(calls).toEqual([
+      [2, { id: 1 }, true],
+      [1, { id: 2 }, true],
+      [0, undefined, true],
+    ]);
+  });
+
+  test('compete if none has a definition, with one warning', async () => {
+    const [broker, logger] = [new Broker(), new Log()];
+    const decorators = [queue, queue, queue, { queue: 'other' }].map(ConsumeMessage);
+    await shop.start(providersWith(...decorators), { broker, logger });
+
+    expect(broker.log).toHaveLength(4);
+    expect(logger.of('queue_shared')).toMatchObject([{ queue: 'stock' }]);
+  });
+
+  test('stay apart if their queues differ', async () => {
+    const broker = new Broker();
+    const queues = [queue, { stream: 'a', durable: 'stock' }, { stream: 'b', durable: 'stock' }];
+    await shop.start(providersWith(...queues.map(each => ConsumeMessage(placed, each))), { broker });
+
+    expect(broker.log).toHaveLength(3);
+  });
+
+  test.each([
+    ['for order.placed@1', [ConsumeMessage(placed, queue)]],
+    ['without a definition', [ConsumeMessage(queue), ConsumeMessage(queue)]],
+    ['`concurrency` differs between Stock.refunded', [ConsumeMessage(cancelled, { ...queue, concurrency: 2 })]],
+  ])('abort the startup: %s', async (text, others) => {
+    const providers = providersWith(ConsumeMessage(placed, queue), ...others);
+
+    await expect(shop.start(providers, { broker: new Broker() })).rejects.toThrow(text);
+    // Closing repeats the error of the startup.
+    await shop.close().catch(() => {});
+  });
+
+  test('`@ConsumeMessage` refuses a missing definition or missing options', () => {
+    expect(() => ConsumeMessage(undefined as never, queue)).toThrow('`defineMessage`');
+    expect(() => ConsumeMessage(placed as never)).toThrow('`queue`');
+  });
 });
