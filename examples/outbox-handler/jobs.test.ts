@@ -7,7 +7,7 @@ import { testJobs, type TestKit } from '../../src/testing/index.ts';
 import { openMemory, prepare } from './database.ts';
 import { Order, Payment } from './entities.ts';
 import { askForRating, chargeCard, handlersOf, mailReceipt, remindToPay } from './jobs.ts';
-import { handle } from './messages.ts';
+import { handle, invoicePaid, orderPlaced } from './messages.ts';
 
 let orm: MikroORM;
 let jobs: Jobs;
@@ -54,21 +54,17 @@ test('an expired card is not charged again', async () => {
 test('paying an invoice cancels its reminder', async () => {
   // The unit of work opens the outermost transaction, so this is committed.
   const lines = [{ text: 'a book', cents: 700 }];
-  await deliver('m-1', 'order.placed', { order: 'order-2', customer: 'Ann', lines });
+  await handle(jobs, orderPlaced.create({ order: 'order-2', customer: 'Ann', lines }));
   assert.equal((await kit.staged(orm.em.fork(), remindToPay)).length, 1);
   assert.equal((await kit.staged(orm.em.fork(), askForRating)).length, 0);
 
-  await deliver('m-2', 'invoice.paid', { order: 'order-2', cents: 700 });
+  await handle(jobs, invoicePaid.create({ order: 'order-2', cents: 700 }));
   assert.equal((await kit.drain({ handlers: handlersOf(jobs) })).succeeded, 1);
 
   kit.clock.advance('15d');
   assert.equal((await kit.drain({ handlers: handlersOf(jobs) })).succeeded, 0);
   assert.equal(await orm.em.fork().count(Order), 1);
 });
-
-function deliver(id: string, name: string, content: object) {
-  return handle(jobs, { id, name, version: '1', content: JSON.stringify(content) });
-}
 
 /** Runs `work` in a transaction that is always rolled back. */
 async function rolledBack(work: (em: EntityManager) => Promise<void>): Promise<void> {

@@ -49,7 +49,7 @@ export function handlersOf(jobs: Jobs) {
       await elsewhere(`the mail server takes the reminder of ${job.payload.order}`, job.signal);
     }),
 
-    // `cancel()` runs in its own transaction, not the message's. Staging it as a job makes sure that it happens.
+    // A subscriber of the message `order.paid` has an ordinary job handler.
     jobs.handler(stopReminding, async job => {
       await jobs.cancel(`${job.payload.order}:reminder`, { reason: 'the invoice is paid' });
     }),

@@ -131,7 +131,7 @@ function afterMessage({ id, name, content }: ShopMessage): Shop {
       orders: [],
       lines: [],
       payments: [`${order} invoice ${content.cents}`],
-      jobs: [`${order}:stop reminder.stop succeeded`],
+      jobs: [`${id}:out:reminder.stop reminder.stop succeeded`],
     };
   }
   if (content.lines!.length === 0) {
