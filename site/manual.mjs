@@ -1,14 +1,18 @@
-// Reads the manual's structure from the README's index, which is the only list of its groups and pages.
+// Reads the manual's structure from its index, which is the only list of its groups and pages.
 import fs from 'node:fs';
 import path from 'node:path';
 import { root } from './locations.mjs';
 
 export const manifest = JSON.parse(textOf('package.json'));
 
-export const groups = [...readmeSection('Documentation').matchAll(/^\|([^|]+)\|(.+)\|$/gm)]
-  .map(([, title, links]) => ({ title: title.trim(), pages: pagesLinkedIn(links, '.') }))
-  .filter(group => group.pages.length > 0);
+const index = 'docs/README.md';
+
+export const groups = textOf(index)
+  .split(/^## /m)
+  .slice(1)
+  .map(section => ({ title: section.split('\n')[0], pages: pagesLinkedIn(section, 'docs') }));
 groups[0].pages.unshift({ title: 'Introduction', file: 'README.md' });
+groups[0].pages.push({ title: 'All pages', file: index });
 
 /** The design decisions have their own index, and stay out of the navigation. */
 const decisions = pagesLinkedIn(textOf('docs/decisions/README.md'), 'docs/decisions').filter(({ file }) =>
@@ -22,7 +26,7 @@ export function indexProblems() {
     .globSync('docs/**/*.md', { cwd: root })
     .map(file => file.replaceAll(path.sep, '/'))
     .filter(file => !manifest.files.includes(`!${file}`));
-  const indexOf = file => (file.startsWith('docs/decisions/') ? 'docs/decisions/README.md' : 'README.md');
+  const indexOf = file => (file.startsWith('docs/decisions/') ? 'docs/decisions/README.md' : index);
 
   return [
     ...forUsers.filter(file => !files.includes(file)).map(file => `${file}: add it to the index in ${indexOf(file)}`),

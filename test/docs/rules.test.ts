@@ -46,13 +46,23 @@ test('every page that source code or a script names exists', () => {
 test('every page for users can be reached from the README', () => {
   const reached = new Set(['README.md']);
   for (const page of reached) {
-    for (const [, target] of textOf(page).matchAll(/\]\((?!https?:)([^)#\s]+\.md)/g)) {
-      reached.add(path.posix.join(path.posix.dirname(page), target!));
-    }
+    for (const target of pagesLinkedFrom(page)) reached.add(target);
   }
 
   expect(pages.filter(page => !reached.has(page))).toEqual(['docs/architecture.md']);
 });
+
+test('the index lists every guide and reference page once', () => {
+  const isListed = (page: string) => /^docs\/(?!README|architecture|decisions\/\d)/.test(page);
+
+  expect(pagesLinkedFrom('docs/README.md').filter(isListed).sort()).toEqual(pages.filter(isListed));
+});
+
+function pagesLinkedFrom(page: string): string[] {
+  return [...textOf(page).matchAll(/\]\((?!https?:)([^)#\s]+\.md)/g)].map(([, target]) =>
+    path.posix.join(path.posix.dirname(page), target!),
+  );
+}
 
 /** The anchors of a page, derived from its headings as GitHub does. */
 function anchorsOf(file: string): string[] {

@@ -41,7 +41,7 @@ test('the quick start of the README runs unchanged', async () => {
 
   for (const order of [1, 2]) {
     const program = run('first-job.mts');
-    await program.line(`receipt for order ${order}`);
+    await program.line(`invoice for order ${order}`);
     expect(await program.kill('SIGINT')).toEqual({ code: 130, signal: null });
     expect(program.stderr()).toBe('');
   }
@@ -51,7 +51,7 @@ test("the README's message handler processes its message once, and its job runs"
   copyFrom('README.md');
 
   const first = run('first-job.mts');
-  await first.line('receipt for order 2');
+  await first.line('invoice for order 2');
   await first.kill('SIGINT');
   expect(first.stdout()).toMatch(/^processed ack$/m);
 
@@ -64,12 +64,12 @@ test("the README's message handler processes its message once, and its job runs"
 test("the tutorial prints what it says, in the quick start's folder", async () => {
   copyFrom('README.md', 1);
   const quickStart = run('first-job.mts');
-  await quickStart.line('receipt for order 1');
+  await quickStart.line('invoice for order 1');
   await quickStart.kill('SIGINT');
 
   copyFrom('docs/tutorial.md');
-  const [placed, retried, recovered, consumed, published] = samplesOf('docs/tutorial.md', 'text').map(({ code }) =>
-    code.split('\n'),
+  const [placed, retried, recovered, consumed, published, imported] = samplesOf('docs/tutorial.md', 'text').map(
+    ({ code }) => code.split('\n'),
   );
 
   await seen(run('order.mts'), placed!);
@@ -87,10 +87,12 @@ test("the tutorial prints what it says, in the quick start's folder", async () =
   await seen(next, recovered!);
 
   await seen(run('message.mts'), consumed!);
-  await next.line('order 3: sent');
 
   const relay = run('relay.mts');
   await seen(relay, published!);
+  expect((await run('import.mts').exited).code).toBe(0);
+  await seen(relay, imported!);
+  await seen(next, ['order 3: sent', 'order 4: sent']);
   expect(await relay.kill('SIGINT')).toEqual({ code: 130, signal: null });
   await next.kill();
 
