@@ -2,7 +2,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { Injectable, type Type } from '@nestjs/common';
-import { Jobs } from '../../src/index.ts';
+import { z } from 'zod';
+import { defineMessage, Jobs } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
@@ -31,8 +32,8 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     await setUp();
     let options!: JobsModuleOptions;
     const JobsModule = { forRoot: (given: JobsModuleOptions) => (options = given) };
-    const scope = { JobsModule, Injectable, ConsumeMessage, nats, chargeCard: charge };
-    const provider = await runSample<Type>(sample('docs/nestjs.md', 'class Checkouts'), scope, 'Checkouts');
+    const scope = { JobsModule, Injectable, ConsumeMessage, defineMessage, z, nats, chargeCard: charge };
+    const provider = await runSample<Type>(sample('docs/reference/nestjs.md', 'class Checkouts'), scope, 'Checkouts');
     const app = await shop.start([provider], options);
 
     const sender = await connect({ servers: server.url });

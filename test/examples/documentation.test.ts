@@ -23,6 +23,7 @@ const notRunHere = [
   'docs/mysql.md',
   'docs/nestjs.md',
   'docs/prometheus.md',
+  'docs/reference/nestjs.md',
   'docs/scaling.md',
   'docs/tables.md',
   'docs/webhooks.md',

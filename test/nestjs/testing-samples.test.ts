@@ -2,11 +2,14 @@ import { expect, jest, test } from '@jest/globals';
 import { MikroORM } from '@mikro-orm/core';
 import { Inject, Injectable, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
-import { Jobs, type JobOf } from '../../src/index.ts';
-import { ConsumeMessage, HandleJob, handlersOf, JobsModule } from '../../src/nestjs/index.ts';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { z } from 'zod';
+import { defineMessage, Jobs, type JobOf, type Message } from '../../src/index.ts';
+import { ConsumeMessage, HandleJob, handlersOf, JobsModule, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { eventually } from '../processes/support/wait.ts';
 import { decorate, openShop, ormModule, receipt } from './shop.ts';
 
 const page = 'docs/nestjs.md';
@@ -35,10 +38,10 @@ Inject(ReceiptService)(OrderService.prototype, 'receipts');
 decorate(OrderService, 'send', HandleJob(receipt));
 
 test('the tests of docs/nestjs.md pass twice on one database, without a broker', async () => {
-  const Payments = await runSample<Type>(
+  const { Payments, orderPaid } = await runSample<{ Payments: Type; orderPaid: object }>(
     sampleWith(page, 'class Payments'),
-    { JobsModule, Injectable, ConsumeMessage, rabbitmq, sendReceipt: receipt },
-    'Payments',
+    { JobsModule, Injectable, ConsumeMessage, defineMessage, z, rabbitmq, sendReceipt: receipt },
+    '{ Payments, orderPaid }',
   );
   const broker = { publish: jest.fn<() => never>(), consume: jest.fn<() => never>() };
   const AppModule = {
@@ -58,6 +61,7 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
     OrderService,
     ReceiptService,
     Payments,
+    orderPaid,
     expect,
     jest,
     beforeEach: before.add,
@@ -70,6 +74,30 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
 
   expect(tests.all).toHaveLength(2);
   expect(broker.consume).not.toHaveBeenCalled();
+});
+
+test("the tenant sample of docs/nestjs.md selects a message's tenant and that of its job", async () => {
+  const storage = new AsyncLocalStorage();
+  const seen: unknown[] = [];
+  const record = () => seen.push([storage.getStore(), shop.orm.em.getFilterParams('tenant')]);
+  let options!: JobsModuleOptions;
+  const forRootAsync = (given: { useFactory(storage: object): object }) => (options = given.useFactory(storage));
+  await runSample(sampleWith(page, 'asTenant'), {
+    JobsModule: { forRootAsync },
+    AsyncLocalStorage,
+    broker: undefined,
+    tenantOf: ({ content }: Message) => content,
+  });
+  const app = await shop.start([OrderService, { provide: ReceiptService, useValue: { send: record } }], options);
+
+  const message = { id: 'of-acme', name: 'order.paid', version: '1', content: 'acme' };
+  await app.get(Jobs).unitOfWork.consume(message, 'billing', async unit => {
+    record();
+    await unit.stage(receipt.create({ orderId: '1' }, { scope: 'globex' }));
+  });
+  await eventually(async () => seen.length === 2);
+
+  expect(seen).toEqual(['acme', 'globex'].map(tenant => [{ tenant }, { tenant }]));
 });
 
 /** Collects the callbacks that a sample passes to `test()` or a hook. */

@@ -113,6 +113,7 @@ export declare const emDouble: EntityManager;
 export declare class ReceiptService {
   send(orderId: string, signal: AbortSignal): Promise<void>;
 }
+export declare const tenantOf: (message: Message) => string;
 export declare class AppModule {}
 export declare class AdminGuard {
   canActivate(): boolean;
