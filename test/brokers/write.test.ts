@@ -1,15 +1,24 @@
 import { inspect } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { PermanentError, type Message, type OutgoingMessage } from '../../src/index.ts';
-import { nats } from '../../src/transports/nats/index.ts';
-import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
+import {
+  defineJob,
+  defineMessage,
+  messageHandler,
+  PermanentError,
+  type Message,
+  type OutgoingMessage,
+} from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { nats, type NatsOptions } from '../../src/transports/nats/index.ts';
+import { rabbitmq, type RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
+import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { aMessage, ids, World } from '../relay/world.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { dropOrm } from '../support/orm.ts';
 import { NatsServer } from './support/nats-server.ts';
 import { RabbitmqServer } from './support/rabbitmq-server.ts';
-import { maxSize, NatsWire, RabbitmqWire, type Wire } from './support/wires.ts';
+import { maxSize, NatsWire, RabbitmqWire, type Read, type Wire } from './support/wires.ts';
 
 type Mistake = readonly [error: string, write: () => unknown];
 
@@ -52,6 +61,9 @@ const mistakes: readonly Mistake[] = [
   ...['ordering-key', 'TraceParent', 'tracestate', 'baggage'].map(reserved),
 ];
 
+const formats = ['Json', 'NestEvent', 'CloudEvent'] as const;
+const orderPlaced = defineMessage<{ orderId: string }>()({ name: 'order.placed', version: '2', key: () => 'k' });
+
 let world: World;
 beforeAll(async () => void (world = await World.open('sqlite')));
 beforeEach(async () => void (world = await world.refreshed()));
@@ -70,6 +82,39 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
     ['a boolean as `mandatory`', () => ({ mandatory: 'false' })],
     ['at most 255 bytes', () => ({ headers: { 'content-type': 'x'.repeat(256) } })],
   ]);
+
+  test.each(formats)(
+    "a rejected message in the manual's format %s is dead-lettered, and can be replayed",
+    async name => {
+      const { write, read } = await formatOf(name, wire);
+      let calls = 0;
+      await world.add([orderPlaced.create({ orderId: '1' }, { id: 'a' })]);
+      await world.relay({ transport: wire.open(write) }).start();
+      await untilPending(0);
+      const consumer = await wire.consume(world.jobs, read, async () => {
+        if (++calls === 1) throw new PermanentError('not yet');
+      });
+      await eventually(async () => (await wire.received('billing.dead')).length === 1);
+
+      expect(await world.jobs.inbox.replay('a', 'billing')).toBe('resent');
+      await eventually(() => calls === 2).finally(() => consumer.stop());
+    },
+  );
+
+  test("the manual's samples select an exchange, and let a key pass an event without a subscriber", async () => {
+    const scope = { url: '', rabbitmq: (options: object) => options };
+    const writeOf = (text: string) =>
+      runSample<() => object>(sampleWith('docs/message-formats.md', text), scope, 'broker.write');
+    const routed = wire.open(await writeOf("'shipping'"));
+    const answers = await routed.publish([outgoing('a'), outgoing('b', { name: 'parcel.sent' })], never);
+    await routed.close();
+    expect(answers).toEqual([undefined, refusal("no exchange 'shipping'")]);
+
+    await world.add([{ id: 'unbound', name: 'order.viewed' }, { id: 'c' }], { key: 'k' });
+    await world.relay({ transport: wire.open(await writeOf('mandatory')) }).start();
+    await untilPending(0);
+    expect(await wire.received()).toMatchObject([{ id: 'a' }, { id: 'c' }]);
+  });
 
   test('the AMQP properties stay, and two headers set the content type and encoding', async () => {
     const headers = { 'Content-Type': 'text/csv', 'content-encoding': 'gzip', cc: ' a\nb ' };
@@ -201,6 +246,17 @@ test.each([null, 'json', { body: '' }])('%j as `write` is an invalid option', gi
   expect(() => nats({ connection: {}, write })).toThrow(error);
 });
 
+test("the manual's CloudEvents have the required attributes, and ids are unique per source", async () => {
+  const { write, read } = await formatOf('CloudEvent');
+  const event = JSON.parse(write(outgoing('a')).body as string) as object;
+  const idWith = (fields: object) => read(JSON.stringify({ ...event, ...fields }), null).id;
+
+  expect(event).toMatchObject({ specversion: '1.0', id: 'a', source: expect.any(String), type: 'order.placed' });
+  expect(Object.keys(event).filter(name => !/^[a-z0-9]{1,20}$/.test(name))).toEqual([]);
+  expect(new Set([{}, { source: '/a' }, { source: '/b' }].map(idWith)).size).toBe(3);
+  expect(() => idWith({ source: '/a', id: undefined })).toThrow('Expected a CloudEvent');
+});
+
 function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
   beforeAll(() => wire.start(), 120_000);
   beforeEach(() => wire.setUp());
@@ -209,6 +265,48 @@ function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
     await wire.tearDown();
   });
   afterAll(() => wire.stop());
+
+  test("the manual's consumer stages a job", async () => {
+    const name = wire instanceof NatsWire ? 'nats' : 'rabbitmq';
+    const chargeCard = defineJob<{ orderId: string }>()({ name });
+    const code = ['messageHandler(', `${name}({`].map(text => sampleWith('docs/brokers.md', text)).join('\n');
+    const jobs = { unitOfWork: world.jobs.unitOfWork, relay: world.relay.bind(world) };
+    const scope = { defineMessage, messageHandler, chargeCard, jobs, [name]: () => wire.open(undefined) };
+    const consumer = await runSample<RunningConsumer>(code, scope, 'consumer');
+    await world.add([{ id: 'a', content: '{"orderId":"1"}' }]);
+    const staged = () => testJobs(world.jobs).staged(world.orm.em.fork(), chargeCard);
+    await eventually(async () => (await staged()).length > 0).finally(() => consumer.stop());
+
+    expect(await staged()).toMatchObject([{ payload: { orderId: '1' } }]);
+  });
+
+  test.each(formats)("the manual's `read` restores the messages of its `write`, in the format %s", async name => {
+    const { write, read } = await formatOf(name, wire);
+    const sent = [undefined, 'größe "1"', '注'.repeat(255)].map(id => orderPlaced.create({ orderId: 'ü\n"' }, { id }));
+    const handled: unknown[] = [];
+    await world.add(sent);
+    await world.relay({ transport: wire.open(write) }).start();
+    const consumer = await wire.consume(
+      world.jobs,
+      read,
+      messageHandler(orderPlaced, (_, message) => void handled.push(message)),
+    );
+    await eventually(() => handled.length === sent.length).finally(() => consumer.stop());
+
+    expect(handled).toMatchObject(
+      sent.map(({ id, name, version, content, payload }) => ({ id, name, version, content, payload })),
+    );
+  });
+
+  test('a consumer receives an empty body', async () => {
+    const { write, read } = await formatOf('Json', wire);
+    const contents: string[] = [];
+    await wire.open(write).publish([outgoing('a', { content: '' })], never);
+    const consumer = await wire.consume(world.jobs, read, async (_, { content }) => void contents.push(content));
+    await eventually(() => contents.length > 0).finally(() => consumer.stop());
+
+    expect(contents).toEqual(['']);
+  });
 
   test('a body is a string or bytes, may be empty, and defaults to the document', async () => {
     const bodies = ['größe', '', new Uint8Array([9, 0, 255, 9]).subarray(1, 3), Buffer.alloc(0), undefined];
@@ -290,6 +388,21 @@ function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
 
     expect(await world.message('m-1')).toMatchObject({ state: 'review', stopCode: 'refused' });
   });
+}
+
+/** The `write` and `read` functions of a format in the manual. */
+async function formatOf(format: (typeof formats)[number], wire?: Wire) {
+  const functionOf = <T>(name: string) =>
+    runSample<T>(sampleWith('docs/message-formats.md', `function ${name}`), { rabbitmq }, name);
+  const write = await functionOf<NonNullable<NatsOptions['write']>>(`write${format}`);
+  if (format !== 'Json') {
+    return { write, read: await functionOf<Read>(`read${format}`) };
+  }
+
+  const readJson = await functionOf<(delivery: unknown) => Message>(
+    wire instanceof NatsWire ? 'readNatsJson' : 'readRabbitmqJson',
+  );
+  return { write, read: (_: string, delivery: unknown) => readJson(delivery) };
 }
 
 function outgoing(id: string, fields: Partial<OutgoingMessage> = {}): OutgoingMessage {

@@ -1,15 +1,22 @@
 import { jetstreamManager, type JetStreamManager } from '@nats-io/jetstream';
 import { connect as connectNats, type NatsConnection } from '@nats-io/transport-node';
 import { connect, type Channel, type ChannelModel } from 'amqplib';
+import type { EntityManager } from '@mikro-orm/postgresql';
+import type { Jobs, Message } from '../../../src/index.ts';
+import type { HandleMessage } from '../../../src/transports/message-handler.ts';
 import { nats, type Nats, type NatsOptions } from '../../../src/transports/nats/index.ts';
 import { rabbitmq, type Rabbitmq, type RabbitmqOptions } from '../../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../../docs/support/run-sample.ts';
+import { Log } from '../../executor/support/log.ts';
 import { LoadBalancer } from './load-balancer.ts';
 import { NatsServer } from './nats-server.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
 
 /** A broker that the manual's script has set up, and a plain client that shows what was sent to it. */
 export type Wire = RabbitmqWire | NatsWire;
+
+/** A `read` for either broker, which also gets the delivery's body. */
+export type Read = (body: string, delivery: unknown) => Message;
 
 /** The largest message of both brokers, in bytes. */
 export const maxSize = 1024 * 1024;
@@ -37,7 +44,11 @@ export class RabbitmqWire {
   /** Connects with the smallest frames that the server accepts. */
   open(write: RabbitmqOptions['write'], exchange = 'events'): Rabbitmq {
     const url = `amqp://guest:guest@127.0.0.1:${this.proxy.port}?frameMax=8192`;
-    return (this.#broker = rabbitmq({ url, exchange, write }));
+    return (this.#broker = rabbitmq({ url, exchange, write, logger: new Log() }));
+  }
+
+  consume(jobs: Jobs<EntityManager>, read: Read, handle: HandleMessage<EntityManager>) {
+    return this.#broker!.consume(jobs, { queue: 'billing', read: got => read(got.content.toString(), got) }, handle);
   }
 
   /** Removes and returns the waiting messages. */
@@ -84,7 +95,12 @@ export class NatsWire {
   }
 
   open(write: NatsOptions['write']): Nats {
-    return (this.#broker = nats({ connection: { servers: `127.0.0.1:${this.proxy.port}` }, write }));
+    return (this.#broker = nats({ connection: { servers: `127.0.0.1:${this.proxy.port}` }, write, logger: new Log() }));
+  }
+
+  consume(jobs: Jobs<EntityManager>, read: Read, handle: HandleMessage<EntityManager>) {
+    const source = { stream: 'events', durable: 'billing' };
+    return this.#broker!.consume(jobs, { ...source, read: got => read(got.string(), got) }, handle);
   }
 
   /** Removes and returns the stored messages. */

@@ -1,11 +1,14 @@
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { ClientProxyFactory, Transport } from '@nestjs/microservices';
+import { nats } from 'mikro-orm-jobs/nats';
 import assert from 'node:assert/strict';
 import { after, afterEach, beforeEach, test } from 'node:test';
 import { lastValueFrom } from 'rxjs';
 import { emit, killApplications, orderIds, start, type Application } from './application.js';
 import { Database } from './database.js';
+import { writeNestEvent } from './nest-format.js';
+import { assertNestReads } from './plain-microservice.js';
 import { until } from './until.js';
 
 const servers = [process.env.NATS_URL!];
@@ -56,6 +59,15 @@ test("@ConsumeMessage reads Nest's events from a stream, including those sent be
   await until(async () => (await consumers.info('orders', 'billing')).ack_floor.stream_seq === 3);
 
   await database.assertOnce('payment', ['a', 'b']);
+});
+
+test("@EventPattern reads the outbox's messages", async t => {
+  const connection = await connect({ servers });
+  t.after(() => connection.close());
+  await (await jetstreamManager(connection)).streams.add({ name: 'parcels', subjects: ['parcel.*'] });
+  const transport = nats({ connection: { servers }, write: writeNestEvent });
+
+  await assertNestReads(transport, { transport: Transport.NATS, options: { servers } }, database);
 });
 
 async function startWithBurst(pattern: string, ids: readonly string[]): Promise<Application> {

@@ -1,7 +1,11 @@
+import { Transport } from '@nestjs/microservices';
+import { rabbitmq } from 'mikro-orm-jobs/rabbitmq';
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, test } from 'node:test';
 import { emit, killApplications, orderIds, start } from './application.js';
 import { Database } from './database.js';
+import { writeNestEvent } from './nest-format.js';
+import { assertNestReads } from './plain-microservice.js';
 import { createQueues, type Queues } from './queues.js';
 import { until } from './until.js';
 
@@ -129,6 +133,13 @@ test('a backlog beyond the prefetch stays in the queue', async () => {
     await app.untilLogged('received order-49');
     await queues.untilReady(10);
   });
+});
+
+test("@EventPattern reads the outbox's messages", async () => {
+  const url = process.env.AMQP_URL!;
+  const options = { urls: [url], queue: 'parcel.sent' };
+
+  await assertNestReads(rabbitmq({ url, write: writeNestEvent }), { transport: Transport.RMQ, options }, database);
 });
 
 test("@ConsumeMessage reads Nest's events, and rejects malformed ones", async () => {
