@@ -33,6 +33,7 @@ const keywords = {
   'job-dependencies': ['flows', 'FlowProducer', 'parent', 'children'],
   'job-logs': ['job.log', 'getJobLogs', 'keepLogs'],
   jobs: ['queue.add', 'addBulk', 'producer', 'priority', 'prioritized', 'defaultJobOptions'],
+  messages: ['domain events', 'pub sub', 'EventEmitter', 'OnEvent', 'event bus'],
   monitoring: ['metrics', 'health check'],
   nestjs: ['BullModule', 'InjectQueue', 'WorkerHost', 'registerQueue'],
   'ordered-jobs': ['in order', 'sequential'],

@@ -6,14 +6,11 @@ const languages = ['ts', 'typescript', 'js', 'json', 'sh', 'sql', 'yaml'];
 
 /** Pages with wider samples, which the site cuts off. Remove a page when you reformat it, and add none. */
 const exempt = [
-  'README.md',
   'docs/admin-api.md',
   'docs/audit.md',
   'docs/batches.md',
-  'docs/brokers.md',
   'docs/bulk-calls.md',
   'docs/command-line.md',
-  'docs/concepts.md',
   'docs/dashboard-authentication.md',
   'docs/dashboard.md',
   'docs/encryption.md',
@@ -21,18 +18,13 @@ const exempt = [
   'docs/events.md',
   'docs/guarantees.md',
   'docs/idempotency.md',
-  'docs/inbox.md',
   'docs/kafka.md',
-  'docs/migrating-from-bullmq.md',
-  'docs/migrating-from-pg-boss.md',
   'docs/multi-tenancy.md',
   'docs/mysql.md',
-  'docs/nestjs-microservices.md',
   'docs/nestjs.md',
   'docs/nextjs.md',
   'docs/opentelemetry.md',
   'docs/options.md',
-  'docs/outbox.md',
   'docs/prometheus.md',
   'docs/sagas.md',
   'docs/serverless.md',
@@ -45,9 +37,7 @@ const exempt = [
   'docs/stores/writing-a-store.md',
   'docs/subjects.md',
   'docs/tables.md',
-  'docs/testing.md',
   'docs/upgrading.md',
-  'docs/webhooks.md',
   'docs/worker-threads.md',
 ];
 
