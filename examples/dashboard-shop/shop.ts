@@ -26,7 +26,9 @@ export async function openShop(today = new Date(), periods = earlierOrders.lengt
     migrations: { migrationsList: [...jobMigrations], snapshot: false, silent: true },
   });
   await orm.migrator.up();
-  const jobs = new Jobs({ orm, clock, logger: silent });
+  // Short backoffs let a message fail three times while the shop opens.
+  const unitOfWork = { retry: { base: '1ms', factor: 500, jitter: 0 }, busyCheckEvery: '10ms' } as const;
+  const jobs = new Jobs({ orm, clock, logger: silent, unitOfWork });
 
   let orders = 0;
   const order = async (): Promise<void> => {
@@ -125,11 +127,17 @@ async function addWaitingJobs(jobs: Jobs, clock: ShopClock): Promise<void> {
   });
 }
 
-/** Adds one outbox message that the receiver rejects, and one incoming message whose handler fails. */
+/** Adds an outgoing message that the receiver rejects, a dead letter, and a payment whose handler keeps failing. */
 async function addMessages(jobs: Jobs, orm: MikroORM): Promise<void> {
   const toPartner: Transport = {
     publish: messages =>
       Promise.resolve(messages.map(({ id }) => (id.startsWith('order-7:') ? new PermanentError('422 unknown item') : undefined))), // prettier-ignore
+  };
+  const captured = {
+    id: '0197f3c2-5b1e-7c3a-9d10-6f0e8a7b5c11',
+    name: 'payment.captured',
+    version: '1',
+    content: JSON.stringify({ orderId: '42', amount: 60.5, currency: 'CHF', cardToken: 'tok_9f8e7d6c' }),
   };
   const relay = jobs.relay({ transport: toPartner });
   await relay.start();
@@ -138,6 +146,7 @@ async function addMessages(jobs: Jobs, orm: MikroORM): Promise<void> {
       const content = JSON.stringify({ orderId });
       await jobs.outbox.add(em, { id: `order-${orderId}:placed`, name: 'order.placed', version: '1', content });
     }
+    await jobs.outbox.add(em, captured, { key: 'order:42', correlationId: 'checkout-9c1d' });
   });
   while ((await jobs.outbox.counts()).pending > 0) {
     await wait(5);
@@ -148,4 +157,10 @@ async function addMessages(jobs: Jobs, orm: MikroORM): Promise<void> {
   await jobs.unitOfWork.consume(paid, 'billing', () => {
     throw new PermanentError('there is no order 4711');
   });
+
+  // Stands in for a broker, which redelivers a message after each backoff.
+  for (let delivery = 0; delivery < 3; delivery++) {
+    const book = () => Promise.reject(new Error('the ledger has no account for CHF'));
+    await jobs.unitOfWork.consume(captured, 'billing', book).catch(() => {});
+  }
 }

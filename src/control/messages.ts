@@ -17,6 +17,7 @@ import type {
 } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
+import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';
@@ -190,6 +191,14 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl {
         return messagePage(page, (after, limit) => inbox.list(filter, after, limit));
       });
     },
+    [searchMessages]: (query: MessageQuery) => {
+      return withInbox('inbox.list()', ({ inbox }) => {
+        if (query.by === 'text' && (query.text.length > maxTextLength || !isStorable(query.text))) {
+          throw new InvalidOptionError('text', `have at most ${maxTextLength} characters, without NUL`, query.text);
+        }
+        return inbox.search(query);
+      });
+    },
     replay: (messageId: string, consumer: string, options: ActorOption = {}) => {
       return withInbox('inbox.replay()', async ({ inbox, events }) => {
         const key = { messageId: checkedText('messageId', messageId), consumer: checkedText('consumer', consumer) };
@@ -210,6 +219,7 @@ export type MessagePageOptions = Pick<PageOptions, 'cursor' | 'limit'>;
 
 const defaultLimit = 50;
 const maxLimit = 200;
+const maxTextLength = 1000;
 const maxValues = 1000;
 
 type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }>;

@@ -35,7 +35,7 @@ export const layers: readonly Layer[] = [
   folder('core/loops', ['core/input', 'core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   folder('core/job', ['core/input', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   folder('core/messages', ['core/basics', 'core/job'], ['uuid']),
-  folder('core/contracts', ['core/basics', 'core/job', 'core/messages'], []),
+  folder('core/contracts', ['core/input', 'core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `control`.
   folder('core/stores', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
   folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),

@@ -75,6 +75,15 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await fits(page, 'the job');
   });
 
+  flow("an order's failing message is found", async (page, open) => {
+    await open('');
+    await write(page.getByRole('searchbox'), 'order 42');
+    await page.keyboard.press('Enter');
+    await press(page.getByRole('row').filter({ hasText: 'no account for CHF' }).getByRole('link'));
+    await page.getByText('"cardToken": "‹hidden').waitFor();
+    await fits(page, 'the message');
+  });
+
   flow('a payload is repaired, and keeps what it had', async (page, open) => {
     await open(`page=job&scope=&id=order-${edited}:charge`);
     await press(page.getByRole('link', { name: 'Edit…' }));
@@ -214,7 +223,7 @@ test('hostile text is not interpreted and does not overflow the layout', options
     const opened = [...ofAttack, ...jobs.slice(-2)];
     const forms = opened.map(query => query.replace('page=job', 'page=edit'));
     const lists = Object.values(addresses).filter(query => !query.includes('&id='));
-    for (const query of [...lists, ...opened, ...forms]) {
+    for (const query of [...lists, addresses.message, ...opened, ...forms]) {
       await open(query);
       for (const width of [1280, 360]) {
         await page.setViewportSize({ width, height: 740 });

@@ -30,6 +30,7 @@ const server = http.createServer((request, response) => {
     may: 'act',
     maySignal: true,
     mayRunAgain: true,
+    mayReadMessages: true,
     scopes: 'all',
   });
 });

@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import {
   Access,
   actionRules,
@@ -18,6 +18,11 @@ import { everything, Visitor } from './support/visitor.ts';
 const on = useJobs('sqlite');
 const visitor = new Visitor(on);
 
+beforeAll(async () => {
+  const paid = { id: 'order-1:paid', name: 'order.paid', version: '1', content: '{}' };
+  await on.jobs.unitOfWork.consume(paid, 'shop', async () => {});
+});
+
 type Fields = Readonly<Record<string, string>>;
 
 /** The query parameters that each page needs to show something. */
@@ -29,6 +34,7 @@ const addresses: Readonly<Record<PageName, Fields>> = {
   overview: {},
   failed: {},
   messages: {},
+  message: { id: 'order-1:paid' },
   queues: {},
   limits: {},
   recurring: {},

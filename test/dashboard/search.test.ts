@@ -342,7 +342,7 @@ forEachDriver(driver => {
       const payloadsPerStatement = async (query = '') => {
         statements.length = 0;
         await dashboard.fetch(new Request(`https://shop.example.org/?page=jobs${query}`), everything);
-        expect(statements.length).toBeLessThanOrEqual(20);
+        expect(statements.filter(text => text.includes('durable_job')).length).toBeLessThanOrEqual(20);
         return statements.flatMap(text => text.match(/trace_state/g)?.length ?? []);
       };
 

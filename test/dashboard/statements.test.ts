@@ -34,6 +34,8 @@ forEachDriver(driver => {
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],
     ['messages', { page: 'messages' }, 1],
+    ['failing messages', { page: 'messages', view: 'failing' }, 3],
+    ['a search for messages', { page: 'messages', text: 'order:42' }, 17],
     ['the audit trail', { page: 'audit' }, 2],
   ];
 

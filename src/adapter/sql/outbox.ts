@@ -255,12 +255,12 @@ export function deleteMessagesById({ outbox, syntax }: Tables, ids: readonly str
   return syntax.delete({ table: outbox, key: ['id'], chosen, where: sql`finished_at < ${before}` });
 }
 
-const listed = columnsOf('outbox', [
+export const listedColumns = columnsOf('outbox', [
   'id', 'name', 'version', 'destination', 'ordering_key', 'state', 'stop_code', 'send_count', 'failure_count',
   'last_error', 'next_send_at', 'send_deadline', 'receipt', 'correlation_id', 'changed_by', 'created_at', 'finished_at',
 ]); // prettier-ignore
 
-export type ListedMessageRow = Selected<typeof listed>;
+export type ListedMessageRow = Selected<typeof listedColumns>;
 
 /**
  * Messages that an operator can act on: not sent, not discarded, and not being sent by an outbox relay
@@ -281,7 +281,7 @@ export function listMessages(
     after === null ? sql`` : sql`and created_at <= ${after.at} and (created_at, id) < (${after.at}, ${after.id})`;
 
   return sql`
-    select ${listed} from ${outbox}
+    select ${listedColumns} from ${outbox}
     where 1 = 1 ${matching(filter)} ${position}
     order by created_at desc, id desc
     limit ${limit}
@@ -289,7 +289,7 @@ export function listMessages(
 }
 
 export function readMessage({ outbox }: Tables, id: string) {
-  return sql`select ${listed}, ${columnsOf('outbox', ['document'])} from ${outbox} where id = ${id}`;
+  return sql`select ${listedColumns}, ${columnsOf('outbox', ['document'])} from ${outbox} where id = ${id}`;
 }
 
 /**

@@ -14,10 +14,10 @@ import type {
   ReplayAnswer,
   StuckCriteria,
 } from '../../core/contracts/messages.ts';
+import type { MessageQuery } from '../../core/input/message-search.ts';
 import { contentOf, type Message } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
-import type { SqlDialect } from '../sql/dialect.ts';
 import {
   discardedError,
   listDeadLettered,
@@ -41,6 +41,7 @@ import {
 import type { Session } from '../sql/session.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
+import { MessageSearch } from './message-search.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** The SQL behind the operator methods of `jobs.outbox`: lists, counts, resends and discards outgoing messages. */
@@ -162,7 +163,7 @@ function toSnapshot(row: ListedMessageRow): OutboxMessageSnapshot {
 /** The SQL behind `jobs.inbox`: lists and replays dead-lettered incoming messages, and finds stuck consumers. */
 export class MikroOrmInboxQueries implements InboxQueries {
   readonly #session: Session;
-  readonly #dialect: SqlDialect;
+  readonly #deps: StoreDeps;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;
   readonly #hints: Hints;
@@ -171,7 +172,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
     const { session, clock, hints } = deps;
     this.#audit = new AuditTrail(deps);
     this.#session = session;
-    this.#dialect = deps.dialect;
+    this.#deps = deps;
     this.#clock = clock;
     this.#hints = hints;
   }
@@ -197,9 +198,14 @@ export class MikroOrmInboxQueries implements InboxQueries {
 
   async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
     const { tables, read } = this.#session;
-    const rows = await read(stuckReceipts(this.#dialect.recentReceipts(tables), criteria, limit));
+    const rows = await read(stuckReceipts(this.#deps.dialect.recentReceipts(tables), criteria, limit));
 
     return rows.map(row => row.consumer);
+  }
+
+  async search(query: MessageQuery) {
+    const found = await new MessageSearch(this.#deps).find(query);
+    return { ...found, outgoing: found.outgoing.map(toSnapshot) };
   }
 
   async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {

@@ -34,6 +34,8 @@ export const dashboard: Command = {
       may: mayAct ? 'act' : 'read',
       maySignal: mayAct && values.has('signals'),
       mayRunAgain: mayAct && values.has('run-again'),
+      // The operator has the database's credentials, and `messages show` prints the same.
+      mayReadMessages: true,
       scopes: 'all',
     } as const;
     const path = `/${randomBytes(18).toString('base64url')}/`;

@@ -10,6 +10,7 @@ import { queueCommands } from './queues.ts';
 import { recurringCommands } from './recurring.ts';
 import { runAgain } from './run-again.ts';
 import { show } from './show.ts';
+import { showMessage } from './show-message.ts';
 import { status } from './status.ts';
 import { tail } from './tail.ts';
 import { workflowCommands } from './workflows.ts';
@@ -28,6 +29,7 @@ export const commands: readonly Command[] = [
   ...limitCommands,
   ...recurringCommands,
   messages,
+  showMessage,
   ...messageCommands,
   tail,
   doctor,

@@ -1,4 +1,5 @@
 import { findByTypedId } from '../../core/input/search.ts';
+import { findMessages } from '../../dashboard/queries/messages.ts';
 import {
   InvalidOptionError,
   type JobFilter,
@@ -16,6 +17,7 @@ import { rejectExtraArgs, singleArg, type Command, type Invocation } from './com
 import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
 import { jobColumns, jobRow } from './job-table.ts';
 import { withBatch } from './locate-job.ts';
+import { depthOf, depthOption, isWorthPrinting, printFoundMessages } from './message-tables.ts';
 
 const defaultLimit = 50;
 
@@ -78,10 +80,15 @@ function orderOf({ states }: JobFilter): JobOrder {
   return areAllFinished(states) ? 'ended' : 'created';
 }
 
-function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching, howToSeeMore: string): void {
+function printJobs(
+  invocation: Invocation,
+  { jobs, next, searchedTo }: Matching,
+  howToSeeMore: string,
+  moreJson = {},
+): void {
   const { stdout, terminal, isJson } = invocation;
   if (isJson) {
-    stdout.json({ jobs: jobs.map(job => maskedJob(job)), next, searchedTo });
+    stdout.json({ jobs: jobs.map(job => maskedJob(job)), next, searchedTo, ...moreJson });
     return;
   }
 
@@ -109,8 +116,8 @@ function printJobs(invocation: Invocation, { jobs, next, searchedTo }: Matching,
 export const find: Command = {
   name: 'find',
   args: 'TEXT',
-  summary: 'Finds jobs by ID or subject, or searches recent IDs, metadata, errors and payloads.',
-  options: {},
+  summary: 'Finds jobs by ID, subject, metadata, error or payload, and messages by ID, key or error.',
+  options: depthOption,
   examples: ['find order-77:charge', 'find ECONNREFUSED'],
   isReadOnly: true,
   run: async invocation => {
@@ -118,11 +125,20 @@ export const find: Command = {
     const byText = await foundBy(invocation.jobs, text);
     const bySubject = await foundBySubject(invocation.jobs, text);
     const found = byText.jobs.length > 0 ? byText : (bySubject ?? byText);
+    const query = { by: 'text', text: text.trim(), depth: depthOf(invocation.values), limit: defaultLimit } as const;
+    const messages = await findMessages(invocation.jobs, query, { redact: 'secrets' });
 
-    printJobs(invocation, found, 'To see them, use `list` with --text or --subject, and --limit.');
+    printJobs(
+      invocation,
+      found,
+      'To see them, use `list` with --text or --subject, and --limit.',
+      isWorthPrinting(messages) ? { messages } : {},
+    );
+    if (messages !== null && !invocation.isJson) printFoundMessages(invocation, messages, 'text');
     if (bySubject?.jobs.some(({ id, scope }) => !found.jobs.some(job => job.id === id && job.scope === scope))) {
       invocation.stderr.line('Other jobs have this text as their subject. To see them, use `list --subject`.');
     }
+    // Scripts use the exit code to test for a job, so messages don't count.
     return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
   },
 };

@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
+import { findMessages } from '../../dashboard/queries/messages.ts';
 import {
   outboxStates,
   stopCodes,
@@ -7,7 +7,6 @@ import {
   type DeadLetteredMessage,
   type OutboxControl,
   type OutboxFilter,
-  type OutboxMessageSnapshot,
   type OutboxState,
 } from '../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
@@ -20,6 +19,15 @@ import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { confirm } from './confirm.ts';
+import {
+  depthOf,
+  depthOption,
+  errorOf,
+  isWorthPrinting,
+  outgoingColumns,
+  outgoingRow,
+  printFoundMessages,
+} from './message-tables.ts';
 
 const messageOptions: Options = {
   name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
@@ -32,10 +40,11 @@ const messageOptions: Options = {
 
 export const messages: Command = {
   name: 'messages',
-  summary: "Lists messages that need attention: outgoing ones that couldn't be sent, and received dead letters.",
+  summary: 'Lists messages that need attention: unsent ones, and received ones that are failing or dead-lettered.',
   options: {
     state: { value: 'STATE', isList: true, summary: `Filters outgoing messages by state: ${outboxStates.join(', ')}.` },
     ...messageOptions,
+    ...depthOption,
   },
   examples: ['messages', 'messages --state pending --destination billing'],
   isReadOnly: true,
@@ -49,11 +58,21 @@ export const messages: Command = {
     const outgoing = await jobs.outbox.list({ ...messageFilterOf(values, now), ...states }, { limit });
     const names = values.list('name');
     const received = await jobs.inbox.list(names === undefined ? {} : { names }, { limit });
+    const failing = await findMessages(
+      jobs,
+      { by: 'failure', names, limit, depth: depthOf(values) },
+      { redact: 'secrets' },
+    );
     if (outgoing.messages.length === 0) {
       explainExactNames(values, invocation.stderr);
     }
     if (isJson) {
-      stdout.json({ counts, outgoing: maskedMessages(outgoing), received: maskedMessages(received) });
+      stdout.json({
+        counts,
+        outgoing: maskedMessages(outgoing),
+        received: maskedMessages(received),
+        ...(isWorthPrinting(failing) && { failing: { receipts: failing.receipts, stoppedBy: failing.stoppedBy } }),
+      });
       return exitCodes.ok;
     }
 
@@ -70,37 +89,16 @@ export const messages: Command = {
       ['RECEIVED', 'NAME', 'CONSUMER', 'FAILED', 'ERROR'].map(title => ({ title })),
       received.messages.map(message => receivedRow(message, now)),
     );
+    if (failing !== null) printFoundMessages(invocation, failing, 'failure');
     return exitCodes.ok;
   },
 };
-
-const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(title => ({
-  title,
-}));
-
-function outgoingRow(message: OutboxMessageSnapshot, now: number): readonly Cell[] {
-  const { id, name, destination, key, state, stopCode, createdAt, lastError } = message;
-  return [
-    id,
-    name,
-    destination ?? '',
-    key ?? '',
-    state,
-    stopCode ?? '',
-    formatTime(createdAt, now),
-    errorOf(lastError),
-  ];
-}
 
 function receivedRow(
   { id, name, consumer, deadLetteredAt, lastError }: DeadLetteredMessage,
   now: number,
 ): readonly Cell[] {
   return [id, name, consumer, formatTime(deadLetteredAt, now), errorOf(lastError)];
-}
-
-function errorOf(error: string | null): string {
-  return withoutSecrets(error?.split('\n')[0] ?? '', { redact: 'secrets' });
 }
 
 /** @throws CliError for an invalid filter, so that a typo doesn't make a command change more messages */

@@ -103,7 +103,7 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     case 'messages_stuck': {
       const messages = formatCount(problem.count, 'received message', problem.isMore);
       const detail = `failing repeatedly or not redelivered: ${problem.consumers.join(', ')}`;
-      return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, "→ check the consumer's log"]];
+      return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, '→ messages']];
     }
     case 'messages_late':
       return [[`Outgoing messages have been unsent for ${formatDuration(problem.ageMs)}`, '', '→ messages']];

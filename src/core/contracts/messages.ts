@@ -1,4 +1,5 @@
 import type { Micros } from '../basics/clock.ts';
+import type { MessageMatches, MessageQuery } from '../input/message-search.ts';
 import type { FrozenMessage, Message, OutboxState, StopCode } from '../messages/message.ts';
 import type { DoneBy } from './audit-queries.ts';
 import type { HintListener } from './claims.ts';
@@ -213,6 +214,8 @@ export interface InboxQueries {
    * Returns the consumer of each stuck message. Examines only recent receipts, because no index covers unfinished ones.
    */
   stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]>;
+  /** Finds receipts and outgoing messages. */
+  search(query: MessageQuery): Promise<MessageMatches<OutboxMessageSnapshot>>;
   /** Resets a dead-lettered message, so that its next delivery is handled like the first. */
   replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer>;
 }

@@ -15,6 +15,8 @@ export interface DashboardAccess {
   readonly maySignal?: boolean;
   /** Whether the user may run finished jobs again. No value of `may` grants that, because their effects repeat. @default false */
   readonly mayRunAgain?: boolean;
+  /** Whether the user may read the content and the whole errors of messages. It requires `scopes: 'all'`. @default false */
+  readonly mayReadMessages?: boolean;
   /**
    * The scopes (such as tenants) whose jobs the user can access. Queues, limit keys, executors and messages have no
    * scope, so they require `'all'`.
@@ -29,12 +31,22 @@ export class Access {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
   readonly formFields: ReadonlyArray<readonly [string, string]>;
+  readonly mayReadMessages: boolean;
   readonly #permissions: ReadonlyArray<Permission | OptIn>;
 
-  constructor({ actor, may, maySignal, mayRunAgain, scopes, formFields = {} }: DashboardAccess) {
+  constructor({
+    actor,
+    may,
+    maySignal,
+    mayRunAgain,
+    mayReadMessages = false,
+    scopes,
+    formFields = {},
+  }: DashboardAccess) {
     this.actor = actor;
     this.scopes = scopes;
     this.formFields = Object.entries(formFields);
+    this.mayReadMessages = mayReadMessages;
     const granted = may === 'act' ? permissions : may === 'read' ? [] : may;
     this.#permissions = [
       ...granted,
@@ -80,7 +92,7 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   }
   checkActor(access.actor);
   checkMay(access.may);
-  for (const field of ['maySignal', 'mayRunAgain'] as const) {
+  for (const field of ['maySignal', 'mayRunAgain', 'mayReadMessages'] as const) {
     if (access[field] !== undefined && typeof access[field] !== 'boolean') {
       throw new InvalidOptionError(`access.${field}`, 'be true or false', access[field]);
     }
@@ -91,9 +103,15 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access);
 }
 
-const fields: readonly string[] = ['actor', 'may', 'scopes', 'formFields', 'maySignal', 'mayRunAgain'] satisfies Array<
-  keyof DashboardAccess
->;
+const fields: readonly string[] = [
+  'actor',
+  'may',
+  'scopes',
+  'formFields',
+  'maySignal',
+  'mayRunAgain',
+  'mayReadMessages',
+] satisfies Array<keyof DashboardAccess>;
 
 function checkActor(actor: unknown): void {
   if (typeof actor !== 'string' || actor.trim() === '' || actor.length > 255) {
@@ -143,6 +161,7 @@ export const pageRules = {
   limits: 'all',
   recurring: 'scopes',
   messages: 'all',
+  message: 'all',
   executors: 'all',
   audit: 'all',
 } as const satisfies Readonly<Record<string, ScopeAccess>>;

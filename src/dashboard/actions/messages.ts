@@ -1,4 +1,5 @@
 import { BadRequestError } from '../http/http-errors.ts';
+import type { Query } from '../links.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const unchanged = warningNotice('The message is no longer in a state that allows this action. Nothing was changed.');
@@ -18,13 +19,13 @@ export const replayMessage: Action = {
     not_dead_lettered: unchanged,
     not_found: warningNotice('The message no longer exists.'),
   },
-  run: async ({ authorized, access }, form) => {
+  run: async ({ authorized, access, query }, form) => {
     const consumer = requiredField(form, 'consumer');
     const code = await authorized
       .allScopes()
       .inbox.replay(requiredField(form, 'id'), consumer, { actor: access.actor });
 
-    return { to: { page: 'messages', view: 'received' }, code: `replay-message.${code}` };
+    return { to: pageAfter(query, form, 'received'), code: `replay-message.${code}` };
   },
 };
 
@@ -39,11 +40,16 @@ function outboxAction(change: 'resend' | 'discard', done: string): Action {
       );
 
       return {
-        to: { page: 'messages', view: query.get('view') },
+        to: pageAfter(query, form, query.get('view')),
         code: `${change}-message.${affected === 1 ? 'done' : 'unchanged'}`,
       };
     },
   };
+}
+
+/** A form on a message's page or in search results leads to that message, and any other to the tab `view`. */
+function pageAfter(query: URLSearchParams, form: URLSearchParams, view: string | null): Query {
+  return query.has('id') || query.has('text') ? { page: 'message', id: form.get('id') } : { page: 'messages', view };
 }
 
 function requiredField(form: URLSearchParams, name: string): string {

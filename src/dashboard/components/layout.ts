@@ -39,7 +39,7 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
             name="find"
             value="${query.get('find') ?? query.get('text')}"
             placeholder="Search: ID, text, order:42, userId=7"
-            aria-label="Search jobs"
+            aria-label="${access.mayOpen('messages') ? 'Search jobs and messages' : 'Search jobs'}"
             aria-keyshortcuts="/"
             autocomplete="off"
             spellcheck="false"

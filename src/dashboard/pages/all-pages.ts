@@ -7,6 +7,7 @@ import { failedPage } from './failed.ts';
 import { jobPage } from './job.ts';
 import { jobsPage } from './jobs.ts';
 import { limitsPage } from './limits.ts';
+import { messagePage } from './message.ts';
 import { messagesPage } from './messages.ts';
 import { overviewPage } from './overview.ts';
 import type { Page } from './page.ts';
@@ -25,6 +26,7 @@ export const pages: Readonly<Record<PageName, Page>> = {
   limits: limitsPage,
   recurring: recurringPage,
   messages: messagesPage,
+  message: messagePage,
   executors: executorsPage,
   audit: auditPage,
 };

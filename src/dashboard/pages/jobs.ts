@@ -2,13 +2,21 @@ import { findByTypedId } from '../../core/input/search.ts';
 import type { JobPage, JobSnapshot, StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { firstPageParams, jobListOf, scopeFields, type JobList, type ListField } from '../queries/job-list.ts';
+import {
+  firstPageParams,
+  jobListOf,
+  listFields,
+  scopeFields,
+  type JobList,
+  type ListField,
+} from '../queries/job-list.ts';
 import { nullIfTooSlow } from '../queries/shared-query.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { empty, notice, stateBadge, table, type Column, type Notice } from '../components/elements.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
 import { filterForm } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
+import { messageResults } from '../components/message-results.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, duration, time } from '../components/time.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
@@ -43,24 +51,59 @@ async function listView(context: Context): Promise<View> {
   const page = await pageOf(context, list);
   const jobs = await withRowFacts(context, page?.jobs ?? []);
   const counts = page && (await countsOf(context, list));
-  const filters = html`${scopeTabs(context, list.scope)} ${stateTabs(query, list.name, counts)}
+  const messages = await messagesOf(context, list);
+  const tools = page && [
+    messagesLink(context, list),
+    groupsLink(query, list),
+    !page.hasTimedOut && wholeListLinks(context, list),
+  ];
+  const title = messages?.tables ? 'Messages and jobs' : 'Jobs';
+  const filters = html`${
+    messages?.tables &&
+    html`<div data-live="messages">${messages.tables} ${messages.reach}</div>
+      <div class="heading pager">
+        <h2>Jobs</h2>
+        <div class="tools">${tools}</div>
+      </div>`
+  }
+  ${scopeTabs(context, list.scope)} ${stateTabs(query, list.name, counts)}
   ${list.view.about !== undefined && html`<p class="about quiet">${list.view.about}</p>`}
   ${filterForm(context, list, jobs)}`;
   if (page === null) {
-    return { title: 'Jobs', status: 503, refresh: 0, body: html`${filters} ${notice(timeoutNotice)}` };
+    return { title, status: 503, refresh: 0, body: html`${filters} ${notice(timeoutNotice)}` };
   }
 
   return {
-    title: 'Jobs',
-    tools: [groupsLink(query, list), !page.hasTimedOut && wholeListLinks(context, list)],
+    title,
+    tools: !messages?.tables && tools,
     ...(list.filter.text !== undefined && { refresh: page.hasTimedOut ? 0 : searchRefreshSeconds }),
     body: html`
       ${filters} ${page.hasTimedOut && notice(incompleteNotice)}
       <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
       ${jobs.length === 0 ? emptyState(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
       ${jobs.length === 0 && searchSuggestions(query)} ${pager(query, list, page, jobs.length)}
+      ${!messages?.tables && messages?.reach}
     `,
   };
+}
+
+const maxMessagesShown = 10;
+
+/** The messages that match a text search. The other filters don't apply to messages, so they leave them out. */
+async function messagesOf(context: Context, { name, filter: { text } }: JobList) {
+  const { query, access } = context;
+  const isNarrowed = [...listFields, 'cursor'].some(field => field !== 'text' && field !== 'view' && query.get(field));
+
+  return text === undefined || name !== 'all' || isNarrowed || !access.mayOpen('messages')
+    ? null
+    : messageResults(context, text, maxMessagesShown);
+}
+
+function messagesLink({ access }: Context, { filter: { subject } }: JobList): Content {
+  const href = linkTo({ page: 'messages', text: subject });
+  return (
+    subject !== undefined && access.mayOpen('messages') && html`<a class="button" href="${href}">Find messages</a>`
+  );
 }
 
 /** Leads from a subject's failed jobs to their groups. */

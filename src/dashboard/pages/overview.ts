@@ -173,9 +173,9 @@ function alertsForProblem(
       const messages = problem.count === 1 ? 'message is' : 'messages are';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
         <span class="sub">
-          Failing repeatedly or not redelivered. Check the log of ${untrustedText(problem.consumers.join(', '))}.
+          Failing repeatedly or not redelivered: ${untrustedText(problem.consumers.join(', '))}.
         </span>`;
-      return [{ kind: 'warn', text, href: linkTo({ page: 'overview' }), label: 'Check again' }];
+      return [alert('warn', text, linkTo({ page: 'messages', view: 'failing' }))];
     }
     case 'messages_late': {
       const text = html`An outgoing message has been unsent for ${duration(problem.ageMs)}.`;

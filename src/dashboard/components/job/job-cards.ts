@@ -22,11 +22,11 @@ import { subjectLink } from './subject-link.ts';
 type RenderRedacted = (text: string) => Html;
 
 /** @param error is redacted as a whole, because a secret can span lines */
-export function errorCard(error: string): Html {
+export function errorCard(error: string, heading: Content = 'Last error'): Html {
   const [first = '', ...rest] = error.split('\n');
 
   return html`<section class="card" data-copy>
-    <h2>Last error</h2>
+    <h2>${heading}</h2>
     <p class="error" data-text>${untrustedText(first)}</p>
     ${
       rest.length > 0 &&
@@ -121,11 +121,12 @@ export function failureCard(scope: string, failure: JobFailure, renderRedacted: 
 
 const maxShownLength = 200_000;
 
-export function jsonOf(text: string): Html {
-  const formatted = text === compacted(text) ? indented(text, maxShownLength) : text;
+/** @param command the CLI command that prints the whole text */
+export function jsonOf(text: string, command = 'show', mayIndent = true): Html {
+  const formatted = mayIndent && text === compacted(text) ? indented(text, maxShownLength) : text;
   const note = html`<p class="quiet">
-    Only the first ${numberText(maxShownLength)} characters are shown. <code>mikro-orm-jobs show --json</code> prints
-    all of it.
+    Only the first ${numberText(maxShownLength)} characters are shown.
+    <code>mikro-orm-jobs ${command} --json</code> prints all of it.
   </p>`;
 
   return html`${formatted.length > maxShownLength && note}<pre class="json" tabindex="0" data-text>
@@ -194,6 +195,8 @@ export function jobProperties(
   const renderRedacted = (text: string) => untrustedText(redact(text));
   const { scope, name, version, queue, recurringId, dedupe } = job;
   const labels = Object.entries(job.metadata);
+  const { messageId, messageName } = job.metadata;
+  const hasMessageLink = messageId !== undefined && access.mayOpen('message') && redact(messageId) === messageId;
   const links = options.links(job).filter(({ href }) => /^(https?:|[^:]*$|[/?#.])/i.test(href.trim()));
 
   return html`
@@ -203,6 +206,7 @@ export function jobProperties(
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
       ['Subject', subjectLink(job, maskedSubject(job, options, payload))],
+      ['Message', hasMessageLink && messageName && html`<a href="${linkTo({ page: 'message', id: messageId })}">${renderRedacted(messageName)}</a>`],
       ['Attempts', html`${usedAttempts(job)} of ${job.maxAttempts} ${job.attemptCount > usedAttempts(job) && html`<span class="quiet">(${job.attemptCount} ${job.attemptCount === 1 ? 'run' : 'runs'} in total)</span>`}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],

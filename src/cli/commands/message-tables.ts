@@ -1,0 +1,85 @@
+import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
+import { defaultDepth, reachText, type FoundMessages } from '../../dashboard/queries/messages.ts';
+import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
+import type { OutboxMessageSnapshot } from '../../index.ts';
+import { usageError } from '../cli-error.ts';
+import type { Options, OptionValues } from '../options/option.ts';
+import { formatTime } from '../output/format.ts';
+import type { Cell } from '../output/printer.ts';
+import { styled } from '../output/span.ts';
+import type { Invocation } from './command.ts';
+
+export const depthOption: Options = {
+  depth: { value: 'N', summary: `The number of messages to examine in each state. Default: ${defaultDepth}.` },
+};
+
+/** @throws CliError */
+export function depthOf(values: OptionValues): number {
+  const text = values.text('depth') ?? String(defaultDepth);
+  if (!/^[1-9]\d{0,14}$/.test(text)) {
+    throw usageError(`Invalid --depth "${text}". Use a positive integer.`);
+  }
+
+  return Number(text);
+}
+
+/** Whether a search has found messages, or may have missed some. */
+export function isWorthPrinting(found: FoundMessages | null): found is FoundMessages {
+  return found !== null && (found.outgoing.length + found.receipts.length > 0 || found.stoppedBy !== null);
+}
+
+export function printFoundMessages(invocation: Invocation, found: FoundMessages, by: 'text' | 'failure'): void {
+  const { stdout, values, terminal } = invocation;
+  const depth = depthOf(values);
+  const since = found.searchedTo ? ` That goes back to ${formatTime(found.searchedTo, terminal.now())}.` : '';
+  const further = found.stoppedBy === 'depth' ? `${since} To search further, use --depth ${depth * 10}.` : '';
+
+  printMessages(invocation, found.outgoing, found.receipts);
+  if (found.stoppedBy !== null) {
+    stdout.line(styled('dim', `${reachText(found, by, depth)}${further}`));
+  }
+}
+
+export function printMessages(
+  { stdout, terminal }: Invocation,
+  outgoing: readonly OutboxMessageSnapshot[],
+  receipts: readonly ReceiptSnapshot[],
+): void {
+  const now = terminal.now();
+
+  stdout.table(
+    outgoingColumns.with(0, { title: 'OUTGOING' }),
+    outgoing.map(message => outgoingRow(message, now)),
+  );
+  stdout.table(
+    ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'STATE', 'FAILURES', 'NEXT ATTEMPT', 'ERROR'].map(title => ({ title })),
+    receipts.map(({ id, name, key, consumer, state, failureCount, nextAttemptAt, lastError }) => {
+      const next = formatTime(nextAttemptAt, now);
+      return [id, name, key ?? '', consumer, state, String(failureCount), next, errorOf(lastError)];
+    }),
+  );
+}
+
+export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(
+  title => ({
+    title,
+  }),
+);
+
+export function outgoingRow(message: OutboxMessageSnapshot, now: number): readonly Cell[] {
+  const { id, name, destination, key, state, stopCode, createdAt, lastError } = message;
+  return [
+    id,
+    name,
+    destination ?? '',
+    key ?? '',
+    state,
+    stopCode ?? '',
+    formatTime(createdAt, now),
+    errorOf(lastError),
+  ];
+}
+
+export function errorOf(error: string | null): string {
+  return withoutSecrets(error?.split('\n')[0] ?? '', { redact: 'secrets' });
+}

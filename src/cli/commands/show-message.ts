@@ -1,0 +1,57 @@
+import { messageReport } from '../../dashboard/queries/messages.ts';
+import { CliError, exitCodes } from '../cli-error.ts';
+import { databaseLabel, formatTime } from '../output/format.ts';
+import { maskedJob } from '../output/masking.ts';
+import { styled } from '../output/span.ts';
+import { singleArg, type Command } from './command.ts';
+import { jobColumns, jobRow } from './job-table.ts';
+import { printMessages } from './message-tables.ts';
+
+export const showMessage: Command = {
+  name: 'messages show',
+  args: 'ID',
+  summary: "Shows a message with its receipts, errors, content and subscribers' jobs.",
+  options: {},
+  examples: ['messages show order-42:paid'],
+  isReadOnly: true,
+  run: async invocation => {
+    const { jobs, stdout, terminal, isJson } = invocation;
+    const id = singleArg(invocation, 'message ID');
+    const report = await messageReport(jobs, id, { redact: 'secrets' });
+    if (report === null) {
+      throw new CliError(
+        'NOT_FOUND',
+        exitCodes.problemFound,
+        `No message has the ID "${id}". To search, use \`find\`.`,
+      );
+    }
+
+    const { message, receipts, subscribers } = report;
+    if (isJson) {
+      stdout.json({ message, receipts, subscribers: subscribers.map(job => maskedJob(job)) });
+      return exitCodes.ok;
+    }
+
+    const now = terminal.now();
+    const section = (heading: string, text?: string | null) => {
+      if (!text) return;
+      stdout.line(styled('dim', heading));
+      stdout.text(text, '  ');
+    };
+    stdout.line(databaseLabel(invocation), message ? '' : " · this outbox doesn't have the message or its content");
+    printMessages(invocation, message ? [message] : [], receipts);
+    stdout.table(
+      jobColumns,
+      subscribers.map(job => jobRow(job, now)),
+    );
+    receipts.forEach(({ consumer, lastError }) => section(`LAST ERROR OF ${consumer}`, lastError));
+    if (message !== null) {
+      section('SENDS', `${message.sendCount} (failed attempts: ${message.failureCount})`);
+      section('NEXT SEND', formatTime(message.nextSendAt, now));
+      section('LAST SEND ERROR', message.lastError);
+      section('CORRELATION ID', message.correlationId);
+      section('CONTENT', message.content);
+    }
+    return exitCodes.ok;
+  },
+};

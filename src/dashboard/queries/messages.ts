@@ -1,0 +1,138 @@
+import {
+  messageMatcher,
+  searchMessages,
+  type FailureQuery,
+  type MessageMatches,
+  type MessageQuery,
+  type ReceiptSnapshot,
+  type TextQuery,
+} from '../../core/input/message-search.ts';
+import {
+  InvalidOptionError,
+  QueryTooSlowError,
+  type InboxControl,
+  type JobFilter,
+  type JobSnapshot,
+  type OutboxMessageSnapshot,
+} from '../../index.ts';
+import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import type { CheckedOptions } from '../options.ts';
+import { redactedContent } from '../redaction/message-content.ts';
+import { createRedactor, withoutSecrets } from '../redaction/secrets.ts';
+
+export type FoundMessages = MessageMatches<OutboxMessageSnapshot>;
+type Masking = Pick<CheckedOptions, 'redact'>;
+
+export const defaultDepth = 10_000;
+
+/** Finds messages, masked for a list. Returns null if `inbox` is the application's own. */
+export async function findMessages(
+  jobs: DashboardJobs,
+  query: FailureQuery | Omit<TextQuery, 'mask'>,
+  options: Masking,
+): Promise<FoundMessages | null> {
+  const mask = createRedactor(options);
+  const found = await search(jobs, query.by === 'text' ? { ...query, mask } : query);
+  if (found === null) {
+    return null;
+  }
+
+  const matches = query.by === 'text' ? messageMatcher(query.text).matches : () => true;
+  const receipts: ReceiptSnapshot[] = [];
+  for (const receipt of found.receipts.map(withFirstLine)) {
+    const lastError = await maskedError(jobs, receipt, options);
+    const matchesSecret = lastError !== null && matches(receipt.lastError!) && !matches(lastError);
+    if (!matchesSecret || matches(receipt.id) || found.outgoing.some(({ id }) => id === receipt.id)) {
+      receipts.push({ ...masked(receipt, mask), lastError });
+    }
+  }
+
+  return { ...found, outgoing: maskedForList(found.outgoing, options), receipts };
+}
+
+/** A handler's error may quote a secret without a label, which only the content identifies. */
+async function maskedError(jobs: DashboardJobs, receipt: ReceiptSnapshot, options: Masking) {
+  const { id, lastError, isInOutbox } = receipt;
+  const stored = lastError !== null && isInOutbox && (await jobs.outbox.get(id));
+  const hidden = stored ? redactedContent(stored.content, options.redact).hidden.values() : undefined;
+
+  return lastError && withoutSecrets(lastError, options, hidden);
+}
+
+async function search(jobs: DashboardJobs, query: MessageQuery): Promise<FoundMessages | null> {
+  const inbox: InboxControl & { [searchMessages]?: (query: MessageQuery) => Promise<FoundMessages> } = jobs.inbox;
+  return inbox[searchMessages]?.(query) ?? null;
+}
+
+export interface MessageReport {
+  /** Null if this database's outbox doesn't have it. */
+  readonly message: (OutboxMessageSnapshot & { readonly content: string }) | null;
+  readonly receipts: readonly ReceiptSnapshot[];
+  readonly subscribers: readonly JobSnapshot[];
+}
+
+/** Reads all that the database has of one message, with the secrets of its content masked. Null if that is nothing. */
+export async function messageReport(jobs: DashboardJobs, id: string, options: Masking): Promise<MessageReport | null> {
+  const found = await search(jobs, { by: 'id', id });
+  if (found?.stoppedBy === 'timeout') {
+    throw new QueryTooSlowError('outbox.get()');
+  }
+
+  const stored = found?.outgoing.length === 0 ? null : await jobs.outbox.get(id);
+  const content = stored && redactedContent(stored.content, options.redact);
+  const mask = createRedactor(options, content?.hidden.values());
+  const message = stored && { ...masked(stored, mask), content: content!.text };
+  const receipts = found?.receipts.map(receipt => masked(receipt, mask)) ?? [];
+  const subscribers = await subscribersOf(jobs, id, stored?.createdAt);
+
+  return message === null && receipts.length + subscribers.length === 0 ? null : { message, receipts, subscribers };
+}
+
+/** The primary key finds the jobs whose id begins with the message's. Those with a hashed id need a bounded scan. */
+async function subscribersOf({ admin }: DashboardJobs, messageId: string, createdAt?: Date): Promise<JobSnapshot[]> {
+  const at = createdAt?.getTime();
+  const around = at === undefined ? {} : { createdFrom: new Date(at - 60_000), createdBefore: new Date(at + 60_000) };
+  const found = new Map<string, JobSnapshot>();
+
+  for (const filter of [{ idPrefix: `${messageId}:` }, around] satisfies JobFilter[]) {
+    try {
+      const { jobs } = await admin.list({ ...filter, metadata: { messageId } });
+      jobs.forEach(job => found.set(`${job.id} ${job.scope}`, job));
+    } catch (error) {
+      // A message's id needn't be valid in a job filter.
+      if (!(error instanceof InvalidOptionError)) throw error;
+    }
+  }
+
+  return [...found.values()].filter(({ metadata }) => metadata.messageName !== undefined);
+}
+
+const maskedFields = ['key', 'correlationId', 'receipt', 'lastError'] as const;
+type Maskable = Partial<Pick<OutboxMessageSnapshot, (typeof maskedFields)[number]>>;
+
+export function maskedForList<M extends Maskable>(messages: readonly M[], options: Masking): M[] {
+  return messages.map(message => masked(withFirstLine(message), createRedactor(options)));
+}
+
+function masked<M extends Maskable>(message: M, mask: (text: string) => string): M {
+  return maskedFields.reduce((all, field) => (all[field] ? { ...all, [field]: mask(all[field]) } : all), message);
+}
+
+export function withFirstLine<M extends Maskable>(message: M): M {
+  return { ...message, lastError: message.lastError?.split('\n')[0] ?? null };
+}
+
+/** Says why a search may have missed messages; null if it hasn't. */
+export function reachText({ stoppedBy }: FoundMessages, by: 'text' | 'failure', depth: number): string | null {
+  const count = depth.toLocaleString('en');
+  const texts = {
+    limit: 'More messages match.',
+    timeout: 'The search timed out, so more messages may match.',
+    depth:
+      by === 'text'
+        ? `Searched recent failures and up to ${count} messages in each state.`
+        : `Checked the recent part of the inbox and up to ${count} other receipts for failures.`,
+  };
+
+  return stoppedBy && texts[stoppedBy];
+}

@@ -1,0 +1,43 @@
+import type { JobDetails } from '../../index.ts';
+import type { CheckedOptions, Redact } from '../options.ts';
+import { isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
+
+const wholeMask = '‹hidden content›';
+
+/** Masks a message's content like a payload. Content that isn't JSON has no keys or paths, so a doubt hides all of it. */
+export function redactedContent(content: string, redact: CheckedOptions['redact']): Redacted {
+  if (isJson(content)) {
+    return redacted(content, typeof redact === 'function' ? hidingOnError(redact) : redact, noJob());
+  }
+
+  return redact === 'none' || (redact === 'secrets' && !isSecretKey(content))
+    ? { text: withoutSecrets(content, { redact }), hidden: new Map() }
+    : { text: wholeMask, hidden: new Map([[wholeMask, JSON.stringify(content)]]) };
+}
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function hidingOnError(redact: Redact): Redact {
+  return (path, value, job) => {
+    try {
+      return redact(path, value, job);
+    } catch {
+      return true;
+    }
+  };
+}
+
+/** Throws on any use. A rule that depends on the job can't judge a message, and would show its secrets for a made-up job. */
+function noJob(): JobDetails {
+  const { proxy, revoke } = Proxy.revocable({} as JobDetails, {});
+  revoke();
+
+  return proxy;
+}
