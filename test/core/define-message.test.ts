@@ -41,7 +41,7 @@ describe('create()', () => {
     const message = placed.create(payload);
     payload.orderId = 2;
 
-    expect(structuredClone(message)).toEqual({
+    expect(message).toMatchObject({
       id: expect.stringMatching(/^\w{8}-\w{4}-7/),
       name,
       version: '1',
@@ -123,6 +123,20 @@ describe('adding a message', () => {
     });
     expect(() => published({ ...message, content: '{}' })).toThrow(error({ code: 'INVALID_MESSAGE' }, 'orderId'));
   });
+
+  const withPrototypes = (value: unknown): unknown =>
+    typeof value === 'object'
+      ? Object.setPrototypeOf(
+          Object.fromEntries(Object.entries(value!).map(([key, x]) => [key, withPrototypes(x)])),
+          Object.getPrototypeOf(value),
+        )
+      : value;
+  test.each([JSON.parse(JSON.stringify(message)), structuredClone(message), withPrototypes(message)])(
+    'refuses a deep copy, which has lost its key and subscribers (%#)',
+    copy => {
+      expect(() => published(copy)).toThrow(error({ code: 'INVALID_MESSAGE' }, '`create(payload, { id })`'));
+    },
+  );
 
   test.each(['with space', 'größe', 'x'.repeat(255)])('hashes a job id that would be invalid (%#)', id => {
     expect(published({ ...message, id }).jobs).toMatchObject([

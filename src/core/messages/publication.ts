@@ -32,7 +32,7 @@ export type Traced = (options?: OutboxOptions) => OutboxOptions | undefined;
  * @throws InvalidSubmissionError if a subscriber refuses the payload
  */
 export function publicationOf(given: Message, options: OutboxOptions | undefined, traced: Traced): Publication {
-  const route = (given as Routed | null | undefined)?.[routing]?.route;
+  const route = routeOf(given);
   if (route === undefined) {
     const row = freezeMessage(given, traced(options));
     return { id: row.id, row, jobs: [] };
@@ -55,8 +55,11 @@ export function asReceived(message: Message): Message {
   return Object.freeze(received);
 }
 
-/** An enumerable property of a created message, so that a spread copy keeps its key and subscribers. */
-export const routing = Symbol.for('mikro-orm-jobs.message.routing');
+/**
+ * An enumerable property of a created message, so that a spread copy keeps its key and subscribers. A deep copy loses
+ * them, and would drop a symbol without a trace.
+ */
+export const routing = '~routing';
 
 type Routed = Message & { readonly [routing]?: Routing };
 
@@ -68,8 +71,9 @@ export class Routing {
     this.#route = route;
   }
 
-  get route(): Route {
-    return this.#route;
+  /** Undefined in a deep copy, even one that keeps the prototype. */
+  get route(): Route | undefined {
+    return #route in this ? this.#route : undefined;
   }
 }
 
@@ -81,6 +85,19 @@ interface Route {
   readonly created: { readonly content: string; readonly key: string | null; readonly generatedId: string | null };
   /** Validates other content, and returns its key. @throws InvalidMessageError */
   keyOf(content: string): string | null;
+}
+
+function routeOf(message: Routed | null | undefined): Route | undefined {
+  const found = message?.[routing];
+  if (found && found.route === undefined) {
+    throw new InvalidMessageError(
+      'message',
+      "not be a serialized or cloned result of `create()`, such as a step's result, which has lost its key and " +
+        'subscribers. Store the payload and the id instead, and call `create(payload, { id })` where you add the message',
+    );
+  }
+
+  return found?.route;
 }
 
 function refuseOptions(options: OutboxOptions = {}): void {
