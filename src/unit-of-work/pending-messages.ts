@@ -37,6 +37,7 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
   readonly #entries = new Map<string, Entry>();
   readonly #keys = new Set<string | null>();
   readonly #jobs: PendingJob[] = [];
+  readonly #orderedJobs = new Map<string, PendingJob[]>();
 
   /** @param tables where the unit writes its messages */
   constructor(clock: CreationClock, dependencies: UnitOfWorkDependencies<Em>, tables: Tables) {
@@ -80,13 +81,12 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
     return true;
   }
 
-  jobsBefore(submissions: readonly Submission[], { job: table }: Tables): BufferedJob[] {
-    if (this.#jobs.length === 0 || !submissions.some(isOrdered)) return [];
+  jobsBefore(submissions: readonly Submission[], { job: table }: Tables): () => BufferedJob[] {
+    const lists = orderedKeysOf(submissions).map(key => this.#orderedJobs.get(key) ?? []);
+    const lengths = lists.map(({ length }) => length);
+    const isDue = (job: PendingJob) => job.tables.job.sql === table.sql && isUnwritten(job);
 
-    const keys = new Set<unknown>(orderedKeysOf(submissions));
-    return this.#jobs.filter(
-      job => keys.has(job.submission.limitKey) && job.tables.job.sql === table.sql && isUnwritten(job),
-    );
+    return () => lists.flatMap((jobs, index) => jobs.slice(0, lengths[index]).filter(isDue));
   }
 
   /** Call it after the final flush, whose row locks determine the order of concurrent transactions. */
@@ -107,6 +107,7 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
     this.#entries.clear();
     this.#keys.clear();
     this.#jobs.length = 0;
+    this.#orderedJobs.clear();
   }
 
   /** @throws MessageContractError if a different stored message has the id */
@@ -129,7 +130,17 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
 
   #hold({ row, jobs }: Publication, tables: Tables, addedIn: TransactionRecord): void {
     if (row !== null) this.#holdRow(row, addedIn);
-    for (const submission of jobs) this.#jobs.push({ submission, tables, addedIn });
+    for (const submission of jobs) this.#holdJob({ submission, tables, addedIn });
+  }
+
+  #holdJob(job: PendingJob): void {
+    this.#jobs.push(job);
+    if (!isOrdered(job.submission)) return;
+
+    const key = job.submission.limitKey!;
+    const ofKey = this.#orderedJobs.get(key) ?? [];
+    this.#orderedJobs.set(key, ofKey);
+    ofKey.push(job);
   }
 
   #holdRow(message: FrozenMessage, addedIn: TransactionRecord): void {

@@ -239,6 +239,24 @@ forEachDriver(driver => {
       expect(results).toMatchObject([{ job: { id: 'own' } }]);
     });
 
+    test('concurrent `stage()` calls insert each subscriber once, in the order of the calls', async () => {
+      const count = async (isConcurrent: boolean) => {
+        await app.reset();
+        statements.length = 0;
+        await execute(async ({ outbox, stage }) => {
+          for (const id of ['c', 'b', 'a']) {
+            outbox.add(noted.create({}, { id }));
+            const staged = stage(book.create({}, { id }));
+            if (!isConcurrent) await staged;
+          }
+        });
+        return statements.length;
+      };
+
+      expect(await count(false)).toBe(await count(true));
+      expect((await rows()).jobs).toEqual(['c:book', 'c', 'b:book', 'b', 'a:book', 'a']);
+    });
+
     test('a hook of the final flush can add a message', async () => {
       await execute(({ em, outbox }) => {
         em.getEventManager().registerSubscriber({ afterCreate: () => outbox.add(paid.create({}, { id: 'm' })) });

@@ -78,9 +78,10 @@ function prepareInsert(
     insertInTurn(tables, record.transaction, hashes, send);
   // A dialect has `readStored` if its inserts lock duplicates and index gaps, as InnoDB's do.
   const target = { dialect, tables, run: write, ...(dialect.readStored !== undefined && { inTurn }) };
-  const earlier = record.shared.messageBuffer?.jobsBefore(submissions, tables) ?? [];
+  const buffered = record.shared.messageBuffer?.jobsBefore(submissions, tables);
 
   return async () => {
+    const earlier = buffered?.() ?? [];
     const results = await insertOrGet(target, [...earlier.map(job => job.submission), ...submissions], creationClock);
     for (const job of earlier) job.writtenIn = record;
 

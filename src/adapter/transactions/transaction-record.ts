@@ -135,8 +135,11 @@ export interface ChangedJobs {
 export interface MessageBuffer {
   /** Takes the messages if one must follow a buffered one, and returns whether it did. @throws MessageContractError */
   defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean;
-  /** The subscribers' jobs that must be inserted before these submissions, because they have the same ordered key. */
-  jobsBefore(submissions: readonly Submission[], tables: Tables): BufferedJob[];
+  /**
+   * The subscribers' jobs so far that must be inserted before these submissions, because they have the same ordered key.
+   * Call the result just before the insert, because an earlier call may write them until then.
+   */
+  jobsBefore(submissions: readonly Submission[], tables: Tables): () => BufferedJob[];
 }
 
 export interface BufferedJob {
