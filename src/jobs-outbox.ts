@@ -26,8 +26,9 @@ export interface JobsOutbox extends OutboxControl {
   add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
 }
 
+// An alias, because an application's declarations can inline it, but can't name an interface that isn't exported.
 /** The type of `jobs.outbox`. It extends `JobsOutbox`, so that test doubles of that type needn't have this method. */
-export interface FlushingOutbox extends JobsOutbox {
+export type FlushingOutbox = JobsOutbox & {
   /**
    * Replaces `em.flush()`: writes the pending changes of `em` and adds messages as `add()` does, all or nothing. It
    * follows the rules of `stageAndFlush()`: outside a transaction, everything has committed when the promise resolves.
@@ -39,7 +40,7 @@ export interface FlushingOutbox extends JobsOutbox {
    * @throws TransactionEndedError if a concurrent flush of `em` has failed, or that of an earlier call
    */
   addAndFlush(em: EntityManager, messages: Messages | (() => Messages), options?: OutboxOptions): Promise<void>;
-}
+};
 
 type Messages = Message | readonly Message[];
 

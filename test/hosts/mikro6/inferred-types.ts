@@ -1,6 +1,16 @@
 // With `declaration`, which NestJS projects have by default, the package must export every name in an inferred type.
 import type { EntityManager } from '@mikro-orm/core';
-import { defineJob, defineWorkflow, type AnyDefinition, type JobOf, type Jobs, type RunningJob } from 'mikro-orm-jobs';
+import {
+  defineJob,
+  defineMessage,
+  defineWorkflow,
+  messageHandler,
+  routeMessages,
+  type AnyDefinition,
+  type JobOf,
+  type Jobs,
+  type RunningJob,
+} from 'mikro-orm-jobs';
 import type { DrainResult } from 'mikro-orm-jobs/testing';
 import type { sendReceipt } from './jobs';
 
@@ -33,3 +43,9 @@ export const copiedShipping = (job: JobOf<typeof ship>) => ({ ...job });
 export const tracedShipping = (job: JobOf<typeof ship>) => ({ job, id: job.id });
 export const shipment = (id: string) => jobs.get(ship, id);
 export const packed = (job: JobOf<typeof ship>) => job.parallel([() => job.step('pack', () => new Date())]);
+
+export const outbox = () => jobs.outbox;
+export const shipped = defineMessage<null>()({ name: 'shipped', key: null, subscribers: [refund] });
+export const copiedShipped = { ...shipped };
+export const onShipped = messageHandler(shipped, () => {});
+export const router = routeMessages([onShipped]);
