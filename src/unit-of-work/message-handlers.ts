@@ -97,7 +97,8 @@ function callbackOf<Em>(run: (unit: Unit<Em>, message: Message) => Promise<void>
     await run(unit, asReceived(message));
   };
 
-  return Object.assign(callback, { [needsMessage]: true });
+  // An error about a misplaced handler would otherwise print the source of `callback`.
+  return Object.assign(callback, { [needsMessage]: true, toString: () => 'a message handler for `consume()`' });
 }
 
 /** Keeps the properties that a consumer's `read` has added, such as a tenant. */

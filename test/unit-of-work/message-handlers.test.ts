@@ -87,6 +87,12 @@ forEachDriver(driver => {
     expect(received).toMatchObject({ tenant: 'acme', payload: { cents: 1 } });
   });
 
+  test('`unit.outbox.add()` says that it takes no EntityManager', async () => {
+    await consume({}, async ({ em, outbox }) => outbox.add(em as never, aMessage() as never));
+
+    expect((await receiptOf(app)).lastError).toContain('takes no EntityManager');
+  });
+
   test('a plain callback gets only the unit', async () => {
     let count = 0;
     await consume({}, async (...given) => void (count = given.length));
@@ -96,6 +102,12 @@ forEachDriver(driver => {
 });
 
 describe('invalid arguments', () => {
+  test('a handler in place of a subscriber is named as such', () => {
+    expect(() => defineMessage()({ name: 'paid', key: null, subscribers: [onPaid as never] })).toThrow(
+      'got a message handler',
+    );
+  });
+
   test.each<[string, () => unknown]>([
     ['definition', () => messageHandler(plainJob as never, () => {})],
     ['handler', () => messageHandler(paid, undefined as never)],
