@@ -169,13 +169,13 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
-      test('opens for a database role that may not read the steps table', async () => {
+      test('is found and opens for a database role that may not read steps or messages', async () => {
         await failJob(on, aSubmission(owner));
         const role = `reader_${randomUUID().slice(0, 8)}`;
         const run = (sql: string) => on.orm.em.fork().execute(sql);
         await run(`create role ${role} login password 'secret'`);
         await run(
-          `grant select on all tables in schema public to ${role}; revoke all on durable_job_step from ${role}`,
+          `grant select on all tables in schema public to ${role}; revoke all on durable_job_step, durable_inbox_message, durable_outbox_message from ${role}`,
         );
         const url = Object.assign(new URL(postgresUrl()), { username: role, password: 'secret' });
         const orm = await openOrm(driver, jobEntities, { dbName: dbNameOf(on.orm), clientUrl: url.href } as never);
@@ -183,6 +183,7 @@ forEachDriver(driver => {
         try {
           const jobs = new Jobs({ orm, clock: on.clock }) as unknown as Jobs;
           expect(textOf((await new Visitor(on, { jobs }).get(page)).text)).toBe(await shown());
+          expect((await new Visitor(on, { jobs }).get({ page: 'jobs', text: owner.id })).status).toBe(200);
         } finally {
           await closeOrm(orm);
           await run(`drop owned by ${role}; drop role ${role}`);
