@@ -8,7 +8,7 @@ import {
   type Message,
   type OutboxOptions,
 } from './core/messages/message.ts';
-import { publicationOf, type Publication, type Traced } from './core/messages/publication.ts';
+import { publicationOf, withTrace, type Publication, type Traced } from './core/messages/publication.ts';
 import type { JobsTelemetry } from './core/telemetry/telemetry.ts';
 
 /** The transactional outbox: adds outgoing messages in your transaction, and lets operators manage them. */
@@ -54,10 +54,13 @@ export function outboxOf(
   const add = (em: EntityManager, prepare: () => Publication[]) => {
     return adapter.inTransactionOf(em, async () => {
       const publications = prepare();
-      const store = () => adapter.addMessages(em, publications);
       const jobs = publications.flatMap(publication => publication.jobs);
+      if (telemetry === undefined || jobs.length === 0) return adapter.addMessages(em, publications);
 
-      await (telemetry === undefined || jobs.length === 0 ? store() : telemetry.send('stage', jobs, store));
+      await telemetry.send('stage', jobs, () => {
+        const inSpan = publications.map(each => ({ ...each, jobs: each.jobs.map(job => withTrace(job, traced)) }));
+        return adapter.addMessages(em, inSpan);
+      });
     });
   };
 

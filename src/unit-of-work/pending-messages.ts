@@ -13,7 +13,7 @@ import type { BufferedJob, MessageBuffer, TransactionRecord } from '../adapter/t
 import type { CreationClock } from '../core/basics/clock.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { FrozenMessage, Message, OutboxOptions } from '../core/messages/message.ts';
-import { publicationOf, type Publication } from '../core/messages/publication.ts';
+import { publicationOf, withTrace, type Publication } from '../core/messages/publication.ts';
 import { isOrdered, orderedKeysOf } from '../core/stores/insert-rules.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 
@@ -24,6 +24,7 @@ interface Entry {
 }
 
 interface PendingJob extends BufferedJob {
+  submission: Submission;
   /** Those of the EntityManager that added the message, as for `unit.stage()`. Its schema may change before the commit. */
   readonly tables: Tables;
   readonly addedIn: TransactionRecord;
@@ -56,13 +57,23 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
 
   /** Implements `unit.outbox.add()`. @throws InvalidMessageError, InvalidSubmissionError, MessageContractError */
   add(message: Message, options: OutboxOptions | undefined, em: EntityManager, addedIn: TransactionRecord): void {
-    const { dialect, traced } = this.#dependencies;
+    const { dialect, traced, telemetry } = this.#dependencies;
     const publication = publicationOf(message, options, traced);
     if (publication.row !== null) assertStorable(publication.row, dialect);
 
     this.#checkRepeated(publication);
     this.#hold(publication, tablesOf(em), addedIn);
     if (addedIn.isSavepoint) expectNoConflict(publication, addedIn);
+    if (telemetry === undefined || publication.jobs.length === 0) return;
+
+    // The jobs are recorded now, because their insert runs outside the caller's span and baggage.
+    const held = this.#jobs.slice(-publication.jobs.length);
+    const recorded = telemetry.send('stage', publication.jobs, () => {
+      for (const job of held) job.submission = withTrace(job.submission, traced);
+      return Promise.resolve();
+    });
+    // `add()` is synchronous, so a hook's rejection has no caller, and would end the process.
+    void Promise.allSettled([recorded]);
   }
 
   defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean {

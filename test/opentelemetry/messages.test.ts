@@ -5,7 +5,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { defineJob, Jobs, jobEntities, type OutgoingMessage, type Relay } from '../../src/index.ts';
+import { defineJob, defineMessage, Jobs, jobEntities, type OutgoingMessage, type Relay } from '../../src/index.ts';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { sendWebhook } from '../../src/transports/webhook/index.ts';
@@ -155,6 +155,25 @@ forEachDriver(driver => {
     expect(sent).toMatchObject([{ traceParent: null, traceState: null }]);
     expect(seen).toEqual([entries, entries]);
   }); // prettier-ignore
+
+  test("each subscriber's job is counted once, and gets its message's baggage even without a span", async () => {
+    const book = defineJob()({ name: 'book', limit: { key: () => 'account', ordered: true } });
+    const booked = defineMessage()({ name: 'booked', key: () => 'account', subscribers: [book] });
+    const seen: unknown[] = [];
+
+    await inBaggage({ call: 'direct' }, () => jobs.outbox.addAndFlush(orm.em.fork(), booked.create({})));
+    await jobs.unitOfWork.execute(async ({ em, outbox, stage }) => {
+      inBaggage({ call: 'early' }, () => outbox.add(booked.create({})));
+      await inBaggage({ call: 'stage' }, () => stage(book.create({})));
+      inBaggage({ call: 'buffered' }, () => outbox.add(booked.create({})));
+      await inBaggage({ call: 'deferred' }, () => jobs.outbox.add(em, booked.create({})));
+    });
+    await jobs.executor({ handlers: [jobs.handler(book, () => void seen.push(activeBaggage().call))] }).runUntilIdle();
+
+    expect(seen).toEqual(['direct', 'early', 'stage', 'buffered', 'deferred']);
+    expect(recording.named('stage book')).toHaveLength(5);
+    expect((await recording.metrics())['messaging.client.sent.messages']).toMatchObject([{ value: 5 }]);
+  });
 
   test('oversize baggage is dropped by whole entries and logged once, and none is stored by default', async () => {
     const log = new Log();

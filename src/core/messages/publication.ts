@@ -2,7 +2,7 @@ import { InvalidSubmissionError, shown } from '../basics/errors.ts';
 import { sha256 } from '../basics/text.ts';
 import type { AnyDefinition } from '../job/definition.ts';
 import { isJobId } from '../job/option-checks.ts';
-import { generatedId, type Submission } from '../job/submission.ts';
+import { generatedId, withField, type Submission } from '../job/submission.ts';
 import { traceContextOf, type TraceContext } from '../job/trace-context.ts';
 import {
   checkedMessage,
@@ -45,6 +45,12 @@ export function publicationOf(given: Message, options: OutboxOptions | undefined
   const trace = traceContextOf(row ?? traced());
 
   return { id: message.id, row, jobs: route.subscribers.map(each => jobFor(each, message, route, trace)) };
+}
+
+/** Call it in the `stage` span. A job stores baggage only with a trace context, which its message may lack. */
+export function withTrace(job: Submission, traced: Traced): Submission {
+  const trace = job.trace === null ? traceContextOf(traced()) : null;
+  return trace === null ? job : withField(job, 'trace', trace);
 }
 
 /** The message as a receiver sees it, so that forwarding the result of `create()` enqueues no subscriber. */
