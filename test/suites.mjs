@@ -242,6 +242,7 @@ const onMysql = {
       'test/adapter/store/queue-claims.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
+      'test/dashboard/message-search.test.ts',
       'test/control/watch.test.ts',
       'test/limits/ordered.test.ts',
       'test/limits/turns.test.ts',
@@ -398,7 +399,7 @@ export const suites = {
   },
   large: {
     drivers: 'sqlite,postgresql,mysql,mariadb',
-    files: { testMatch: [matcherOf('test/plans/subjects.test.ts')] },
+    files: { testMatch: [matcherOf('test/plans/{messages,subjects}.test.ts')] },
   },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
   'mysql-all': { drivers: 'sqlite,postgresql,mysql,mariadb', testNamePattern: 'mysql|mariadb' },

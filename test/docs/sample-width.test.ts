@@ -12,7 +12,6 @@ const exempt = [
   'docs/bulk-calls.md',
   'docs/command-line.md',
   'docs/dashboard-authentication.md',
-  'docs/dashboard.md',
   'docs/encryption.md',
   'docs/errors.md',
   'docs/events.md',
