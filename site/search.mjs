@@ -98,7 +98,7 @@ export const miniSearch = {
     boostDocument: id => {
       // These pages mention every topic, and would outrank its guide.
       const folders = /\/(api|decisions|stores)\//;
-      const pages = /\/(benchmarks|changelog|compare|edge-cases|events|migrating-from-[\w-]+|options|upgrading)\.html/;
+      const pages = /\/(benchmarks|changelog|compare|events|migrating-from-[\w-]+|options|upgrading)\.html/;
       if (folders.test(id) || pages.test(id)) return 0.25;
 
       return id.includes('/reference/') ? 0.5 : 1;

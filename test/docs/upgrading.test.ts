@@ -8,6 +8,7 @@ test('the upgrade from 0.2 builds the indexes of the large tables as its migrati
   const documented = samplesOf('docs/upgrading.md', 'sql')
     .map(({ code }) => code)
     .find(code => code.includes('durable_job_dedupe'))!
+    .replaceAll(/\n +/g, ' ')
     .split('\n')
     .filter(line => line.startsWith('create index'));
   const migrated = [...addColumns(), ...addLimits()]
