@@ -1,23 +1,28 @@
 import { SQS } from '@aws-sdk/client-sqs';
 import { MikroORM } from '@mikro-orm/core';
-import { Jobs, PermanentError, SnoozeError, type Message } from 'mikro-orm-jobs';
+import { Jobs, SnoozeError, type Message } from 'mikro-orm-jobs';
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
+import { basename } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import { Database } from './database.js';
-import { ormOptions, Payment } from './shop.js';
-import { runBilling } from './sqs-billing.js';
+import { ormOptions, Payment, sendReceipt } from './shop.js';
+import { orderPaid, runBilling } from './sqs-billing.js';
 import { consumeSqs } from './sqs-consumer.js';
+import { sqsTransport } from './sqs-transport.js';
 import { until } from './until.js';
 
 // Without an endpoint, the client would contact AWS.
 assert.equal(new URL(process.env.SQS_URL!).hostname, '127.0.0.1');
-const sqs = new SQS({
+const clientOptions = {
   endpoint: process.env.SQS_URL,
   useQueueUrlAsEndpoint: false,
   region: 'us-east-1',
   credentials: { accessKeyId: 'test', secretAccessKey: 'test' },
-});
+};
+const sqs = new SQS(clientOptions);
 
 let database: Database;
 let orm: MikroORM;
@@ -42,7 +47,9 @@ test('outbox messages become jobs, and one that is too large goes to review', as
   const queue = await createQueue();
   await jobs.unitOfWork.execute(async ({ outbox }) => {
     outbox.add({ ...message('large'), content: 'x'.repeat(1_100_000) });
-    for (let index = 0; index < 25; index++) outbox.add(message(`order-${index}`));
+    for (let index = 0; index < 25; index++) {
+      outbox.add(orderPaid.create({ orderId: String(index) }, { id: `order-${index}` }));
+    }
   });
 
   running = runBilling(jobs, sqs, queue, stopping.signal);
@@ -73,21 +80,88 @@ test('duplicates, failures and snoozes take effect once, without waiting for the
   await database.assertOnce('payment', ['twice', 'failed', 'snoozed']);
 });
 
-test('dead letters and malformed messages reach the dead letter queue', async () => {
-  const dead = await createQueue();
-  const { Attributes } = await sqs.getQueueAttributes({ QueueUrl: dead, AttributeNames: ['QueueArn'] });
-  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: Attributes!.QueueArn, maxReceiveCount: 2 });
-  const queue = await createQueue({ VisibilityTimeout: '1', RedrivePolicy });
-  await send(queue, body('permanent'), 'not JSON', 'null', '{"orderId":7}');
-  const calls: string[] = [];
+test('a missing queue counts no failure, even against the only pending message', async () => {
+  const queue = await createQueue();
+  await sqs.deleteQueue({ QueueUrl: queue });
+  await jobs.unitOfWork.execute(async ({ outbox }) => outbox.add(message('early')));
+
+  running = runBilling(jobs, sqs, queue, stopping.signal);
+  await until(() => database.count('durable_outbox_message where send_count >= 2'));
+  await createQueue({}, basename(queue));
+  await until(() => database.count('durable_job'));
+
+  assert.equal(await database.count('durable_outbox_message where failure_count > 0'), 0);
+});
+
+test('a silent server counts no failure, even against the only pending message', async () => {
+  const server = createServer(socket => socket.resume()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await jobs.unitOfWork.execute(async ({ outbox }) => outbox.add(message('waiting')));
+
+  const relay = jobs.relay({ transport: sqsTransport(new SQS({ ...clientOptions, endpoint }), `${endpoint}/queue`) });
+  await Promise.all([once(server, 'connection'), relay.start()]);
+  await relay.stop();
+  server.close();
+
+  assert.equal(await database.count(`durable_outbox_message where state = 'pending' and failure_count = 0`), 1);
+});
+
+test('one failed send repeats no other message of its batch', async t => {
+  const queue = await createQueue();
+  t.mock.method(sqs, 'sendMessage', () => Promise.reject(new Error('throttled')), { times: 1 });
+  await jobs.unitOfWork.execute(async ({ outbox }) => ['a', 'b', 'c'].forEach(id => outbox.add(message(id))));
+
+  const relay = jobs.relay({ transport: sqsTransport(sqs, queue) });
+  await relay.start();
+  await until(async () => (await database.count(`durable_outbox_message where state = 'sent'`)) === 3);
+  await relay.stop();
+
+  assert.equal(await sizeOf(queue), 3);
+});
+
+test('invalid messages are dead-lettered at their first delivery, and an unknown name is retried', async () => {
+  const queue = await createQueue({ VisibilityTimeout: '3600' });
+  const dead = await createQueue({}, `${basename(queue)}-dead`);
+  const changed = (id: string, changes: Partial<Message>) => JSON.stringify({ ...message(id), ...changes });
+  const invalid = [
+    'not JSON',
+    'null',
+    changed('no id', { id: undefined }),
+    changed('first', { content: '{"orderId":"other"}' }),
+    changed('number', { content: '{"orderId":42}' }),
+  ];
+  await send(queue, body('first'));
+  running = runBilling(jobs, sqs, queue, stopping.signal);
+  await until(() => database.count('durable_job'));
+
+  await send(queue, ...invalid, changed('unknown', { name: 'order.lost' }), body('the last'));
+  await until(async () => (await sizeOf(queue)) === 1);
+  await until(() => database.count(`durable_inbox_message where message_id = 'unknown' and failure_count > 1`));
+
+  const { Messages = [] } = await sqs.receiveMessage({ QueueUrl: dead, MaxNumberOfMessages: 10 });
+  assert.deepEqual(Messages.map(({ Body }) => Body!).sort(), invalid.sort());
+  assert.equal(await database.count('durable_job'), 2);
+});
+
+test('a message whose job is invalid runs once, and waits for a missing dead letter queue', async t => {
+  const { mock } = t.mock.method(console, 'error', () => {});
+  const queue = await createQueue({ VisibilityTimeout: '1' });
+  const MessageAttributes = { origin: { DataType: 'String', StringValue: 'shop' } };
+  await sqs.sendMessage({ QueueUrl: queue, MessageBody: body('not a job id'), MessageAttributes });
+  let calls = 0;
 
   consume(queue, id => {
-    calls.push(id);
-    throw new PermanentError('invalid');
+    calls++;
+    sendReceipt.create({ orderId: id }, { id });
   });
-  await until(async () => (await sizeOf(dead)) === 4);
+  await until(() => mock.calls.some(call => String(call.arguments[0]).includes('Could not handle')));
+  const dead = await createQueue({}, `${basename(queue)}-dead`);
+  await until(async () => (await sizeOf(queue)) === 0);
 
-  assert.deepEqual(calls, ['permanent']);
+  const { Messages } = await sqs.receiveMessage({ QueueUrl: dead, MessageAttributeNames: ['All'] });
+  assert.deepEqual(Messages![0]!.MessageAttributes, MessageAttributes);
+  assert.equal(calls, 1);
   await database.assertOnce('payment', []);
 });
 
@@ -140,7 +214,7 @@ function body(id: string): string {
   return JSON.stringify(message(id));
 }
 
-async function createQueue(Attributes: Record<string, string> = {}, QueueName = randomUUID()): Promise<string> {
+async function createQueue(Attributes: Record<string, string> = {}, QueueName: string = randomUUID()): Promise<string> {
   return (await sqs.createQueue({ QueueName, Attributes })).QueueUrl!;
 }
 
