@@ -40,6 +40,7 @@ const runs: Record<string, Run> = {
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
   sqs: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'SQS'] },
+  kafka: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
 };
 
