@@ -71,6 +71,10 @@ export const conditionTargets = [
   target('A million rows: heap growth, MiB', 'steps-heap', 'growth, MiB', count, 10, undefined, { ours: 'ours, iterate' }),
   target('100,000 suspensions: heap growth, MiB', 'steps-heap', 'growth, MiB', count, 10, undefined, { ours: 'ours, suspensions' }),
   target('200,000 `consume()` calls: heap growth, MiB', 'consume-heap', 'growth, MiB', count, 3),
+  ...['in a unit', 'in a transaction'].flatMap(place => [
+    target(`Typed message ${place}: extra statements`, 'typed-message', 'extra statements', count, 0, undefined, { ours: `ours, ${place}` }),
+    target(`Typed message ${place}: Node CPU ÷ plain`, 'typed-message', 'Node CPU, typed ÷ plain', count, 1.1, undefined, { ours: `ours, ${place}`, isCount: false }),
+  ]),
   target('Burst: buffers', 'burst', 'buffers', count, 45),
   target('200 definitions, backlog: buffers', 'definitions', 'buffers', count, 130),
   target('200 definitions, backlog: WAL bytes', 'definitions', 'WAL bytes', count, 2500),

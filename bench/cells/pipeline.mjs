@@ -1,4 +1,5 @@
 import { NatsServer } from '../../test/brokers/support/nats-server.ts';
+import { median, range } from '../measure/numbers.mjs';
 import { ours, variant } from './variants.mjs';
 
 const inOneProcess = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true };
@@ -45,6 +46,18 @@ export const pipelineCells = {
     },
   },
 
+  'typed-message': {
+    title: 'A typed message with one subscriber',
+    description:
+      'Eight callers commit one outbox message and one job per transaction, and no business row. The plain form calls `stage()` and `outbox.add()` with the same payload, key and Zod schema of the job; the typed message also has that schema. After a warm-up of 4,000 messages each, one process runs 16 pairs of rounds of 500, in alternating order. Figures are per message, and medians of the pairs. Notifications are counted separately, because concurrent commits share them, so their number depends on timing.',
+    shape: { ...pipelineShape, adapter: 'typed-message' },
+    variants: [
+      variant('ours', 'default', { note: 'in a unit', isInUnit: true }),
+      variant('ours', 'default', { note: 'in a transaction' }),
+    ],
+    run: typedAgainstPlain,
+  },
+
   'consume-heap': {
     title: 'Heap of `consume()`',
     description:
@@ -85,6 +98,31 @@ async function fromBroker(rig, url) {
   await rig.call('unsubscribe');
 
   return { ...rateAndCosts(backlog, 'messages/s'), 'p50, ms': p50, 'p95, ms': p95 };
+}
+
+/** The machine's speed drifts by more than the difference, so each ratio comes from two adjacent rounds. */
+async function typedAgainstPlain(rig) {
+  const [warmUps, measured] = [8, 16];
+  const pairs = range(warmUps + measured).map(() => ({}));
+  for (const [index, pair] of pairs.entries()) {
+    for (const form of index % 2 === 0 ? ['plain', 'typed'] : ['typed', 'plain']) {
+      pair[form] = await rig.run('publish', { form, count: 500 });
+    }
+  }
+  await rig.call('checkRows');
+
+  const statementsOf = ({ statements, notifications, done }) => Math.round((statements - notifications) * done) / done;
+  const medianOf = valueOf => median(pairs.slice(warmUps).map(valueOf));
+  return {
+    'Node CPU, typed ÷ plain': medianOf(({ typed, plain }) => typed.nodeMicros / plain.nodeMicros),
+    'typed: Node CPU, µs': medianOf(({ typed }) => typed.nodeMicros),
+    'plain: Node CPU, µs': medianOf(({ plain }) => plain.nodeMicros),
+    'extra statements': medianOf(({ typed, plain }) => statementsOf(typed) - statementsOf(plain)),
+    'typed: statements': medianOf(({ typed }) => statementsOf(typed)),
+    'plain: statements': medianOf(({ plain }) => statementsOf(plain)),
+    'typed: notifications': medianOf(({ typed }) => typed.notifications),
+    'plain: notifications': medianOf(({ plain }) => plain.notifications),
+  };
 }
 
 function rateAndCosts({ rate, nodeMicros, statements }, unit, phase = '') {

@@ -34,6 +34,7 @@ export async function meter({ database, role, hosts, jobs, listsStatements }, wo
     startedAt,
     endedAt,
     statements: perJob(row => (foreignKeyCheck.test(row.query) ? 0 : row.calls)),
+    notifications: perJob(row => (row.query.startsWith('select pg_notify') ? row.calls : 0)),
     renewals: perJob(row => (/set\s+lease_until/.test(row.query) ? row.calls : 0)),
     buffers: perJob(row => row.buffers),
     wal: perJob(row => row.wal),
