@@ -10,12 +10,14 @@ import { isShort, maxShortBytes, propertiesOf, writeRules, type RabbitmqWriteRes
 /** Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms). */
 export class RabbitmqPublisher implements Transport {
   readonly #exchange: string;
+  readonly #hasOneExchange: boolean;
   readonly #write: Writer<RabbitmqWriteResult>;
   readonly #connection: LazyConnection<ConfirmChannels>;
 
   /** @throws InvalidOptionError */
   constructor(options: ResolvedRabbitmqOptions) {
     this.#exchange = options.exchange;
+    this.#hasOneExchange = options.write === undefined;
     this.#write = writerOf(options.write, writeRules);
     this.#connection = new LazyConnection(signal =>
       openConnection(options, signal, async (client, connection) => new ConfirmChannels(client, connection)),
@@ -63,15 +65,14 @@ export class RabbitmqPublisher implements Transport {
    */
   async #sendByExchange(channels: ConfirmChannels, unanswered: ReadonlySet<Publication>): Promise<void> {
     const exchanges = new Set([...unanswered].map(({ exchange }) => exchange));
-    // Losing the transport's own exchange is an outage, unless that would hold up messages to other exchanges.
-    const usesOnlyOwn = exchanges.size === 1 && exchanges.has(this.#exchange);
 
     for (const exchange of exchanges) {
       const remaining = () => [...unanswered].filter(publication => publication.exchange === exchange);
       try {
         await this.#send(channels, remaining(), unanswered);
       } catch (error) {
-        if (usesOnlyOwn || !isMissingOrDenied(error)) {
+        // Losing the only exchange is an outage. With `write`, that would delay later batches to other exchanges.
+        if (this.#hasOneExchange || !isMissingOrDenied(error)) {
           throw error;
         }
         remaining().forEach(({ answer }) => answer(error));
