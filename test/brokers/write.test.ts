@@ -183,17 +183,33 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
     expect(wire.proxy.accepted).toBe(1);
   }, 120_000);
 
-  test("a missing exchange is an outage only if it is the transport's own, and the batch uses no other", async () => {
-    const broker = wire.open(exchangeOf, 'own');
-    const publish = (...batch: string[]) =>
-      broker.publish(
-        batch.map(id => outgoing(id)),
-        never,
-      );
+  test("a backlog for the transport's own exchange, which is missing, backs off instead of pausing the relay", async () => {
+    await world.add(ids(4, 'own'));
+    world.clock.advance(1);
+    await world.add([{ id: 'events-1' }]);
+    await world.relay({ transport: wire.open(exchangeOf, 'own'), batchSize: 2 }).start();
+    await untilPending(4);
 
-    await expect(publish('own-1')).rejects.toThrow("no exchange 'own'");
-    expect(await publish('own-1', 'events-1')).toEqual([refusal("no exchange 'own'"), undefined]);
-    expect(await publish('other-1')).toEqual([refusal("no exchange 'other'")]);
+    const lastError = expect.stringContaining("no exchange 'own'");
+    expect(await world.message('own-1')).toMatchObject({ state: 'pending', failureCount: 1, lastError });
+    expect(await wire.received()).toMatchObject([{ id: 'events-1' }]);
+  });
+
+  test('without `write`, a missing exchange is an outage', async () => {
+    await expect(wire.open(undefined, 'own').publish([outgoing('a')], never)).rejects.toThrow("no exchange 'own'");
+  });
+
+  test("the manual's dead letter queue keeps a message that is inspected and requeued many times", async () => {
+    await wire.open(undefined, 'billing.dead').publish([outgoing('a')], never);
+    for (let count = 0; count < 25; count++) {
+      await eventually(async () => {
+        const delivery = await wire.channel.get('billing.dead');
+        if (delivery) wire.channel.reject(delivery, true);
+        return delivery !== false;
+      });
+    }
+
+    expect(await wire.received('billing.dead')).toMatchObject([{ id: 'a' }]);
   });
 
   test('a `write` that fails during an outage gets no failure counted against the other messages', async () => {
@@ -205,7 +221,8 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
       return {};
     };
     await world.add([{ id: 'healthy' }]);
-    await world.relay({ transport: wire.open(write, 'own') }).start();
+    await wire.server.control('set_vm_memory_high_watermark', '0');
+    await world.relay({ transport: wire.open(write) }).start();
     await world.log.until('relay_failed');
     // A message with a key is claimed apart from those without, so it gets a call of its own.
     await world.add([{ id: 'bad' }], { key: 'k' });
@@ -213,9 +230,10 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
     hasFailed = true;
     await eventually(async () => triesSince > 0 || (await world.message('healthy')).failureCount > 0);
     await world.stop();
+    await wire.server.control('set_vm_memory_high_watermark', '0.6');
 
     expect(await world.message('healthy')).toMatchObject({ state: 'pending', failureCount: 0 });
-  });
+  }, 120_000);
 });
 
 describeWith('nats-server', NatsServer.find() !== null)('`write` on NATS', () => {
@@ -298,14 +316,17 @@ function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
     );
   });
 
-  test('a consumer receives an empty body', async () => {
+  test.each([
+    ['an empty body', ''],
+    ['a byte order mark', '\ufeffa,b'],
+  ])('a consumer receives %s', async (_name, body) => {
     const { write, read } = await formatOf('Json', wire);
     const contents: string[] = [];
-    await wire.open(write).publish([outgoing('a', { content: '' })], never);
+    await wire.open(write).publish([outgoing('a', { content: body })], never);
     const consumer = await wire.consume(world.jobs, read, async (_, { content }) => void contents.push(content));
     await eventually(() => contents.length > 0).finally(() => consumer.stop());
 
-    expect(contents).toEqual(['']);
+    expect(contents).toEqual([body]);
   });
 
   test('a body is a string or bytes, may be empty, and defaults to the document', async () => {
