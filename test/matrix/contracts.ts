@@ -2,6 +2,7 @@ import type { Options } from '@mikro-orm/postgresql';
 import type { EntityManager, EntitySchema } from '@mikro-orm/core';
 import type { Socket } from 'node:net';
 import type { Jobs, Logger, Transport } from '../../src/index.ts';
+import type { NatsOptions } from '../../src/transports/nats/index.ts';
 import type { HandleMessage, RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import type { TestOrm } from '../support/orm.ts';
 import type { BrokerProxy } from './brokers/proxy.ts';
@@ -81,6 +82,7 @@ export type Flaw =
   | 'kills, not repeatable'
   | 'oversized'
   | 'rejected'
+  | 'unwritable'
   | 'edited'
   | 'unstorable step'
   | 'cursor cycle'
@@ -128,13 +130,13 @@ export interface Broker {
   isInstalled(): Promise<boolean>;
   create(): Promise<Receiver>;
   /** Runs in the worker process. */
-  connect(app: App): Promise<Transport>;
+  connect(app: App, options?: Pick<NatsOptions, 'write'>): Promise<Transport>;
 }
 
 /** A broker that the library also consumes from. */
 export interface QueueBroker extends Broker {
   create(): Promise<Queue>;
-  connect(app: App): Promise<QueueClient>;
+  connect(app: App, options?: Pick<NatsOptions, 'write'>): Promise<QueueClient>;
 }
 
 export interface QueueClient extends Transport {

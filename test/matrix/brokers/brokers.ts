@@ -21,9 +21,9 @@ export const nats: QueueBroker = {
   },
   isInstalled: async () => (await import('../../brokers/support/nats-server.ts')).NatsServer.find() !== null,
   create: async () => (await import('./nats-stream.ts')).NatsStream.create(),
-  connect: async ({ library, logger, receiver: { port, name } }) => {
+  connect: async ({ library, logger, receiver: { port, name } }, options) => {
     await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);
-    const broker = library.nats({ connection: { servers: `${host}:${port}` }, logger });
+    const broker = library.nats({ connection: { servers: `${host}:${port}` }, logger, ...options });
 
     return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { stream: name, durable: name }, handle) };
   },
@@ -82,9 +82,9 @@ function rabbitmq(type: 'classic' | 'quorum'): QueueBroker {
     },
     isInstalled: async () => (await import('../../brokers/support/rabbitmq-server.ts')).RabbitmqServer.find() !== null,
     create: async () => (await import('./rabbitmq-queue.ts')).RabbitmqQueue.create(type),
-    connect: async ({ library, logger, receiver: { port, name } }) => {
+    connect: async ({ library, logger, receiver: { port, name } }, options) => {
       await import('amqplib');
-      const broker = library.rabbitmq({ url: `amqp://guest:guest@${host}:${port}`, logger });
+      const broker = library.rabbitmq({ url: `amqp://guest:guest@${host}:${port}`, logger, ...options });
 
       return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { queue: name }, handle) };
     },

@@ -1,4 +1,4 @@
-import type { Transport } from '../../../src/index.ts';
+import type { OutgoingMessage, Transport } from '../../../src/index.ts';
 import { bullmq, nats, rabbitmqClassic, webhook } from '../brokers/brokers.ts';
 import type { App, Broker, Database, Fault, Flaw, ItemState, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
@@ -6,7 +6,7 @@ import { breakBroker, dependsOnDatabase, maxMessageLag, numberOf, overtakers } f
 
 const capacity = 500;
 /** A message with one of these flaws is addressed to a destination of that name, until it is repaired. */
-const lastingFlaws: readonly Flaw[] = ['throws', 'hangs', 'kills', 'rejected'];
+const lastingFlaws: readonly Flaw[] = ['throws', 'hangs', 'kills', 'rejected', 'unwritable'];
 const oneCall = 'the relay cuts every call of its transport at `timeout`, a quarter of its lease';
 
 /** An item is an outbox message. It is done when it is marked as sent. */
@@ -15,6 +15,8 @@ export const roles = [
   relayTo(nats, 'NATS', { oversized: /too large/, rejected: /No stream matches/ }),
   relayTo(bullmq, 'BullMQ', { oversized: null }),
   relayTo(webhook, 'webhooks', { oversized: null, rejected: /404/ }),
+  writingRelayTo(rabbitmqClassic, 'RabbitMQ'),
+  writingRelayTo(nats, 'NATS'),
 ];
 
 function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
@@ -66,6 +68,23 @@ function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
     },
     states,
     audit,
+  };
+}
+
+function writingRelayTo(broker: Broker, name: string): Role {
+  const write = ({ destination, document }: OutgoingMessage) => {
+    if (destination === 'unwritable') throw new Error('no format');
+    return { body: Buffer.from(document) };
+  };
+
+  return {
+    ...relayTo(broker, `${name} with write`, { unwritable: /`write` option threw Error: no format/ }),
+    isSampled: false,
+    exemptionOn: (database, { flaw }) =>
+      flaw === 'unwritable' && database.name === 'postgresql'
+        ? null
+        : 'it runs only under a failing `write`, on PostgreSQL',
+    create: async app => app.jobs.relay({ transport: await broker.connect(app, { write }) }),
   };
 }
 
