@@ -85,6 +85,7 @@ const onOneDatabase = [
 
 /** Slow files of `rest` that prove the same rules on each database, and whose SQL the conformance tests cover. */
 const onPostgresql = [
+  'test/brokers/three-services.',
   'test/conformance/comments.',
   'test/examples/task-outbox.',
   'test/executor/crash-isolation.',
@@ -318,6 +319,7 @@ export const isolated = [
   'test/adapter/patches.',
   'test/brokers/nats.',
   'test/brokers/rabbitmq.',
+  'test/brokers/routing.',
   'test/executor/crash-isolation.',
   'test/executor/hung-handlers.',
   'test/executor/signals.',

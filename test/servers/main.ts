@@ -37,6 +37,11 @@ const runs: Record<string, Run> = {
     tests: ['test/brokers/chain.test.ts'],
     env: { CHAIN_BROKER: 'RabbitMQ' },
   },
+  'three-services': {
+    driver: 'sqlite,postgresql,mysql,mariadb',
+    tests: ['test/brokers/three-services.test.ts'],
+    env: { SERVICES_BROKER: 'RabbitMQ' },
+  },
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
   sqs: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'SQS'] },
