@@ -98,6 +98,14 @@ test('a shutdown listens for a repeated signal until those calls have ended', as
   expect([listeners, process.listenerCount('SIGTERM')]).toEqual([1, 0]);
 });
 
+test("an application that only consumes isn't advised to set `executor: false`, which stops its consumers", async () => {
+  const warnings: unknown[] = [];
+  const logger = { info() {}, error() {}, warn: (_: unknown, text: unknown) => void warnings.push(text) };
+  await shop.start([Refunds], { broker: new Broker(), logger });
+
+  expect(warnings).toEqual([expect.stringMatching(/`@HandleJob` method; the relay and the consumers still run$/)]);
+});
+
 describe('several methods on one queue', () => {
   const placed = defineMessage<{ id: number }>()({ name: 'order.placed', key: null });
   const cancelled = defineMessage<{ id: number }>()({ name: 'order.cancelled', key: null });
