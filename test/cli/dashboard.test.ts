@@ -71,6 +71,18 @@ test.each([
   });
 });
 
+test.each([
+  [['--act', '--signals', '--run-again'], false],
+  [['--read-messages'], true],
+])("with %j, a message's content is shown: %s", async (options, isShown) => {
+  const message = { id: 'paid', name: 'order.paid', version: '1', content: 'green tea' };
+  await on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, message));
+
+  await visit({}, options, async url => {
+    expect((await request(`${url}?page=message&id=paid`)).text.includes('green tea')).toBe(isShown);
+  });
+});
+
 test('the dashboard changes jobs in a local database, and in a shared one only with --act', async () => {
   const pause = 'action=pause-queue&queue=mail';
   const isPaused = async () => (await on.jobs.queues.list()).some(({ isPaused }) => isPaused);

@@ -15,6 +15,7 @@ export const dashboard: Command = {
     act: { summary: 'Allows changes on a shared database.' },
     signals: { summary: 'Also allows sending signals, if changes are allowed.' },
     'run-again': { summary: 'Also allows running finished jobs again, if changes are allowed.' },
+    'read-messages': { summary: 'Also shows the content and whole errors of messages.' },
     port: { value: 'N', summary: `The port to listen on. Default: ${defaultPort}, or the next free port.` },
   },
   examples: ['dashboard', 'dashboard --act --database shop'],
@@ -34,8 +35,7 @@ export const dashboard: Command = {
       may: mayAct ? 'act' : 'read',
       maySignal: mayAct && values.has('signals'),
       mayRunAgain: mayAct && values.has('run-again'),
-      // The operator has the database's credentials, and `messages show` prints the same.
-      mayReadMessages: true,
+      mayReadMessages: values.has('read-messages'),
       scopes: 'all',
     } as const;
     const path = `/${randomBytes(18).toString('base64url')}/`;
