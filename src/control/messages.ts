@@ -17,7 +17,7 @@ import type {
 } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
-import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
+import { byFinishTime, searchMessages, type MessageQuery } from '../core/input/message-search.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';
@@ -102,7 +102,8 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
     list: (filter: OutboxFilter = {}, page: MessagePageOptions = {}) => {
       return withOutbox('outbox.list()', ({ outbox }) => {
         const found = { states: ['review'] as const, ...checkedFilter(filter, knownFields) };
-        return messagePage(page, (after, limit) => outbox.list(found, after, limit));
+        const order = byFinishTime in filter && { [byFinishTime]: true };
+        return messagePage(page, (after, limit) => outbox.list({ ...found, ...order }, after, limit));
       });
     },
     get: (id: string) => withOutbox('outbox.get()', ({ outbox }) => outbox.get(checkedText('id', id))),

@@ -102,6 +102,63 @@ forEachDriver(driver => {
     }
   });
 
+  test("the number of matches doesn't reveal a secret that many errors repeat", async () => {
+    for (let index = 0; index < 11; index++) {
+      await add({ ...paid, id: `copy-${index}` });
+      await fail({ ...paid, id: `copy-${index}` }, new Error('bank refused tok_secret'));
+    }
+
+    expect(await read({ page: 'jobs', text: 'refused' })).toContain('More messages match');
+    expect(await read({ page: 'jobs', text: 'tok_sec' })).not.toMatch(/messages match|bank/);
+  });
+
+  test("errors that contain an order's number don't displace the receipt with its key", async () => {
+    await addReceipts(on.orm, 11);
+    await execute(`
+      update durable_inbox_message set state = 'failed', finished_at = null, last_error = 'timeout after 42 s'
+      where state = 'processed'
+    `);
+
+    expect(await read({ page: 'jobs', text: '42' })).toMatch(/bank refused.*timeout after/);
+  });
+
+  test('a dead letter keeps its key and its masks', async () => {
+    on.clock.advance(3_600_000);
+    await fail(paid, new PermanentError('bank refused tok_secret'));
+
+    expect(await read({ page: 'messages', view: 'received' })).toMatch(/key order:42 .*refused ‹hidden›/);
+    expect((await operator.types('messages')).out).toMatch(/order:42 .*refused ‹hidden›/);
+    expect((await operator.types('messages', '--json')).out).toContain('refused ‹hidden›');
+  });
+
+  test("a failing message's page says what happens next", async () => {
+    expect(await read({ page: 'message', id })).toContain('becomes a dead letter');
+  });
+
+  test('the Sent tab pages by the time of sending, and outbox.list() by creation', async () => {
+    await addMessages(on.orm, 'sent', 52, { state: `'sent'`, finished_at: '100 - i' });
+    const { text } = await new Visitor(on).get({ page: 'messages', view: 'sent' });
+    const rest = await read({ page: 'messages', view: 'sent', cursor: /cursor=([\w-]+)/.exec(text)![1]! });
+    const { messages } = await on.jobs.outbox.list({ states: ['sent'], names: ['order.placed'] });
+
+    expect(rest.match(/sent-\d+/g)).toEqual(['sent-51', 'sent-52']);
+    expect(messages[0]!.id).toBe('sent-52');
+  });
+
+  if (driver === 'postgresql') {
+    test("a search that times out says so, and shows no error that it couldn't mask", async () => {
+      const em = on.orm.em.fork();
+      await em.begin();
+      await em.execute('lock table durable_outbox_message in access exclusive mode');
+      const pages = [read({ page: 'messages', view: 'failing' }), read({ page: 'jobs', text: 'refused' })] as const;
+      const [failing, jobs] = await Promise.all(pages).finally(() => em.rollback());
+
+      expect(failing).toContain('The search timed out');
+      expect(jobs).toMatch(/No matching jobs.*The search timed out/);
+      expect(failing + jobs).not.toMatch(/tok_secret|No failing/);
+    });
+  }
+
   test('content and whole errors need their permission, and are masked', async () => {
     expect(await read({ page: 'message', id })).toContain('bank refused');
     expect(await read({ page: 'message', id })).not.toMatch(/>tea|second line|tok_secret/);
@@ -135,6 +192,9 @@ forEachDriver(driver => {
   test('a bounded search says so, and a deeper one reaches older messages', async () => {
     await addMessages(on.orm, 'sent', 30, { state: `'sent'`, finished_at: '10 + i' });
     await addReceipts(on.orm, 30);
+    // A failing message is found by its key, however many were sent since.
+    expect((await operator.types('find', 'order:42', '--depth', '10')).out).toContain('bank refused');
+    await execute(`delete from durable_inbox_message where state = 'failed'`);
 
     const { out } = await operator.types('find', 'order:42', '--depth', '10');
     expect(out).toMatch(/up to 10 messages in each state.*--depth 100\./);

@@ -35,7 +35,7 @@ forEachDriver(driver => {
     ['recurring jobs', { page: 'recurring' }, 1],
     ['messages', { page: 'messages' }, 1],
     ['failing messages', { page: 'messages', view: 'failing' }, 3],
-    ['a search for messages', { page: 'messages', text: 'order:42' }, 17],
+    ['a search for messages, if there are none', { page: 'messages', text: 'order:42' }, 2],
     ['the audit trail', { page: 'audit' }, 2],
   ];
 

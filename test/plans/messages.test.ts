@@ -14,6 +14,7 @@ const measured = databases.filter(({ database }) => database.isMeasurable);
 const pages = [
   [{ page: 'messages', view: 'failing' }, 'Search more messages'],
   [{ page: 'messages', text: 'order:42' }, 'Search more messages'],
+  [{ page: 'messages', view: 'sent' }, 'Next page'],
   [{ page: 'message', id: 'sent-42' }, 'order:42'],
   [{ page: 'messages', view: 'failing', depth: '1000000' }, 'no account'],
   [{ page: 'messages', text: 'order:42', depth: '1000000' }, 'sent-42'],

@@ -275,15 +275,16 @@ export function listMessages(
   filter: OutboxFilter,
   after: MessagePosition | null,
   limit: number,
+  order: 'created_at' | 'finished_at' = 'created_at',
 ): Statement<ListedMessageRow> {
+  const at = new Raw(order);
   // Not every database derives an index range from a row comparison.
-  const position =
-    after === null ? sql`` : sql`and created_at <= ${after.at} and (created_at, id) < (${after.at}, ${after.id})`;
+  const position = after === null ? sql`` : sql`and ${at} <= ${after.at} and (${at}, id) < (${after.at}, ${after.id})`;
 
   return sql`
     select ${listedColumns} from ${outbox}
-    where 1 = 1 ${matching(filter)} ${position}
-    order by created_at desc, id desc
+    where ${at} is not null ${matching(filter)} ${position}
+    order by ${at} desc, id desc
     limit ${limit}
   `;
 }

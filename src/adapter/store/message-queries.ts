@@ -14,7 +14,7 @@ import type {
   ReplayAnswer,
   StuckCriteria,
 } from '../../core/contracts/messages.ts';
-import type { MessageQuery } from '../../core/input/message-search.ts';
+import { byFinishTime, type MessageQuery } from '../../core/input/message-search.ts';
 import { contentOf, type Message } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
@@ -47,6 +47,7 @@ import type { StoreDeps } from './store-deps.ts';
 /** The SQL behind the operator methods of `jobs.outbox`: lists, counts, resends and discards outgoing messages. */
 export class MikroOrmOutboxQueries implements OutboxQueries {
   readonly #session: Session;
+  readonly #searching: Session;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;
   readonly #hints: Hints;
@@ -55,17 +56,19 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     const { session, clock, hints } = deps;
     this.#audit = new AuditTrail(deps);
     this.#session = session;
+    this.#searching = deps.searching ?? session;
     this.#clock = clock;
     this.#hints = hints;
   }
 
   async list(filter: OutboxFilter, after: MessagePosition | null, limit: number) {
-    const { tables, read } = this.#session;
-    const rows = await read(listMessages(tables, filter, after, limit));
+    const order = byFinishTime in filter ? 'finished_at' : 'created_at';
+    const { tables, read } = byFinishTime in filter ? this.#searching : this.#session;
+    const rows = await read(listMessages(tables, filter, after, limit, order));
 
     return rows.map(row => ({
       message: toSnapshot(row),
-      position: { at: Number(row.created_at), id: row.id, consumer: '' },
+      position: { at: Number(row[order]), id: row.id, consumer: '' },
     }));
   }
 
@@ -204,7 +207,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
   }
 
   async search(query: MessageQuery) {
-    const found = await new MessageSearch(this.#deps).find(query);
+    const found = await new MessageSearch(this.#deps, query).find();
     return { ...found, outgoing: found.outgoing.map(toSnapshot) };
   }
 

@@ -12,11 +12,14 @@ import {
   type TextQuery,
 } from '../../core/input/message-search.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { contentOf } from '../../core/messages/message.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
 import { discardedError } from '../sql/inbox.ts';
 import type { ListedMessageRow } from '../sql/outbox.ts';
 import {
   allReceipts,
+  anyRow,
+  documentsWithIds,
   failingReceipts,
   finishedReceipts,
   messagesWithIds,
@@ -31,70 +34,96 @@ import {
 } from '../sql/search/messages.ts';
 import type { Session } from '../sql/session.ts';
 import type { Statement, Value } from '../sql/statement.ts';
+import type { Tables } from '../sql/tables.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** Receipts are read for more messages than are listed, because the failing one may be among the others. */
 const maxIds = 500;
+/** Few, because each document may be large. */
+const documentsPerRead = 25;
 
 /** One search of the outbox and the inbox, in statements that each scan a bounded number of rows. */
 export class MessageSearch {
   readonly #deps: StoreDeps;
   readonly #session: Session;
+  readonly #query: MessageQuery;
   readonly #outgoing = new Map<string, ListedMessageRow>();
-  readonly #receipts = new Map<string, FoundReceiptRow>();
+  readonly #receipts = new Map<string, ReceiptSnapshot>();
   #stoppedBy: 'depth' | 'timeout' | null = null;
   #searchedTo = 0;
 
-  constructor(deps: StoreDeps) {
+  constructor(deps: StoreDeps, query: MessageQuery) {
     this.#deps = deps;
     this.#session = deps.searching ?? deps.session;
+    this.#query = query;
   }
 
-  async find(query: MessageQuery): Promise<MessageMatches<ListedMessageRow>> {
-    if (query.by === 'id') {
-      await this.#findIds([query.id]);
-      return this.#matches(Infinity);
-    }
-
-    await (query.by === 'text' ? this.#findText(query) : this.#findFailing(query));
-    return this.#matches(query.limit);
+  get #limit(): number {
+    return this.#query.by === 'id' ? Infinity : this.#query.limit;
   }
 
-  async #findIds(candidates: readonly string[]): Promise<void> {
-    const ids = [...new Set(candidates)].filter(isStorable);
-    if (ids.length > 0) {
-      this.#addOutgoing(await this.#read(messagesWithIds(this.#session.tables, ids)));
-      this.#addReceipts(await this.#read(receiptsWithIds(this.#session.tables, ids)));
-    }
+  async find(): Promise<MessageMatches<ListedMessageRow>> {
+    const query = this.#query;
+    if (query.by === 'id') await this.#findIds(query.ids);
+    if (query.by === 'text') await this.#findText(query);
+    if (query.by === 'failure') await this.#findFailing(query);
+
+    return {
+      outgoing: [...this.#outgoing.values()].slice(0, this.#limit),
+      receipts: [...this.#receipts.values()].sort(unprocessedFirst).slice(0, this.#limit),
+      stoppedBy: Math.max(this.#outgoing.size, this.#receipts.size) > this.#limit ? 'limit' : this.#stoppedBy,
+      searchedTo: this.#searchedTo === 0 ? null : dateOf(this.#searchedTo),
+    };
+  }
+
+  async #findIds(ids: readonly string[]): Promise<void> {
+    this.#addOutgoing(await this.#readIds(messagesWithIds, ids));
+    await this.#addReceipts(await this.#readIds(receiptsWithIds, ids));
   }
 
   async #findText(query: TextQuery): Promise<void> {
-    const { text, mask } = query;
-    const { search } = this.#deps.dialect;
+    const { text } = query;
+    const { tables } = this.#session;
+    const { dialect, clock } = this.#deps;
     const { term, matches } = messageMatcher(text);
-    const shows = (field: string | null) => field !== null && matches(field) && matches(mask(field));
+    const shows = (field: string | null) => field !== null && matches(field) && matches(this.#query.mask(field));
+    const isMatch = (row: ListedMessageRow) => matches(row.id) || shows(row.ordering_key) || shows(row.correlation_id);
     const scanReceipts = async (part: Statement, isUnfinished: boolean) => {
-      const rows = await this.#read(receiptsWithText(search, part, term, isUnfinished));
-      this.#addReceipts(rows.filter(row => matches(row.message_id) || shows(row.last_error)));
+      const rows = await this.#read(receiptsWithText(dialect.search, part, term, isUnfinished));
+      await this.#addReceipts(
+        rows.filter(row => matches(row.message_id) || matches(row.last_error ?? '')),
+        ({ id, lastError }) => matches(id) || matches(lastError ?? ''),
+      );
     };
-    if (text === '') {
+    const hasRows = async (table: MessageRange['table']) => (await this.#read(anyRow(tables, table))).length > 0;
+    // Every job search runs this one, also in an application without messages.
+    const [hasOutbox, hasInbox] = [await hasRows('outbox'), await hasRows('inbox')];
+    if (text === '' || !(hasOutbox || hasInbox)) {
       return;
     }
 
     await this.#findIds([text, text.toLowerCase()]);
-    for await (const part of this.#parts(outboxRanges, query)) {
-      const rows = await this.#read(messagesWithText(search, part, term));
-      this.#addOutgoing(rows.filter(row => matches(row.id) || shows(row.ordering_key) || shows(row.correlation_id)));
+    if (hasOutbox && hasInbox) {
+      // A busy application sends more than `depth` messages while one is being retried.
+      const failing = await this.#read(failingReceipts(dialect.recentReceipts(tables), undefined, clock.now(), maxIds));
+      const ids = failing.map(row => row.message_id);
+      this.#addOutgoing((await this.#readIds(messagesWithIds, ids)).filter(isMatch));
     }
-    for await (const part of this.#unfinishedParts(query)) await scanReceipts(part, true);
-    for await (const part of this.#parts(finishedReceipts, query)) await scanReceipts(part, false);
-    await this.#findIds([...this.#outgoing.keys()].slice(0, maxIds));
+    for await (const part of this.#parts(hasOutbox ? outboxRanges : [], query)) {
+      this.#addOutgoing((await this.#read(messagesWithText(dialect.search, part, term))).filter(isMatch));
+    }
+    if (hasInbox) {
+      // These come first, so that errors that happen to contain the text can't displace a match by key.
+      await this.#addReceipts(await this.#readIds(receiptsWithIds, [...this.#outgoing.keys()].slice(0, maxIds)));
+      for await (const part of this.#unfinishedParts(query)) await scanReceipts(part, true);
+      for await (const part of this.#parts(finishedReceipts, query)) await scanReceipts(part, false);
+    }
   }
 
   async #findFailing(query: FailureQuery): Promise<void> {
     for await (const part of this.#unfinishedParts(query)) {
       const statement = failingReceipts(part, query.names, this.#deps.clock.now(), query.limit + 1);
-      this.#addReceipts(await this.#read(statement, { needsTable: true }));
+      await this.#addReceipts(await this.#read(statement, { needsTable: true }));
     }
   }
 
@@ -113,10 +142,10 @@ export class MessageSearch {
       const found = range.table === 'outbox' ? this.#outgoing : this.#receipts;
       let before: Value = null;
       for (let left = depth; left > 0; left -= size) {
+        if (found.size > limit) return;
         const [end]: Array<{ part_end: Value }> = await this.#read(
           partEnd(tables, range, before, Math.min(left, size)),
         );
-        if (found.size > limit || this.#stoppedBy === 'timeout') return;
 
         yield rangePart(tables, range, end?.part_end ?? null, before);
         before = end?.part_end ?? null;
@@ -134,7 +163,8 @@ export class MessageSearch {
   /** A table that the database role can't read has no matches, because an application may use jobs without messages. */
   async #read<R>(statement: Statement<R>, { needsTable = false } = {}): Promise<R[]> {
     try {
-      return await this.#session.read(statement);
+      // Behind a locked table, each further read would wait for its own timeout.
+      return this.#stoppedBy === 'timeout' ? [] : await this.#session.read(statement);
     } catch (error) {
       if (error instanceof QueryTooSlowError) {
         this.#stoppedBy = 'timeout';
@@ -145,35 +175,46 @@ export class MessageSearch {
     }
   }
 
+  async #readIds<R>(select: (tables: Tables, ids: string[]) => Statement<R>, ids: readonly string[]): Promise<R[]> {
+    const storable = [...new Set(ids)].filter(isStorable);
+    return storable.length === 0 ? [] : this.#read(select(this.#session.tables, storable));
+  }
+
   #addOutgoing(rows: readonly ListedMessageRow[]): void {
     rows.forEach(row => this.#outgoing.set(row.id, row));
   }
 
-  #addReceipts(rows: readonly FoundReceiptRow[]): void {
-    rows.forEach(row => this.#receipts.set(`${row.message_id}\0${row.consumer}`, row));
-  }
+  /** Adds the receipts that match once they are masked, and stops when they alone fill the list. */
+  async #addReceipts(rows: readonly FoundReceiptRow[], isMatch = (_: ReceiptSnapshot) => true): Promise<void> {
+    const keyOf = (row: FoundReceiptRow) => `${row.message_id}\0${row.consumer}`;
+    const left = rows.filter(row => !this.#receipts.has(keyOf(row))).sort(unprocessedFirst);
+    const enough = this.#receipts.size + this.#limit;
 
-  async #matches(limit: number): Promise<MessageMatches<ListedMessageRow>> {
-    const isMore = Math.max(this.#outgoing.size, this.#receipts.size) > limit;
-    const outgoing = [...this.#outgoing.values()].slice(0, limit);
-    const receipts = [...this.#receipts.values()]
-      .sort((a, b) => Number(a.state === 'processed') - Number(b.state === 'processed'))
-      .slice(0, limit);
-    const withoutKey = receipts.map(row => row.message_id).filter(id => !this.#outgoing.has(id));
-    if (withoutKey.length > 0) {
-      this.#addOutgoing(await this.#read(messagesWithIds(this.#session.tables, withoutKey)));
+    while (left.length > 0 && this.#receipts.size <= enough) {
+      const chunk = left.splice(0, documentsPerRead);
+      const ids = chunk.map(row => row.message_id);
+      const messages = await this.#readIds(documentsWithIds, ids);
+      // Without the content, an error can't be masked.
+      if (this.#stoppedBy === 'timeout') return;
+
+      for (const row of chunk) {
+        // Another application may use the same ids.
+        const sent = messages.find(({ id, name }) => id === row.message_id && name === row.name);
+        const error =
+          row.last_error && this.#query.mask(row.last_error, sent && (contentOf(sent.document) ?? sent.document));
+        const receipt = toReceipt({ ...row, last_error: error }, sent?.ordering_key ?? null);
+        if (isMatch(receipt)) this.#receipts.set(keyOf(row), receipt);
+      }
+      await nextTurn();
     }
-
-    return {
-      outgoing,
-      receipts: receipts.map(row => toReceipt(row, this.#outgoing.get(row.message_id))),
-      stoppedBy: isMore ? 'limit' : this.#stoppedBy,
-      searchedTo: this.#searchedTo === 0 ? null : dateOf(this.#searchedTo),
-    };
   }
 }
 
-function toReceipt(row: FoundReceiptRow, sent: ListedMessageRow | undefined): ReceiptSnapshot {
+function unprocessedFirst(a: { readonly state: string }, b: { readonly state: string }): number {
+  return Number(a.state === 'processed') - Number(b.state === 'processed');
+}
+
+function toReceipt(row: FoundReceiptRow, key: string | null): ReceiptSnapshot {
   const instantOf = (value: unknown) => (value === null ? null : dateOf(Number(value)));
   const isDead = row.state !== 'processed' && row.finished_at !== null;
 
@@ -182,9 +223,7 @@ function toReceipt(row: FoundReceiptRow, sent: ListedMessageRow | undefined): Re
     consumer: row.consumer,
     name: row.name,
     version: row.version,
-    // Another application may use the same ids.
-    key: sent?.name === row.name ? sent.ordering_key : null,
-    isInOutbox: sent?.name === row.name,
+    key,
     state: isDead ? 'dead_lettered' : row.state,
     failureCount: Number(row.failure_count),
     lastError: row.last_error ?? (isDead ? discardedError : null),

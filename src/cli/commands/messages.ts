@@ -1,10 +1,9 @@
-import { findMessages } from '../../dashboard/queries/messages.ts';
+import { findMessages, maskedForList, withKeys, type DeadLetter } from '../../dashboard/queries/messages.ts';
 import {
   outboxStates,
   stopCodes,
   type BulkAnswer,
   type BulkOptions,
-  type DeadLetteredMessage,
   type OutboxControl,
   type OutboxFilter,
   type OutboxState,
@@ -58,6 +57,7 @@ export const messages: Command = {
     const outgoing = await jobs.outbox.list({ ...messageFilterOf(values, now), ...states }, { limit });
     const names = values.list('name');
     const received = await jobs.inbox.list(names === undefined ? {} : { names }, { limit });
+    const letters = await withKeys(jobs, received.messages, { redact: 'secrets' });
     const failing = await findMessages(
       jobs,
       { by: 'failure', names, limit, depth: depthOf(values) },
@@ -70,7 +70,7 @@ export const messages: Command = {
       stdout.json({
         counts,
         outgoing: maskedMessages(outgoing),
-        received: maskedMessages(received),
+        received: maskedMessages({ ...received, messages: letters.map(({ key: _, ...letter }) => letter) }),
         ...(isWorthPrinting(failing) && { failing: { receipts: failing.receipts, stoppedBy: failing.stoppedBy } }),
       });
       return exitCodes.ok;
@@ -86,19 +86,16 @@ export const messages: Command = {
       outgoing.messages.map(message => outgoingRow(message, now)),
     );
     stdout.table(
-      ['RECEIVED', 'NAME', 'CONSUMER', 'FAILED', 'ERROR'].map(title => ({ title })),
-      received.messages.map(message => receivedRow(message, now)),
+      ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'FAILED', 'ERROR'].map(title => ({ title })),
+      maskedForList(letters, { redact: 'secrets' }).map(message => receivedRow(message, now)),
     );
     if (failing !== null) printFoundMessages(invocation, failing, 'failure');
     return exitCodes.ok;
   },
 };
 
-function receivedRow(
-  { id, name, consumer, deadLetteredAt, lastError }: DeadLetteredMessage,
-  now: number,
-): readonly Cell[] {
-  return [id, name, consumer, formatTime(deadLetteredAt, now), errorOf(lastError)];
+function receivedRow({ id, name, key, consumer, deadLetteredAt, lastError }: DeadLetter, now: number): readonly Cell[] {
+  return [id, name, key ?? '', consumer, formatTime(deadLetteredAt, now), errorOf(lastError)];
 }
 
 /** @throws CliError for an invalid filter, so that a typo doesn't make a command change more messages */

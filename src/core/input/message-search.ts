@@ -4,7 +4,18 @@
  */
 export const searchMessages: unique symbol = Symbol.for('mikro-orm-jobs.searchMessages');
 
-export type MessageQuery = { readonly by: 'id'; readonly id: string } | FailureQuery | TextQuery;
+/** Makes `outbox.list()` order by `finishedAt`, because no index orders the sent messages by creation. */
+export const byFinishTime: unique symbol = Symbol.for('mikro-orm-jobs.byFinishTime');
+
+export type MessageSelection = { readonly by: 'id'; readonly ids: readonly string[] } | FailureQuery | TextQuery;
+
+export type MessageQuery = MessageSelection & {
+  /**
+   * Masks a key or an error before it is matched or counted. Otherwise a user could guess a secret character by
+   * character. An error comes with its message's content, whose secrets it may quote without a label.
+   */
+  readonly mask: (text: string, content?: string) => string;
+};
 
 export interface ScanBounds {
   /** The number of rows to examine in each index range. */
@@ -22,8 +33,6 @@ export interface FailureQuery extends ScanBounds {
 export interface TextQuery extends ScanBounds {
   readonly by: 'text';
   readonly text: string;
-  /** Masks a key or an error before it is matched. Otherwise a user could guess a secret character by character. */
-  readonly mask: (text: string) => string;
 }
 
 /** The inbox row of a message for one consumer. */
@@ -34,11 +43,10 @@ export interface ReceiptSnapshot {
   readonly version: string;
   /** The ordering key, if the message is also in this database's outbox. */
   readonly key: string | null;
-  readonly isInOutbox: boolean;
   /** As in `inbox.list()`, a message that reached its broker's delivery limit counts as dead-lettered. */
   readonly state: 'processing' | 'processed' | 'failed' | 'dead_lettered';
   readonly failureCount: number;
-  /** A search by text may read only its first line. */
+  /** Masked. A search by text may read only its first line. */
   readonly lastError: string | null;
   /** When the backoff or the lease ends. The next attempt also needs a delivery. */
   readonly nextAttemptAt: Date | null;

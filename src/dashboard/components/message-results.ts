@@ -18,7 +18,7 @@ export async function messageResults(
   context: Context,
   text: string | null,
   limit = maxResults,
-): Promise<{ readonly tables: Content; readonly reach: Content } | null> {
+): Promise<{ readonly tables: Content; readonly reach: Content; readonly hasTimedOut: boolean } | null> {
   const { query, authorized, options } = context;
   const depth = Number(query.get('depth') ?? defaultDepth);
   if (!depths.includes(depth)) {
@@ -36,6 +36,7 @@ export async function messageResults(
     html`<a class="button" href="${linkTo({ page: 'messages', view: text === null ? 'failing' : null, text, depth })}">${label}</a>`; // prettier-ignore
 
   return {
+    hasTimedOut: stoppedBy === 'timeout',
     tables: receipts.length + outgoing.length > 0 && html`<div class="stack">
       ${receipts.length > 0 && html`<section>${text !== null && html`<h2 class="over">Received messages</h2>`}${receiptTable(context, receipts)}</section>`}
       ${outgoing.length > 0 && html`<section><h2 class="over">Outgoing messages</h2>${outgoingTable(context, outgoing)}</section>`}

@@ -35,6 +35,7 @@ export const messagePage: Page = {
         <section data-live="receipts">
           <h2 class="over">Inbox</h2>
           ${receipts.length === 0 ? html`<p class="quiet">No consumer has a receipt for it in this database.</p>` : receiptTable(context, receipts.map(withFirstLine))}
+          ${receipts.some(({ finishedAt }) => finishedAt === null) && nextSteps}
         </section>
         <div class="stack" data-live="errors">${errorCards(context, report)}</div>
         <div data-live="subscribers">${subscribers.length > 0 && subscriberTable(context, subscribers)}</div>
@@ -47,6 +48,8 @@ export const messagePage: Page = {
     }; // prettier-ignore
   },
 };
+
+const nextSteps = html`<p class="pager quiet"><span>The consumer tries again when the broker redelivers the message. After more than <code>maxFailures</code> failures (10 by default), it becomes a dead letter, which waits for you to replay it.</span></p>`; // prettier-ignore
 
 /** An error's later lines often quote the content, so they need the same permission. */
 function errorCards({ access }: Context, { message, receipts }: MessageReport): Content {
@@ -94,5 +97,5 @@ function properties(message: NonNullable<MessageReport['message']>, now: Date): 
 function contentCard({ access }: Context, content: string): Html {
   return access.mayReadMessages
     ? html`<section class="card" data-copy><h2>Content</h2>${jsonOf(content, 'messages show', isJson(content))}</section>`
-    : html`<p class="quiet">The content and whole errors require the permission <code>mayReadMessages</code>.</p>`; // prettier-ignore
+    : html`<p class="quiet">The content and whole errors require the permission <code>mayReadMessages</code>, or <code>--read-messages</code> on the command line.</p>`; // prettier-ignore
 }

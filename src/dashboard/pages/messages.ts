@@ -1,3 +1,4 @@
+import { byFinishTime } from '../../core/input/message-search.ts';
 import type { OutboxFilter } from '../../index.ts';
 import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
@@ -5,14 +6,16 @@ import { linkTo, linkWith } from '../links.ts';
 import { empty } from '../components/elements.ts';
 import { messageResults } from '../components/message-results.ts';
 import { deadLetterTable, outgoingTable } from '../components/message-tables.ts';
-import { maskedForList } from '../queries/messages.ts';
+import { maskedForList, withKeys } from '../queries/messages.ts';
 import type { Context, Page, View } from './page.ts';
+
+const sent = { states: ['sent'], [byFinishTime]: true } as const;
 
 /** The filter of each outbox tab. */
 const outgoing = {
   stopped: { label: 'Needs review', filter: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] } },
   waiting: { label: 'Pending', filter: { states: ['pending', 'sending'] } },
-  sent: { label: 'Sent', filter: { states: ['sent'] } },
+  sent: { label: 'Sent', filter: sent },
   discarded: { label: 'Discarded', filter: { states: ['review'], reasons: ['discarded'] } },
 } as const satisfies Readonly<Record<string, { readonly label: string; readonly filter: OutboxFilter }>>; // prettier-ignore
 
@@ -38,10 +41,8 @@ export const messagesPage: Page = {
     const [rows, next] = await (async () => {
       if (requestedView === received) {
         const { messages, next } = await inbox.list({}, from);
-        return [
-          messages.length === 0 ? noneReceived : deadLetterTable(context, maskedForList(messages, options)),
-          next,
-        ] as const;
+        const letters = maskedForList(await withKeys(authorized.allScopes(), messages, options), options);
+        return [messages.length === 0 ? noneReceived : deadLetterTable(context, letters), next] as const;
       }
       const { messages, next } = await outbox.list(outgoing[view].filter, from);
       return [
@@ -72,7 +73,7 @@ async function searchView(context: Context, text: string | null): Promise<View> 
     refresh: context.query.has('depth') ? 0 : 30,
     body: html`${tabs(text === null ? failing : null)}
       <div data-live="messages">
-        ${results.tables || (text === null ? noneFailing : noneMatching)} ${results.reach}
+        ${results.tables || (!results.hasTimedOut && (text === null ? noneFailing : noneMatching))} ${results.reach}
       </div>`,
   };
 }

@@ -1,15 +1,14 @@
 import {
-  messageMatcher,
   searchMessages,
-  type FailureQuery,
   type MessageMatches,
   type MessageQuery,
+  type MessageSelection,
   type ReceiptSnapshot,
-  type TextQuery,
 } from '../../core/input/message-search.ts';
 import {
   InvalidOptionError,
   QueryTooSlowError,
+  type DeadLetteredMessage,
   type InboxControl,
   type JobFilter,
   type JobSnapshot,
@@ -28,40 +27,51 @@ export const defaultDepth = 10_000;
 /** Finds messages, masked for a list. Returns null if `inbox` is the application's own. */
 export async function findMessages(
   jobs: DashboardJobs,
-  query: FailureQuery | Omit<TextQuery, 'mask'>,
+  selection: MessageSelection,
   options: Masking,
 ): Promise<FoundMessages | null> {
-  const mask = createRedactor(options);
-  const found = await search(jobs, query.by === 'text' ? { ...query, mask } : query);
-  if (found === null) {
-    return null;
-  }
+  const found = await search(jobs, selection, options);
 
-  const matches = query.by === 'text' ? messageMatcher(query.text).matches : () => true;
-  const receipts: ReceiptSnapshot[] = [];
-  for (const receipt of found.receipts.map(withFirstLine)) {
-    const lastError = await maskedError(jobs, receipt, options);
-    const matchesSecret = lastError !== null && matches(receipt.lastError!) && !matches(lastError);
-    if (!matchesSecret || matches(receipt.id) || found.outgoing.some(({ id }) => id === receipt.id)) {
-      receipts.push({ ...masked(receipt, mask), lastError });
+  return (
+    found && {
+      ...found,
+      outgoing: maskedForList(found.outgoing, options),
+      receipts: maskedForList(found.receipts, options),
     }
+  );
+}
+
+export type DeadLetter = DeadLetteredMessage & Pick<ReceiptSnapshot, 'key'>;
+
+/** Adds the keys of dead letters, and masks the secrets of their content in their errors. */
+export async function withKeys(
+  jobs: DashboardJobs,
+  messages: readonly DeadLetteredMessage[],
+  options: Masking,
+): Promise<DeadLetter[]> {
+  const found = await search(jobs, { by: 'id', ids: messages.map(({ id }) => id) }, options);
+
+  return messages.map(message => {
+    const receipt = found?.receipts.find(({ id, consumer }) => id === message.id && consumer === message.consumer);
+    return { ...message, key: receipt?.key ?? null, lastError: receipt?.lastError ?? message.lastError };
+  });
+}
+
+/** @throws QueryTooSlowError for a lookup by id, which has no partial result */
+async function search(
+  jobs: DashboardJobs,
+  selection: MessageSelection,
+  options: Masking,
+): Promise<FoundMessages | null> {
+  const inbox: InboxControl & { [searchMessages]?: (query: MessageQuery) => Promise<FoundMessages> } = jobs.inbox;
+  const mask = (text: string, content?: string) =>
+    withoutSecrets(text, options, content ? redactedContent(content, options.redact).hidden.values() : undefined);
+  const found = await inbox[searchMessages]?.({ ...selection, mask });
+  if (selection.by === 'id' && found?.stoppedBy === 'timeout') {
+    throw new QueryTooSlowError('outbox.get()');
   }
 
-  return { ...found, outgoing: maskedForList(found.outgoing, options), receipts };
-}
-
-/** A handler's error may quote a secret without a label, which only the content identifies. */
-async function maskedError(jobs: DashboardJobs, receipt: ReceiptSnapshot, options: Masking) {
-  const { id, lastError, isInOutbox } = receipt;
-  const stored = lastError !== null && isInOutbox && (await jobs.outbox.get(id));
-  const hidden = stored ? redactedContent(stored.content, options.redact).hidden.values() : undefined;
-
-  return lastError && withoutSecrets(lastError, options, hidden);
-}
-
-async function search(jobs: DashboardJobs, query: MessageQuery): Promise<FoundMessages | null> {
-  const inbox: InboxControl & { [searchMessages]?: (query: MessageQuery) => Promise<FoundMessages> } = jobs.inbox;
-  return inbox[searchMessages]?.(query) ?? null;
+  return found ?? null;
 }
 
 export interface MessageReport {
@@ -73,11 +83,7 @@ export interface MessageReport {
 
 /** Reads all that the database has of one message, with the secrets of its content masked. Null if that is nothing. */
 export async function messageReport(jobs: DashboardJobs, id: string, options: Masking): Promise<MessageReport | null> {
-  const found = await search(jobs, { by: 'id', id });
-  if (found?.stoppedBy === 'timeout') {
-    throw new QueryTooSlowError('outbox.get()');
-  }
-
+  const found = await search(jobs, { by: 'id', ids: [id] }, options);
   const stored = found?.outgoing.length === 0 ? null : await jobs.outbox.get(id);
   const content = stored && redactedContent(stored.content, options.redact);
   const mask = createRedactor(options, content?.hidden.values());

@@ -10,9 +10,17 @@ export function redactedContent(content: string, redact: CheckedOptions['redact'
     return redacted(content, typeof redact === 'function' ? hidingOnError(redact) : redact, noJob());
   }
 
-  return redact === 'none' || (redact === 'secrets' && !isSecretKey(content))
-    ? { text: withoutSecrets(content, { redact }), hidden: new Map() }
-    : { text: wholeMask, hidden: new Map([[wholeMask, JSON.stringify(content)]]) };
+  if (redact !== 'none' && (redact !== 'secrets' || isSecretKey(content))) {
+    return { text: wholeMask, hidden: new Map([[wholeMask, JSON.stringify(content)]]) };
+  }
+
+  return {
+    // Lazy, because masking a long text is slow, and a list needs only `hidden`.
+    get text() {
+      return withoutSecrets(content, { redact });
+    },
+    hidden: new Map(),
+  };
 }
 
 export function isJson(text: string): boolean {

@@ -70,6 +70,16 @@ export function messagesWithIds({ outbox, syntax }: Tables, ids: readonly string
   return sql`select ${listedColumns} from ${outbox} ${syntax.useIndex('primary')} where id in (${list(ids)})`;
 }
 
+export function documentsWithIds({ outbox, syntax }: Tables, ids: readonly string[]) {
+  const columns = columnsOf('outbox', ['id', 'name', 'ordering_key', 'document']);
+  return sql`select ${columns} from ${outbox} ${syntax.useIndex('primary')} where id in (${list(ids)})`;
+}
+
+/** Uses the primary key, because a table scan would first read all the pages that pruning has emptied. */
+export function anyRow(t: Tables, table: MessageRange['table']) {
+  return sql`select 1 as found from ${t[table]} order by ${new Raw(table === 'inbox' ? 'message_id' : 'id')} desc limit 1`;
+}
+
 const receiptColumns = columnsOf('inbox', [
   'message_id', 'consumer', 'name', 'version', 'state', 'failure_count', 'lease_until', 'next_attempt_at', 'received_at',
   'finished_at',
