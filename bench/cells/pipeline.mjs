@@ -49,7 +49,7 @@ export const pipelineCells = {
   'typed-message': {
     title: 'A typed message with one subscriber',
     description:
-      'Eight callers commit one outbox message and one job per transaction, and no business row. The plain form calls `stage()` and `outbox.add()` with the same payload, key and Zod schema of the job; the typed message also has that schema. After a warm-up of 4,000 messages each, one process runs 16 pairs of rounds of 500, in alternating order. Figures are per message, and medians of the pairs. Notifications are counted separately, because concurrent commits share them, so their number depends on timing.',
+      'Eight callers commit one outbox message and one job per transaction, and no business row. The plain form calls `stage()` and `outbox.add()` with the same payload, key and Zod schema of the job; the typed message also has that schema. After a warm-up of 4,000 messages each, one process runs 16 pairs of rounds of 500, in alternating order. Figures are per message, and medians of the pairs; statements are rounded to tenths. Notifications are counted separately, because concurrent commits share them, so their number depends on timing.',
     shape: { ...pipelineShape, adapter: 'typed-message' },
     variants: [
       variant('ours', 'default', { note: 'in a unit', isInUnit: true }),
@@ -111,7 +111,8 @@ async function typedAgainstPlain(rig) {
   }
   await rig.call('checkRows');
 
-  const statementsOf = ({ statements, notifications, done }) => Math.round((statements - notifications) * done) / done;
+  // Rounded to tenths, because the 2,500 statements of a round vary by a few in either form.
+  const statementsOf = ({ statements, notifications }) => Math.round((statements - notifications) * 10) / 10;
   const medianOf = valueOf => median(pairs.slice(warmUps).map(valueOf));
   return {
     'Node CPU, typed ÷ plain': medianOf(({ typed, plain }) => typed.nodeMicros / plain.nodeMicros),
