@@ -24,7 +24,7 @@ import { outboxStates, stopCodes, type Message } from '../core/messages/message.
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import type { PageOptions } from './jobs/job-lists.ts';
-import { checkUndefined } from './jobs/job-filter.ts';
+import { checkUndefined, maxTextLength } from './jobs/job-filter.ts';
 
 /** One page of outgoing messages. */
 export interface OutboxPage {
@@ -220,7 +220,6 @@ export type MessagePageOptions = Pick<PageOptions, 'cursor' | 'limit'>;
 
 const defaultLimit = 50;
 const maxLimit = 200;
-const maxTextLength = 1000;
 const maxValues = 1000;
 
 type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }>;

@@ -1,7 +1,7 @@
 import { isPromise, isUint8Array } from 'node:util/types';
 import { errorText } from '../core/basics/error-text.ts';
-import { InvalidOptionError } from '../core/basics/errors.ts';
-import { byteLength, firstLineOf, shortened } from '../core/basics/text.ts';
+import { InvalidOptionError, shown } from '../core/basics/errors.ts';
+import { byteLength, firstLineOf } from '../core/basics/text.ts';
 import type { OutgoingMessage } from '../core/messages/transport.ts';
 import { keyHeader } from './read-document.ts';
 
@@ -85,7 +85,7 @@ function checkedFields(result: unknown, known: ReadonlyMap<string, FieldRule>): 
 
   const unknown = Object.keys(result).find(name => !known.has(name));
   if (unknown !== undefined) {
-    throw invalid(`not return the field ${quoted(unknown)}. Valid fields: ${[...known.keys()].join(', ')}`);
+    throw invalid(`not return the field ${shown(unknown)}. Valid fields: ${[...known.keys()].join(', ')}`);
   }
 
   const fields: Record<string, unknown> = {};
@@ -127,18 +127,18 @@ function checkedHeaders(given: Readonly<Record<string, unknown>>, rules: WriteRu
 
 function checkedHeader(name: string, value: unknown, { reservedHeaders, brokenValueRule }: WriteRules): Header {
   if (!/^[!-9;-~]{1,255}$/.test(name)) {
-    throw invalid(`return header names of 1 to 255 visible ASCII characters without a colon, got ${quoted(name)}`);
+    throw invalid(`return header names of 1 to 255 visible ASCII characters without a colon, got ${shown(name)}`);
   }
   if (libraryHeaders.has(name.toLowerCase()) || reservedHeaders.test(name)) {
-    throw invalid(`not set the header ${quoted(name)}, which is reserved for the library or the broker`);
+    throw invalid(`not set the header ${shown(name)}, which is reserved for the library or the broker`);
   }
   if (!isText(value)) {
-    throw invalid(`give the header ${quoted(name)} a well-formed string, got ${typeOf(value)}`);
+    throw invalid(`give the header ${shown(name)} a well-formed string, got ${typeOf(value)}`);
   }
 
   const rule = brokenValueRule(name, value);
   if (rule !== null) {
-    throw invalid(`give the header ${quoted(name)} ${rule}`);
+    throw invalid(`give the header ${shown(name)} ${rule}`);
   }
   return [name, value];
 }
@@ -162,8 +162,4 @@ function typeOf(value: unknown): string {
     return 'null';
   }
   return typeof value === 'object' ? Object.prototype.toString.call(value).slice(8, -1) : typeof value;
-}
-
-function quoted(name: string): string {
-  return JSON.stringify(shortened(name, 100));
 }

@@ -28,7 +28,7 @@ const rejected = () => Promise.reject(new Error('late'));
 const fail = (thrown: unknown) => {
   throw thrown;
 };
-const reserved = (name: string): Mistake => [`"${name}", which is reserved`, () => ({ headers: { [name]: secret } })];
+const reserved = (name: string): Mistake => [`'${name}', which is reserved`, () => ({ headers: { [name]: secret } })];
 const refusal = (text: string) => expect.objectContaining({ message: expect.stringContaining(text) });
 
 const mistakes: readonly Mistake[] = [
@@ -44,13 +44,13 @@ const mistakes: readonly Mistake[] = [
   ['got string', () => secret],
   ['got Array', () => []],
   ['got Uint8Array', () => Buffer.alloc(0)],
-  ['the field "content". Valid fields: body, headers', () => ({ content: secret })],
+  ["the field 'content'. Valid fields: body, headers", () => ({ content: secret })],
   ['as `body`, got Object', () => ({ body: { secret } })],
   ['as `body`, got null', () => ({ body: null })],
   ['as `body`, got Uint16Array', () => ({ body: new Uint16Array(1) })],
   ['a well-formed string', () => ({ body: '\ud800' })],
   ['as `headers`, got Map', () => ({ headers: new Map([['a', secret]]) })],
-  ['"a" a well-formed string, got number', () => ({ headers: { a: 1 } })],
+  ["'a' a well-formed string, got number", () => ({ headers: { a: 1 } })],
   ...['', 'a b', 'a:b', 'a\n', 'ü', 'a'.repeat(256)].map((name): Mistake => [
     'header names',
     () => ({ headers: { [name]: '' } }),
@@ -241,7 +241,7 @@ describeWith('nats-server', NatsServer.find() !== null)('`write` on NATS', () =>
 
   testWrite(wire, [
     ...['Nats-Msg-Id', 'nats-rollup', 'Nats-Expected-Stream', 'correlation-id'].map(reserved),
-    ['the field "exchange"', () => ({ exchange: 'events' })],
+    ["the field 'exchange'", () => ({ exchange: 'events' })],
     ['without line breaks', () => ({ headers: { a: `${secret}\r\nb: c` } })],
     ['surrounding whitespace', () => ({ headers: { a: `${secret} ` } })],
   ]);

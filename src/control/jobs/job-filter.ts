@@ -20,7 +20,7 @@ export const filterFieldsInScope: ReadonlyArray<keyof JobFilter> = [
 ]; // prettier-ignore
 const filterFields: ReadonlyArray<keyof JobFilter> = ['scope', ...filterFieldsInScope];
 const maxIds = 1000;
-const maxTextLength = 1000;
+export const maxTextLength = 1000;
 
 /** @throws InvalidOptionError for an unknown field, so that a typo can't widen a cancellation */
 export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilter {
