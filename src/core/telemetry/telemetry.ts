@@ -63,6 +63,15 @@ export interface JobsTelemetry {
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
   /** Wraps each message that `jobs.unitOfWork.consume()` handles. The result's `outcome` says how it was handled. */
   receive<T extends { readonly outcome: string }>(received: ReceivedMessage, next: () => Promise<T>): Promise<T>;
+  /**
+   * Wraps a transaction that several messages or jobs share. Each of them also goes through `receive` or `handle`.
+   * @param name the consumer, or the name of the jobs
+   */
+  batch?<T>(
+    name: string,
+    members: ReadonlyArray<Pick<ReceivedMessage, 'trace' | 'baggage'>>,
+    next: () => Promise<T>,
+  ): Promise<T>;
   /** Called with every event, like a listener of `jobs.events`. */
   listen(event: JobsEvent): void;
   /** Runs the loops of an executor or a relay outside any trace. */
