@@ -1,8 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { isDataException, isRowRejected } from '../adapter/sql/database-errors.ts';
-import { isJobsError } from '../core/basics/errors.ts';
 import type { Message } from '../core/messages/message.ts';
 import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
+import { refusalFor } from './errors.ts';
 import type { Consumed, Unit } from './unit.ts';
 import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
 
@@ -121,11 +120,5 @@ export class BrokerInbox<Em extends EntityManager> {
 
 /** An unknown error counts as an outage: that pauses the consumer, which loses nothing. */
 function tryResultFor(error: unknown): TryResult {
-  const code = isJobsError(error) ? error.code : null;
-  if (code === 'MESSAGE_CONTRACT' || code === 'INVALID_MESSAGE') {
-    return { outcome: 'invalid', reply: 'reject', error };
-  }
-
-  const isAboutRow = code === 'MESSAGE_REFUSED' || isRowRejected(error) || isDataException(error);
-  return { outcome: isAboutRow ? 'refused' : 'unavailable', reply: 'requeue', error };
+  return refusalFor(error) ?? { outcome: 'unavailable', reply: 'requeue', error };
 }

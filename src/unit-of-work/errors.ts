@@ -1,4 +1,6 @@
-import { JobsError } from '../core/basics/errors.ts';
+import { isDataException, isRowRejected } from '../adapter/sql/database-errors.ts';
+import { isJobsError, JobsError } from '../core/basics/errors.ts';
+import type { Refusal } from './unit.ts';
 
 /**
  * The callback of `jobs.unitOfWork.execute()` or `consume()` caught an error that forces a rollback (from a nested
@@ -66,4 +68,15 @@ export class MessageLostError extends JobsError {
     this.messageId = messageId;
     this.consumer = consumer;
   }
+}
+
+/** What an error of `consume()` says about its message. Null if it says nothing, as in an outage. */
+export function refusalFor(error: unknown): Refusal | null {
+  const code = isJobsError(error) ? error.code : null;
+  if (code === 'MESSAGE_CONTRACT' || code === 'INVALID_MESSAGE') {
+    return { outcome: 'invalid', reply: 'reject', error };
+  }
+
+  const isAboutRow = code === 'MESSAGE_REFUSED' || isRowRejected(error) || isDataException(error);
+  return isAboutRow ? { outcome: 'refused', reply: 'requeue', error } : null;
 }

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { OwnSession } from '../adapter/connection/sessions.ts';
+import { isRejectedByDatabase } from '../adapter/sql/database-errors.ts';
 import type { MessageStatements } from '../adapter/sql/outbox.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import type { Command } from '../adapter/sql/statement.ts';
@@ -14,17 +15,20 @@ import {
 import {
   deadLetterSuspect,
   failReceipt,
+  insertBatchReceipts,
   insertReceipt,
   leaseExpiredError,
   markDiscarded,
   newReceiptRow,
   postponeReceipt,
   probeInbox,
-  readReceipt,
+  readReceipts,
   reclaimReceipt,
   renewReceipt,
+  rowCountOf,
   takeOverReceipt,
   type Acquired,
+  type NewReceiptRow,
   type Receipt,
   type ReceiptRow,
 } from '../adapter/sql/inbox.ts';
@@ -40,6 +44,14 @@ interface Suspect {
 
 type Lease = Pick<Receipt, 'token' | 'leaseUntil'>;
 
+/** The result of `acquireNew()`. A message that is in neither set needs `acquire()`. */
+export interface AcquiredBatch {
+  readonly leased: ReadonlySet<string>;
+  readonly processed: ReadonlySet<string>;
+  /** Returns the receipt of some of the leased messages. */
+  readonly receiptFor: (deliveries: readonly Delivery[]) => Receipt;
+}
+
 const maxTries = 3;
 
 /**
@@ -48,12 +60,14 @@ const maxTries = 3;
  */
 export class Inbox {
   readonly #session: Session;
+  readonly #insertReceipts: MessageStatements['insertReceipts'];
   readonly #groups: ReceiptGroups | undefined;
   readonly #clock: Clock;
   readonly #leaseMs: number;
 
   constructor(session: OwnSession, insertReceipts: MessageStatements['insertReceipts'], clock: Clock, leaseMs: number) {
     this.#session = session;
+    this.#insertReceipts = insertReceipts;
     this.#groups = insertReceipts && new ReceiptGroups(session, insertReceipts);
     this.#clock = clock;
     this.#leaseMs = leaseMs;
@@ -71,13 +85,32 @@ export class Inbox {
         return { answer: 'acquired', receipt };
       }
 
-      const [stored] = await this.#session.read(readReceipt(this.#session.tables, delivery));
+      const [stored] = await this.#session.read(
+        readReceipts(this.#session.tables, delivery.consumer, [delivery.messageId]),
+      );
       if (stored !== undefined) {
         return answerFor(stored, delivery, this.#clock.now());
       }
     }
 
     throw new MessageRefusedError(delivery.messageId, 'inbox');
+  }
+
+  /** Acquires, under one lease, those messages of one consumer that were never received. Their ids must differ. */
+  async acquireNew(deliveries: readonly Delivery[]): Promise<AcquiredBatch> {
+    const now = this.#clock.now();
+    const lease = this.#newLease(now);
+    const inserted = await this.#insertAll(deliveries.map(delivery => newReceiptRow(delivery, lease, now)));
+    const leased = new Set(inserted.map(row => row.message_id));
+
+    return {
+      leased,
+      processed: new Set(await this.#processedAmong(deliveries.filter(({ messageId }) => !leased.has(messageId)))),
+      receiptFor: some => ({
+        ...receiptOf(some[0]!, lease, { failure_count: 0 }),
+        batch: some.map(each => each.messageId),
+      }),
+    };
   }
 
   /**
@@ -104,7 +137,9 @@ export class Inbox {
     const now = this.#clock.now();
     const until = this.#leaseFrom(now);
 
-    return (await this.#transition(renewReceipt(this.#session.tables, receipt, until, now))) ? until : null;
+    return (await this.#transition(renewReceipt(this.#session.tables, receipt, until, now), rowCountOf(receipt)))
+      ? until
+      : null;
   }
 
   /** Counts a failure, and dead-letters the message if `nextAttemptAt` is null. Returns false if the lease was lost. */
@@ -114,7 +149,10 @@ export class Inbox {
 
   /** Releases the message without counting a failure. Returns false if the lease was lost. */
   postpone(receipt: Receipt, nextAttemptAt: Micros): Promise<boolean> {
-    return this.#transition(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
+    return this.#transition(
+      postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()),
+      rowCountOf(receipt),
+    );
   }
 
   async markDiscarded(delivery: Delivery): Promise<void> {
@@ -140,8 +178,36 @@ export class Inbox {
     return taken === undefined ? null : receiptOf(delivery, lease, taken);
   }
 
-  async #transition(command: Command): Promise<boolean> {
-    return (await this.#session.write(command)).length === 1;
+  async #insertAll(rows: readonly NewReceiptRow[]): Promise<Array<Pick<NewReceiptRow, 'message_id'>>> {
+    const { write, tables } = this.#session;
+    try {
+      // The faster statement inserts nothing into a table with row-level security.
+      const inserted = this.#insertReceipts ? await write(this.#insertReceipts(tables, rows)) : [];
+      return inserted.length > 0 ? inserted : await write(insertBatchReceipts(tables, rows));
+    } catch (error) {
+      // One refused or locked receipt fails the statement. After any other error, it may have committed.
+      if (isRejectedByDatabase(error)) return [];
+      throw error;
+    }
+  }
+
+  async #processedAmong(deliveries: readonly Delivery[]): Promise<string[]> {
+    if (deliveries.length === 0) return [];
+
+    const { read, tables } = this.#session;
+    const byId = new Map(deliveries.map(delivery => [delivery.messageId, delivery]));
+    const rows = await read(readReceipts(tables, deliveries[0]!.consumer, [...byId.keys()]));
+
+    return rows.flatMap(row => {
+      const delivery = byId.get(row.message_id);
+      return delivery && row.state === 'processed' && inboxDifferences(row, delivery).length === 0
+        ? row.message_id
+        : [];
+    });
+  }
+
+  async #transition(command: Command, rowCount = 1): Promise<boolean> {
+    return (await this.#session.write(command)).length === rowCount;
   }
 
   #newLease(now: Micros): Lease {

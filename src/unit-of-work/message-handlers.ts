@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError, isJobsError, shown } from '../core/basics/errors.ts';
 import { PermanentError } from '../core/basics/handler-errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { resolveBatching, type Batching, type BatchingOptions } from '../core/job/batching.ts';
 import {
   checkMessageDefinition,
   isMessageDefinition,
@@ -27,14 +28,55 @@ export function messageHandler<Output, Em extends EntityManager = EntityManager>
   checkMessageDefinition(definition);
   checkFunction('handler', run);
 
-  const handler = callbackOf<Em>((unit, message) => {
-    if (message.name !== definition.name) throw unknownNameError(message);
-    if (message.version !== definition.version) throw unknownVersionError(message, [definition.version]);
+  return Object.assign(
+    callbackOf<Em>((unit, message) => run(unit, parsed(definition, message))),
+    { definition },
+  );
+}
 
-    return run(unit, parsed(definition, message));
+/**
+ * Like `messageHandler()`, but a broker's `consume()` and `unitOfWork.consumeBatch()` pass several messages to `run`,
+ * in one transaction. If that fails, `run` is called again for each message alone, so it must have no effects outside
+ * the transaction.
+ *
+ * @throws InvalidOptionError
+ */
+export function messageBatchHandler<Output, Em extends EntityManager = EntityManager>(
+  definition: MessageDefinition<never, Output>,
+  options: BatchingOptions<TypedMessage<Output>>,
+  run: BatchCallback<Em, TypedMessage<Output>>,
+): MessageHandler<Em>;
+/** Without a definition, a batch has messages of any name and version, and their content isn't parsed. */
+export function messageBatchHandler<Em extends EntityManager = EntityManager>(
+  options: BatchingOptions<Message>,
+  run: BatchCallback<Em, Message>,
+): MessageCallback<Em>;
+export function messageBatchHandler<Em>(...given: readonly unknown[]): MessageCallback<Em> {
+  const isTyped = given.length > 2 || isMessageDefinition(given[0]);
+  const [definition, options, run] = (isTyped ? given : [undefined, ...given]) as [
+    AnyMessageDefinition,
+    BatchingOptions<Message>,
+    BatchCallback<Em, Message>,
+  ];
+  if (isTyped) checkMessageDefinition(definition);
+  const { groupOf, ...limits } = resolveBatching(options);
+  checkFunction('handler', run);
+
+  // Each call parses again, because a callback that was rolled back may have changed the payload.
+  const read = (message: Message) => (isTyped ? parsed(definition, asReceived(message)) : asReceived(message));
+  const batching: MessageBatching<Em> = {
+    ...limits,
+    groupOf: groupOf && (message => groupIfReadable(() => read(message), groupOf)),
+    run: async (unit, messages) => void (await run(unit, messages.map(read))),
+  };
+  const accepts = ({ name, version }: Message) =>
+    !isTyped || (name === definition.name && version === definition.version);
+  const handler = callbackOf<Em>((unit, message) => batching.run(unit, [message]), {
+    largestSize: batching.size,
+    of: message => (accepts(message) ? batching : undefined),
   });
 
-  return Object.assign(handler, { definition });
+  return isTyped ? Object.assign(handler, { definition }) : handler;
 }
 
 /**
@@ -53,25 +95,41 @@ export function routeMessages<Em extends EntityManager = EntityManager>(
     throw new InvalidOptionError('handlers', 'be an array with at least one handler', handlers);
   }
   const byName = indexed<Em>(handlers);
+  const handlerOf = ({ name, version }: Message) => (byName.has(name) ? byName.get(name)!.get(version) : otherwise);
+  const route = (unit: Unit<Em>, message: Message) => {
+    const handle = handlerOf(message);
+    if (handle !== undefined) return handle(unit, message);
 
-  return callbackOf((unit, message) => {
     const versions = byName.get(message.name);
-    const handle = versions === undefined ? otherwise : versions.get(message.version);
-    if (handle === undefined) {
-      throw versions === undefined ? unknownNameError(message) : unknownVersionError(message, [...versions.keys()]);
-    }
+    throw versions === undefined ? unknownNameError(message) : unknownVersionError(message, [...versions.keys()]);
+  };
 
-    return handle(unit, message);
-  });
+  const sizes = [handlers, otherwise].flat().flatMap(handle => batchRoutesOf(handle)?.largestSize ?? []);
+  const of = (message: Message) => batchRoutesOf<Em>(handlerOf(message))?.of(message);
+
+  return callbackOf(route, sizes.length === 0 ? undefined : { largestSize: Math.max(...sizes), of });
 }
 
-/** The handler of one message definition, created by `messageHandler()`. */
+/** The handler of one message definition, created by `messageHandler()` or `messageBatchHandler()`. */
 export interface MessageHandler<Em = EntityManager> extends MessageCallback<Em> {
   readonly definition: AnyMessageDefinition;
 }
 
 /** `unitOfWork.consume()` and a broker's `consume()` supply `message`. A function that wraps this one must pass it on. */
-type MessageCallback<Em> = (unit: Unit<Em>, message?: Message) => Promise<void>;
+export type MessageCallback<Em> = (unit: Unit<Em>, message?: Message) => Promise<void>;
+
+export type BatchCallback<Em, M> = (unit: Unit<Em>, messages: M[]) => Promise<void> | void;
+
+export interface MessageBatching<Em> extends Batching<Message> {
+  readonly run: (unit: Unit<Em>, messages: readonly Message[]) => Promise<void>;
+}
+
+/** The batch handlers behind a callback. Only messages with the same `MessageBatching` object may share a transaction. */
+export interface BatchRoutes<Em> {
+  readonly largestSize: number;
+  /** Undefined for a message that is handled alone. */
+  readonly of: (message: Message) => MessageBatching<Em> | undefined;
+}
 
 interface RouteOptions<Em> {
   /**
@@ -83,13 +141,27 @@ interface RouteOptions<Em> {
 }
 
 const needsMessage = Symbol.for('mikro-orm-jobs.needsMessage');
+const batchRoutes = Symbol.for('mikro-orm-jobs.batchRoutes');
+
+/** Undefined unless `handle` is a batch handler, or a router with one. */
+export function batchRoutesOf<Em>(handle: unknown): BatchRoutes<Em> | undefined {
+  return (handle as { readonly [batchRoutes]?: BatchRoutes<Em> } | undefined)?.[batchRoutes];
+}
+
+/** Whether `work` is a handler or a router. */
+export function isMessageCallback<Em>(work: object): work is MessageCallback<Em> {
+  return needsMessage in work;
+}
 
 /** Binds a handler or router to its message. Other callbacks don't get it, because they may have an optional parameter. */
 export function withMessage<Em>(work: MessageCallback<Em>, message: Message): (unit: Unit<Em>) => Promise<void> {
-  return needsMessage in work ? unit => work(unit, message) : work;
+  return isMessageCallback<Em>(work) ? unit => work(unit, message) : work;
 }
 
-function callbackOf<Em>(run: (unit: Unit<Em>, message: Message) => Promise<void> | void): MessageCallback<Em> {
+function callbackOf<Em>(
+  run: (unit: Unit<Em>, message: Message) => Promise<void> | void,
+  routes?: BatchRoutes<Em>,
+): MessageCallback<Em> {
   const callback: MessageCallback<Em> = async (unit, message) => {
     if (typeof message !== 'object' || message === null) {
       throw new InvalidOptionError('message', 'be passed to a message handler: `handler(unit, message)`', message);
@@ -98,12 +170,19 @@ function callbackOf<Em>(run: (unit: Unit<Em>, message: Message) => Promise<void>
   };
 
   // An error about a misplaced handler would otherwise print the source of `callback`.
-  return Object.assign(callback, { [needsMessage]: true, toString: () => 'a message handler for `consume()`' });
+  return Object.assign(callback, {
+    [needsMessage]: true,
+    [batchRoutes]: routes,
+    toString: () => 'a message handler for `consume()`',
+  });
 }
 
 /** Keeps the properties that a consumer's `read` has added, such as a tenant. */
 function parsed<Output>(definition: MessageDefinition<never, Output>, message: Message): TypedMessage<Output> {
   const { id, name, version, content } = message;
+  if (name !== definition.name) throw unknownNameError(message);
+  if (version !== definition.version) throw unknownVersionError(message, [definition.version]);
+
   try {
     return Object.freeze({ ...message, id, name, version, content, payload: definition.parse(content) });
   } catch (error) {
@@ -111,6 +190,18 @@ function parsed<Output>(definition: MessageDefinition<never, Output>, message: M
       ? new PermanentError(error.message, { cause: error })
       : error;
   }
+}
+
+function groupIfReadable(read: () => Message, groupOf: (message: Message) => string | null): string | null {
+  let message: Message;
+  try {
+    message = read();
+  } catch {
+    // The message runs alone, which reports this error.
+    return null;
+  }
+
+  return groupOf(message);
 }
 
 function indexed<Em>(handlers: ReadonlyArray<MessageHandler<Em>>): Map<string, Map<string, MessageHandler<Em>>> {

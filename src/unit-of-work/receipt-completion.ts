@@ -1,5 +1,5 @@
 import { isPreparedStatementRejected } from '../adapter/sql/database-errors.ts';
-import { completeReceipt, type Receipt } from '../adapter/sql/inbox.ts';
+import { completeReceipt, rowCountOf, type Receipt } from '../adapter/sql/inbox.ts';
 import { insertOutboxMessages, type MessageIdRow, type NewMessage } from '../adapter/sql/outbox.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import { prepared, type Command } from '../adapter/sql/statement.ts';
@@ -10,7 +10,7 @@ import type { ReceiptKeeper } from './receipt-keeper.ts';
 type Dependencies = Pick<UnitOfWorkDependencies<unknown>, 'dialect' | 'clock'>;
 
 /**
- * Marks a message as processed, as the last write of its transaction. Both methods throw a `MessageLostError` if the lease
+ * Marks a message or a batch as processed, as the last write of its transaction. Both methods throw a `MessageLostError` if the lease
  * was lost, and the transaction must then roll back.
  */
 export class ReceiptCompletion {
@@ -31,7 +31,7 @@ export class ReceiptCompletion {
   async write(transaction: Session): Promise<void> {
     this.#keeper.stop();
     const update = completeReceipt(transaction.tables, this.#receipt, this.#dependencies.clock.now());
-    const rows = await this.#send(transaction, prepared(update));
+    const rows = await this.#send(transaction, this.#receipt.batch === undefined ? prepared(update) : update);
     this.#end(rows.length);
   }
 
@@ -63,7 +63,7 @@ export class ReceiptCompletion {
 
   #end(updatedRows: number): void {
     this.#keeper.stop();
-    if (updatedRows === 0) {
+    if (updatedRows < rowCountOf(this.#receipt)) {
       throw new MessageLostError(this.#receipt.messageId, this.#receipt.consumer);
     }
     this.isWritten = true;

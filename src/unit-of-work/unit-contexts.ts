@@ -21,6 +21,8 @@ export interface UnitCall extends Omit<UnitRequest<unknown>, 'em'> {
   readonly origins: readonly EntityManager[];
   /** Called if the application's function fails before the transaction, which counts against a message. */
   readonly onRefused?: () => void;
+  /** For a batch: after `ms`, `controller` is aborted, and the transaction is rolled back without awaiting its callback. */
+  readonly timeLimit?: { readonly ms: number; readonly controller: AbortController } | undefined;
 }
 
 type Open<Em, T> = (from: Em) => Promise<T>;

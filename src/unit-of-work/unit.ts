@@ -59,3 +59,16 @@ export type Consumed =
   | { readonly outcome: 'busy' | 'snoozed'; readonly reply: 'requeue'; readonly retryAt: Date }
   | { readonly outcome: 'failed'; readonly reply: 'requeue'; readonly retryAt: Date; readonly error: unknown }
   | { readonly outcome: 'dead_lettered'; readonly reply: 'reject'; readonly error?: unknown };
+
+/**
+ * The result of one message of `unitOfWork.consumeBatch()`. Where `consume()` throws because of its message, a batch
+ * returns one of two further outcomes, and handles the other messages:
+ *
+ * - `invalid`: the message is malformed, or its id was received with another name, version or content.
+ * - `refused`: the database refused the message's receipt, for example through a constraint or a trigger.
+ */
+export type BatchConsumed = Consumed | Refusal;
+
+export type Refusal =
+  | { readonly outcome: 'invalid'; readonly reply: 'reject'; readonly error: unknown }
+  | { readonly outcome: 'refused'; readonly reply: 'requeue'; readonly error: unknown };

@@ -17,6 +17,7 @@ const longestShutdownMs = 60_000;
 /** What a call would store, for the log. */
 interface Subject {
   readonly messageId?: string;
+  readonly messageIds?: readonly string[];
   readonly jobs?: ReadonlyArray<{ readonly id: string }>;
 }
 
@@ -111,7 +112,7 @@ export class OpenCalls {
       {
         event: 'stop_incomplete',
         calls: subjects.length,
-        messageIds: subjects.flatMap(({ messageId }) => messageId ?? []),
+        messageIds: subjects.flatMap(({ messageId, messageIds = [] }) => messageId ?? messageIds),
         jobIds: subjects.flatMap(({ jobs = [] }) => jobs.map(({ id }) => id)),
       },
       `${occasion} with unfinished \`consume()\`, \`execute()\` or \`submit()\` calls; ` +

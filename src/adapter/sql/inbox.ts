@@ -1,8 +1,18 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import { compareTexts } from '../../core/basics/text.ts';
 import type { InboxFilter, MessagePosition, StuckCriteria } from '../../core/contracts/messages.ts';
 import type { Delivery } from '../../core/messages/message.ts';
 import { oneOf } from './conditions.ts';
-import { prepared, sql, values, type Command, type NoColumns, type Selected, type Statement } from './statement.ts';
+import {
+  list,
+  prepared,
+  sql,
+  values,
+  type Command,
+  type NoColumns,
+  type Selected,
+  type Statement,
+} from './statement.ts';
 import { sqlNull, type Assignments, type Update } from './syntax.ts';
 import { columnsOf, namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -28,10 +38,20 @@ export interface Receipt {
   /** Failures recorded before this delivery. */
   readonly failureCount: number;
   readonly lastError: string | null;
+  /** The ids of all messages of a batch, which share this lease. `messageId` is the first. */
+  readonly batch?: readonly string[];
+}
+
+/** How many rows a write must change to prove that the lease is held. */
+export function rowCountOf({ batch }: Receipt): number {
+  return batch?.length ?? 1;
 }
 
 /** Identifies a leased receipt, by values or by the placeholders of `preparedOnce`. */
-type LeasedKey = Readonly<Record<'messageId' | 'consumer' | 'token', string | Statement>>;
+type LeasedKey = Readonly<Record<'messageId' | 'consumer' | 'token', string | Statement>> & {
+  /** The ids of a batch, or a condition that selects them. */
+  readonly batch?: readonly string[] | Statement;
+};
 
 /**
  * The result of trying to lease a message for a consumer. `busy`: another delivery holds the lease, or the retry isn't
@@ -74,18 +94,25 @@ export function insertReceipt(t: Tables, row: NewReceiptRow): Command<TableRow<'
   );
 }
 
-export type ReceiptRow = TableRow<'inbox', 'name' | 'version' | 'state'> & {
+/** Inserts the receipts of a batch, and skips those that exist. The order keeps two batches from deadlocking. */
+export function insertBatchReceipts(t: Tables, receipts: readonly NewReceiptRow[]) {
+  const rows = receipts.toSorted((a, b) => compareTexts(a.message_id, b.message_id)).map(row => Object.values(row));
+
+  return t.syntax.insertNew({ table: t.inbox, columns: namesOf(receipts[0]!), rows, returning: ['message_id'] });
+}
+
+export type ReceiptRow = TableRow<'inbox', 'message_id' | 'name' | 'version' | 'state'> & {
   readonly contentHash: string;
   readonly lastError: string | null;
   readonly busyUntil: Numeric | null;
 };
 
-export function readReceipt({ inbox }: Tables, { messageId, consumer }: Delivery) {
+export function readReceipts({ inbox }: Tables, consumer: string, messageIds: readonly string[]) {
   return sql<ReceiptRow>`
-    select name, version, content_hash as "contentHash", state, last_error as "lastError",
+    select message_id, name, version, content_hash as "contentHash", state, last_error as "lastError",
       coalesce(lease_until, next_attempt_at) as "busyUntil"
     from ${inbox}
-    where message_id = ${messageId} and consumer = ${consumer}
+    where consumer = ${consumer} ${oneOf(sql`message_id`, messageIds)}
   `;
 }
 
@@ -260,16 +287,18 @@ const receiptKey = ['message_id', 'consumer'] as const;
 /** Updates a message's receipt (inbox row) for one consumer. Returns no row unless it meets `where`. */
 function updateReceipt<Returned = NoColumns>(
   t: Tables,
-  { messageId, consumer }: Omit<LeasedKey, 'token'>,
+  { messageId, consumer, batch }: Omit<LeasedKey, 'token'>,
   {
     where,
     ...update
   }: Pick<Update<TableRows['inbox'], never, Returned>, 'set' | 'where' | 'returning' | 'isOnlyCounted'>,
 ) {
+  const isMember = batch && ('sql' in batch ? batch : sql`message_id in (${list(batch)})`);
+
   return t.syntax.update({
     table: t.inbox,
     key: receiptKey,
-    where: sql`message_id = ${messageId} and consumer = ${consumer} and (${where})`,
+    where: sql`${isMember ?? sql`message_id = ${messageId}`} and consumer = ${consumer} and (${where})`,
     ...update,
   });
 }

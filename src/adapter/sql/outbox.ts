@@ -18,12 +18,15 @@ export interface MessageStatements {
   /** The size of the largest document that the database can store. @default no limit */
   readonly maxDocumentBytes?: number;
   /**
-   * Inserts the receipts of several calls, skips those that exist, and returns the tokens of the others. It fails instead
+   * Inserts the receipts of several calls, skips those that exist, and returns the others. It fails instead
    * of waiting long for a lock, and inserts nothing into a table with row-level security, whose rows belong to their
    * callers. Missing if the database can't bound that wait, or runs one callback at a time.
    */
-  readonly insertReceipts?: (tables: Tables, rows: readonly NewReceiptRow[]) => Statement<TableRow<'inbox', 'token'>>;
-  /** `insertOutboxMessages` and then `completeReceipt` as one statement. The receipt's row has a null `id`. */
+  readonly insertReceipts?: (
+    tables: Tables,
+    rows: readonly NewReceiptRow[],
+  ) => Statement<TableRow<'inbox', 'message_id' | 'token'>>;
+  /** `insertOutboxMessages` and then `completeReceipt` as one statement. Each receipt's row has a null `id`. */
   readonly insertAndComplete?: (
     tables: Tables,
     messages: readonly NewMessage[],

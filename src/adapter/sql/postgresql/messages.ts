@@ -29,23 +29,34 @@ export function insertReceipts(t: Tables, rows: readonly NewReceiptRow[]) {
       and not (select relrowsecurity from pg_class where oid = to_regclass(${t.inbox.sql}))
     order by message_id, consumer
     on conflict do nothing
-    returning ${columnsOf('inbox', ['token'])}
+    returning ${columnsOf('inbox', ['message_id', 'token'])}
   `); // prettier-ignore
 }
 
 /** The union reads `inserted` first, so the receipt isn't locked while the insert waits for a duplicate. */
 export function insertAndComplete(t: Tables, messages: readonly NewMessage[], receipt: Receipt, now: Micros) {
   const rows = newMessageRows(messages);
-  const { messageId, consumer, token } = receipt;
-  const given = { json: JSON.stringify(rows), messageId, consumer, token, now };
-  const variant = 'ordering_key' in rows[0]! ? 'insertAndComplete with keys' : 'insertAndComplete';
+  const { messageId, consumer, token, batch } = receipt;
+  const given = {
+    json: JSON.stringify(rows),
+    messageId,
+    ids: batch ? JSON.stringify(batch) : null,
+    consumer,
+    token,
+    now,
+  };
+  const variant = `insertAndComplete${batch ? ' of a batch' : ''}${'ordering_key' in rows[0]! ? ' with keys' : ''}`;
 
-  // The cast is safe, because `standardSyntax` builds no scripts.
-  return preparedOnce(t, variant, given, ({ json, now, ...leased }) => sql<{ id: string | null }>`
-    with inserted as (${insertFromJson(t.outbox, rows[0]!, json, 'send_deadline')} on conflict do nothing returning id),
-      completed as (${completeReceipt(t, leased, now) as Statement})
-    select id from inserted union all select null from completed
-  `); // prettier-ignore
+  return preparedOnce(t, variant, given, ({ json, ids, now, ...leased }) => {
+    const isMember = batch && sql`message_id = any(array(select json_array_elements_text(${ids}::json)))`;
+
+    // The cast is safe, because `standardSyntax` builds no scripts.
+    return sql<{ id: string | null }>`
+      with inserted as (${insertFromJson(t.outbox, rows[0]!, json, 'send_deadline')} on conflict do nothing returning id),
+        completed as (${completeReceipt(t, { ...leased, batch: isMember }, now) as Statement})
+      select id from inserted union all select null from completed
+    `;
+  });
 }
 
 /** Has the same text for any number of rows, so it is prepared once. */
