@@ -52,6 +52,7 @@ const rest = [
   'test/executor/signals.test.ts',
   'test/executor/stop-budgets.test.ts',
   'test/unit-of-work/bursts.test.ts',
+  'test/unit-of-work/random-batches.test.ts',
   'test/unit-of-work/crash.test.ts',
   'test/unit-of-work/loaded-in-request.test.ts',
   'test/unit-of-work/request-context.test.ts',
@@ -162,7 +163,7 @@ const ofMajor = [
   'test/steps/shared/{entities,overwrites,parallel-warnings,rollbacks-and-pages}.test.ts',
   'test/steps/{branch-tenants,once-changes,random-workflows,soft-deletes}.test.ts',
   'test/testing/{drain,rolled-back}.test.ts',
-  'test/unit-of-work/!(crash).test.ts',
+  'test/unit-of-work/!(crash|random-batches).test.ts',
 ];
 
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
@@ -200,7 +201,7 @@ const oldest = [
   'test/executor/{aborted-transactions,transactional}.test.ts',
   'test/steps/{branch-tenants,replay,transactions}.test.ts',
   'test/steps/shared/{entities,rollbacks-and-pages}.test.ts',
-  'test/unit-of-work/{request-context,savepoints,subscribers}.test.ts',
+  'test/unit-of-work/{batches,request-context,savepoints,subscribers}.test.ts',
 ];
 
 /** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
@@ -229,6 +230,7 @@ const onMysql = {
       'test/relay/faults.test.ts',
       'test/released/data.test.ts',
       'test/steps/lost-checkpoints.test.ts',
+      'test/unit-of-work/batches.test.ts',
       'test/unit-of-work/outbox.test.ts',
       'test/unit-of-work/savepoints.test.ts',
       'test/unit-of-work/subscribers.test.ts',
@@ -286,6 +288,7 @@ const onMysql = {
       'test/control/watch.test.ts',
       'test/adapter/tenant-hooks.test.ts',
       'test/mysql/connections.test.ts',
+      'test/unit-of-work/batches.test.ts',
       'test/unit-of-work/services.test.ts',
       'test/unit-of-work/subscribers.test.ts',
       'test/adapter/nested-rollback.test.ts',

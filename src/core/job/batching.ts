@@ -53,6 +53,6 @@ function groupName(value: unknown): string | null {
   if (typeof value === 'string' || Number.isFinite(value)) return JSON.stringify(value);
 
   // The rejection of an async `groupBy` must not end the process.
-  void Promise.allSettled([value]);
+  void Promise.allSettled([Promise.resolve(value)]);
   throw new InvalidOptionError('groupBy', 'return a string, a number or null', value);
 }

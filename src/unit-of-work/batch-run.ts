@@ -1,0 +1,242 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { dateOf } from '../core/basics/clock.ts';
+import { loggableError } from '../core/basics/error-text.ts';
+import { resolveBatching } from '../core/job/batching.ts';
+import { withLinkedSignal } from '../core/loops/linked-signal.ts';
+import type { Member } from './batch-plan.ts';
+import type { UnitOfWorkDependencies } from './dependencies.ts';
+import { refusalFor } from './errors.ts';
+import type { AcquiredBatch } from './inbox.ts';
+import type { Call, MessageConsumer } from './message-consumer.ts';
+import type { MessageCallback } from './message-handlers.ts';
+import type { BatchConsumed, Refusal } from './unit.ts';
+
+type Members<Em> = ReadonlyArray<Member<Em>>;
+type Finish = () => Promise<BatchConsumed>;
+
+export interface BatchRequest<Em> extends Pick<Call<Em>, 'origins' | 'broker'> {
+  readonly consumer: string;
+  readonly handler: MessageCallback<Em>;
+  readonly signal: AbortSignal | undefined;
+}
+
+const defaults = resolveBatching({});
+
+/**
+ * One `consumeBatch()` call. It runs one transaction at a time, so that a callback that is correct for a batch doesn't
+ * race with itself after a split.
+ */
+export class BatchRun<Em extends EntityManager> {
+  readonly #dependencies: UnitOfWorkDependencies<Em>;
+  readonly #single: MessageConsumer<Em>;
+  readonly #request: BatchRequest<Em>;
+  readonly #results: BatchConsumed[] = [];
+  /** The keys with an unfinished message, and when to try it again. */
+  readonly #blockedKeys = new Map<string | null, Date>();
+  /** The first error that isn't about a message, such as an outage. Nothing starts after it. */
+  #failure: { readonly error: unknown } | undefined;
+  /** One `busyWait` per call is enough to prevent a busy loop. */
+  #mayWait = true;
+
+  constructor(dependencies: UnitOfWorkDependencies<Em>, single: MessageConsumer<Em>, request: BatchRequest<Em>) {
+    this.#dependencies = dependencies;
+    this.#single = single;
+    this.#request = request;
+  }
+
+  async handle(batches: ReadonlyArray<Members<Em>>): Promise<BatchConsumed[]> {
+    const { broker } = this.#request;
+    const running: Array<Promise<unknown>> = [];
+    const fail = (error: unknown) => void (this.#failure ??= { error });
+    await broker?.onInbox(this.#single.access);
+
+    for (const batch of batches) {
+      if (this.#failure !== undefined) break;
+
+      const ready = batch.filter(({ key }) => !this.#blockedKeys.has(key));
+      const traced = this.#beginTracing(broker && ready.length === 1 ? [] : ready);
+      if (ready.length > 1) await this.#share(ready).catch(fail);
+
+      for (const member of batch) {
+        const isFinished = this.#results[member.index] !== undefined;
+        if (isFinished && !traced.has(member)) continue;
+
+        const finish = async () => (this.#results[member.index] ??= await this.#handleAlone(member));
+        const finished = (traced.get(member)?.(finish) ?? finish()).catch(fail);
+        running.push(finished);
+        if (!isFinished) await this.#awaitTurnEnd(member, finished);
+      }
+    }
+
+    await Promise.all(running);
+    if (this.#failure !== undefined) throw this.#failure.error;
+    return this.#results;
+  }
+
+  /** Logs the refusal, because a caller often reads only `reply`. A broker consumer logs it itself. */
+  refuse({ message, index }: Pick<Member<Em>, 'message' | 'index'>, refusal: Refusal): Refusal {
+    const { consumer, broker } = this.#request;
+    const { logger } = this.#dependencies;
+    const messageId = typeof message?.id === 'string' ? message.id.slice(0, 255) : undefined;
+    const fields = { messageId, consumer, error: loggableError(refusal.error) };
+
+    if (broker === undefined && refusal.outcome === 'invalid') {
+      logger.warn({ event: 'message_rejected', ...fields }, 'a message of a batch is invalid');
+    } else if (broker === undefined) {
+      logger.warn({ event: 'message_not_handled', ...fields }, 'the database refused the receipt of a message');
+    }
+    return (this.#results[index] = refusal);
+  }
+
+  /** Starts each member's span. The returned function of a member runs its last step in that span, and ends it. */
+  #beginTracing(members: Members<Em>): Map<Member<Em>, (finish: Finish) => Promise<BatchConsumed>> {
+    const { telemetry } = this.#dependencies;
+    const traced = new Map<Member<Em>, (finish: Finish) => Promise<BatchConsumed>>();
+    if (telemetry === undefined) return traced;
+
+    for (const member of members) {
+      const { message, consumer, trace, baggage } = member;
+      let resume!: (finish: Finish) => void;
+      const resumed = new Promise<Finish>(resolve => (resume = resolve));
+      const result = telemetry.receive({ message, consumer, trace, baggage }, async () => (await resumed)());
+      // A hook's early rejection is reported when the member finishes.
+      void Promise.allSettled([result]);
+      traced.set(member, finish => {
+        resume(finish);
+        return result;
+      });
+    }
+    return traced;
+  }
+
+  /** Commits the new messages together. Members that are left without a result must run alone. */
+  async #share(members: Members<Em>): Promise<void> {
+    const { inbox } = this.#single;
+    const { origins, broker, signal } = this.#request;
+    const { message, delivery, batching } = members[0]!;
+    let sharing: Members<Em> = [];
+
+    await withLinkedSignal([signal], (_, controller) => {
+      const call: Call<Em> = {
+        message,
+        delivery,
+        origins,
+        broker,
+        controller,
+        timeLimit: { ms: batching!.splitAfterMs, controller },
+        work: unit =>
+          batching!.run(
+            unit,
+            sharing.map(member => member.message),
+          ),
+      };
+
+      return this.#single.withPermit(call, async () => {
+        const acquired = await inbox.acquireNew(deliveriesOf(members));
+        sharing = await this.#admit(members, acquired);
+        if (sharing.length === 0) return;
+
+        // A duplicate must not select the tenant: `requestContext` isn't called for one.
+        call.message = sharing[0]!.message;
+        await this.#commit(sharing, acquired, call);
+      });
+    });
+  }
+
+  /** Returns the leased members, and releases those of them that must wait for an earlier member of their key. */
+  async #admit(members: Members<Em>, acquired: AcquiredBatch): Promise<Members<Em>> {
+    const blockedKeys = new Set<string | null>();
+    const admitted: Array<Member<Em>> = [];
+    const waiting: Array<Member<Em>> = [];
+
+    for (const member of members) {
+      const { messageId } = member.delivery;
+      if (acquired.processed.has(messageId)) {
+        this.#results[member.index] = { outcome: 'already_processed', reply: 'ack' };
+      } else if (acquired.leased.has(messageId)) {
+        (blockedKeys.has(member.key) ? waiting : admitted).push(member);
+      } else if (member.key !== null) {
+        blockedKeys.add(member.key);
+      }
+    }
+
+    if (waiting.length > 0) await this.#release(waiting, acquired);
+    return admitted;
+  }
+
+  async #commit(members: Members<Em>, acquired: AcquiredBatch, call: Call<Em>): Promise<void> {
+    const { consumer, signal } = this.#request;
+    const { telemetry, logger } = this.#dependencies;
+    let split: { readonly error: unknown } | undefined;
+    // It throws after a split, so that the batch's span shows the error.
+    const transact = () =>
+      this.#single.process(acquired.receiptFor(deliveriesOf(members)), call, async failure => {
+        await this.#release(members, acquired);
+        split = failure;
+        throw failure.error;
+      });
+
+    try {
+      const traces = () => members.map(({ trace, baggage }) => ({ trace, baggage }));
+      const consumed = await (telemetry?.batch?.(consumer, traces(), transact) ?? transact());
+      members.forEach(({ index }) => (this.#results[index] = { ...consumed }));
+    } catch (error) {
+      if (split === undefined) throw error;
+      if (signal?.aborted) return;
+
+      logger.warn(
+        { event: 'batch_split', consumer, size: members.length, error: loggableError(split.error) },
+        'the transaction of a batch failed; each of its messages is handled alone',
+      );
+    }
+  }
+
+  /** Counts no failure. The token protects the receipts that were taken over, or committed despite an error. */
+  async #release(members: Members<Em>, { receiptFor }: AcquiredBatch): Promise<void> {
+    await this.#single.inbox.postpone(receiptFor(deliveriesOf(members)), this.#dependencies.clock.now());
+  }
+
+  async #handleAlone(member: Member<Em>): Promise<BatchConsumed> {
+    const { message, delivery, key } = member;
+    const { handler, origins, broker, signal } = this.#request;
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (signal?.aborted) return { outcome: 'aborted', reply: 'requeue' };
+    // A broker consumer runs lone messages in its own slots, and acknowledges the others meanwhile.
+    if (broker !== undefined || this.#blockedKeys.has(key)) {
+      return { outcome: 'busy', reply: 'requeue', retryAt: this.#blockedKeys.get(key) ?? this.#now() };
+    }
+
+    try {
+      return await withLinkedSignal([signal], (_, controller) => {
+        const call: Call<Em> = { message, delivery, origins, broker, controller, work: unit => handler(unit, message) };
+        return this.#single.handle(call, this.#mayWait);
+      });
+    } catch (error) {
+      const refusal = refusalFor(error);
+      if (refusal === null) throw error;
+      return this.refuse(member, refusal);
+    }
+  }
+
+  /** Waits for a lone member, but only for `splitAfter`: one that hangs holds up nothing but its key. */
+  async #awaitTurnEnd({ index, key, batching }: Member<Em>, finished: Promise<unknown>): Promise<void> {
+    await new Promise<void>(resolve => {
+      const cancelTimer = this.#dependencies.setTimer((batching ?? defaults).splitAfterMs, resolve);
+      void finished.then(cancelTimer).then(resolve);
+    });
+
+    const result = this.#results[index];
+    if (result?.outcome === 'busy') this.#mayWait = false;
+    if (key !== null && (result === undefined || result.reply === 'requeue')) {
+      this.#blockedKeys.set(key, result && 'retryAt' in result ? result.retryAt : this.#now());
+    }
+  }
+
+  #now(): Date {
+    return dateOf(this.#dependencies.clock.now());
+  }
+}
+
+function deliveriesOf<Em>(members: Members<Em>): Array<Member<Em>['delivery']> {
+  return members.map(({ delivery }) => delivery);
+}

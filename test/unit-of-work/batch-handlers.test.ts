@@ -1,0 +1,128 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { RequestContext } from '@mikro-orm/core';
+import { z } from 'zod';
+import {
+  defineMessage,
+  messageBatchHandler,
+  messageHandler,
+  routeMessages,
+  type Message,
+  type UnitRequest,
+} from '../../src/index.ts';
+import { forEachDriver } from '../support/orm.ts';
+import { useApplication } from './application.ts';
+import { aMessage } from './world.ts';
+
+const paid = defineMessage({ name: 'paid', schema: z.object({ cents: z.coerce.number() }), key: null });
+const left = defineMessage()({ name: 'left', key: null });
+const named = (name: string, id: string, content = '{"cents":"1"}') => aMessage({ name, id, content });
+
+test.each([
+  ['size', () => messageBatchHandler(paid, { size: 0 }, () => {})],
+  ['options', () => messageBatchHandler(paid as never, () => {})],
+  ['handler', () => messageBatchHandler({}, null as never)],
+  ['definition', () => messageBatchHandler(undefined as never, {}, () => {})],
+])('messageBatchHandler() refuses an invalid `%s`', (option, create) => {
+  expect(create).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option }));
+});
+
+forEachDriver(driver => {
+  const app = useApplication(driver);
+  let calls: string[];
+  const record = (_unit: unknown, messages: Message[]) => void calls.push(messages.map(({ id }) => id).join(' '));
+  const router = routeMessages(
+    [messageBatchHandler(paid, {}, record), messageHandler(left, (unit, message) => record(unit, [message]))],
+    { otherwise: messageBatchHandler({}, record) },
+  );
+  const mixed = ['paid', 'left', 'one', 'paid', 'left', 'two'].map((name, index) => named(name, name + index));
+
+  beforeEach(() => {
+    calls = [];
+  });
+
+  test('a router batches the messages of each batch handler, and runs the others alone', async () => {
+    const results = await app
+      .jobs()
+      .unitOfWork.consumeBatch([...mixed, { ...named('paid', 'new'), version: '2' }], 'billing', router);
+
+    expect(calls).toEqual(['paid0 paid3', 'left1', 'one2 two5', 'left4']);
+    expect(results.at(-1)).toMatchObject({ outcome: 'failed' });
+  });
+
+  test('a key keeps its order across handlers', async () => {
+    await app.jobs().unitOfWork.consumeBatch(mixed, 'billing', router, { key: () => 'same' });
+
+    expect(calls).toEqual(mixed.map(({ id }) => id));
+  });
+
+  test('consume() calls a batch handler with one message', async () => {
+    await app.jobs().unitOfWork.consume(mixed[0]!, 'billing', router);
+
+    expect(calls).toEqual(['paid0']);
+  });
+
+  test("a call cannot replace a handler's options", async () => {
+    const call = app.jobs().unitOfWork.consumeBatch(mixed, 'billing', router, { size: 2 } as object);
+
+    await expect(call).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'size' });
+  });
+
+  test.each([undefined, () => ''])('only the message with invalid content is dead-lettered (%#)', async groupBy => {
+    const messages = [named('paid', 'a'), named('paid', 'b', '{'), named('paid', 'c')];
+    const results = await app
+      .jobs()
+      .unitOfWork.consumeBatch(messages, 'billing', messageBatchHandler(paid, { groupBy }, record));
+
+    expect(results.map(({ outcome }) => outcome)).toEqual(['processed', 'dead_lettered', 'processed']);
+    expect(calls.join(' ')).toBe('a c');
+    expect(app.events).not.toContain('batch_limited');
+  });
+
+  test('a payload that a failed batch has changed is parsed again', async () => {
+    const seen: number[] = [];
+    const handler = messageBatchHandler(paid, {}, (_unit, messages) => {
+      for (const { payload } of messages) seen.push(payload.cents++);
+      if (messages.length > 1) throw new Error('planned');
+    });
+    await app.jobs().unitOfWork.consumeBatch([named('paid', 'a'), named('paid', 'b')], 'billing', handler);
+
+    expect(seen).toEqual([1, 1, 1, 1]);
+  });
+
+  const ofTenants = ['x1', 'y1', 'x2', 'y2', 'x3'].map(id => aMessage({ id }));
+  const alone = ofTenants.map(({ id }) => id);
+  const tenantOf = ({ id }: Message) => id[0]!;
+  const chargeEach = async (unit: unknown, messages: Message[]) => {
+    record(unit, messages);
+    for (const _ of messages) await app.decorated('Transactional', app.chargeFee);
+  };
+
+  test.each<[string, unknown, string[], string[]]>([
+    ['returns the tenant', tenantOf, ['x1 x2 x3', 'y1 y2'], []],
+    ['returns nothing', () => undefined, alone, []],
+    ['is missing', undefined, alone, ['batch_limited']],
+    ['returns an object', (message: Message) => ({ id: tenantOf(message) }), alone, ['batch_limited']],
+    ['rejects', () => Promise.reject(new Error('planned')), alone, ['batch_limited']],
+  ])('a batch never mixes the tenants of `requestContext` if `groupBy` %s', async (_, groupBy, batches, events) => {
+    const requestContext = ({ message }: UnitRequest, next: () => unknown) => {
+      app.select(tenantOf(message!));
+      return next();
+    };
+    const { unitOfWork } = app.jobs({ unitOfWork: { requestContext } });
+    await unitOfWork.consumeBatch(ofTenants, 'billing', chargeEach, { groupBy: groupBy as never });
+
+    expect([await app.amounts(), calls, app.events]).toEqual(['x3 y2', batches, events]);
+  });
+
+  test("with `requestContext: true`, all batches have the caller's tenant at the time of the call", async () => {
+    const { unitOfWork } = app.jobs({ unitOfWork: { requestContext: true } });
+    await RequestContext.create(app.em, () => {
+      app.select('x');
+      const results = unitOfWork.consumeBatch(ofTenants, 'billing', chargeEach, { size: 2 });
+      app.select('y');
+      return results;
+    });
+
+    expect([await app.amounts(), calls]).toEqual(['x5 y0', ['x1 y1', 'x2 y2', 'x3']]);
+  });
+});
