@@ -21,8 +21,10 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `heapMiB`: the heap limit of each process
  * - `isProducerOnly`: no worker process is started
  * - `adapter`, `callers`: the module of systems/ that replaces the system's own, and its concurrency
+ * - `size`, `needsNats`: the batch size of the message pipeline, and whether it gets a NATS server
  *
- * A cell with `repeats` is measured that often, unless `--repeats` is given.
+ * A paired cell has `turns` instead of `run`. Its variants keep their processes and databases. After `warmUp(rig)`, they take
+ * each `turn(rig)` once per round, for about `seconds`. Then the optional `check(rig)` throws if the rows are wrong.
  */
 export const cells = Object.entries({
   ...pipelineCells,
@@ -36,3 +38,10 @@ export const cells = Object.entries({
   ...workloadCells,
   ...deploymentCells,
 }).map(([name, cell]) => ({ name, ...cell }));
+
+export function cellNamed(name) {
+  const cell = cells.find(each => each.name === name);
+  if (cell === undefined) throw new Error(`Unknown cell ${name}. Use ${cells.map(each => each.name).join(', ')}.`);
+
+  return cell;
+}

@@ -3,16 +3,17 @@ import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { installMikroOrm } from '../scripts/install-mikro-orm.mjs';
 import { mysqlVersions } from './database/mysql.mjs';
+import { positiveInteger, positiveNumber } from './flags.mjs';
 import { environmentOf } from './measure/environment.mjs';
 import { planOf } from './plan.mjs';
 import { judge } from './report/judge.mjs';
 import { report } from './report/report.mjs';
-import { format } from './report/table.mjs';
+import { format, quartiles } from './report/table.mjs';
 import { writePages } from './report/write-pages.mjs';
 import { readResults, saveResults, withRow } from './results-file.mjs';
-import { runVariant } from './rig/run-variant.mjs';
+import { runPaired, runVariant } from './rig/run-cell.mjs';
 import { startCountingServer } from './rig/with-database.mjs';
-import { minRepeats, targets } from './targets.mjs';
+import { minRepeats, minRounds, targets } from './targets.mjs';
 
 const published = path.join(import.meta.dirname, 'results.jsonl');
 const scratch = path.join(import.meta.dirname, 'results', 'latest.jsonl');
@@ -28,7 +29,7 @@ if (selected.rows.length === 0) throw new Error(`There are no results for this s
 
 console.log(report(selected));
 if (options.write) writePages(results);
-conclude(selected.rows);
+conclude(selected);
 
 function parseOptions() {
   const flag = { type: 'boolean', default: false };
@@ -36,9 +37,11 @@ function parseOptions() {
     options: {
       only: { type: 'string', default: '' },
       must: flag,
+      paired: flag,
       missing: flag,
       systems: { type: 'string', default: '' },
       repeats: { type: 'string' },
+      rounds: { type: 'string' },
       scale: { type: 'string', default: '1' },
       statements: flag,
       results: { type: 'string' },
@@ -47,21 +50,22 @@ function parseOptions() {
     },
   });
   const [only, systems] = [values.only, values.systems].map(list => list.split(',').filter(Boolean));
-  const [repeats, scale] = [values.repeats ?? minRepeats, values.scale].map(Number);
+  const [repeats, rounds] = ['repeats', 'rounds'].map(name => positiveInteger(values, name));
+  const scale = positiveNumber(values, 'scale');
 
-  if (!Number.isInteger(repeats) || repeats < 1 || !(scale > 0)) {
-    throw new Error('--repeats must be a positive integer, and --scale a positive number.');
+  if (values.write && (repeats < minRepeats || rounds < minRounds)) {
+    throw new Error(`--write needs at least ${minRepeats} repeats and ${minRounds} rounds.`);
   }
-  if (values.write && (scale !== 1 || repeats < minRepeats || systems.length > 0 || values.results !== undefined)) {
-    throw new Error(`--write needs ${minRepeats} or more repeats, and excludes --scale, --systems and --results.`);
+  if (values.write && (scale !== 1 || systems.length > 0 || values.results !== undefined)) {
+    throw new Error('--write excludes --scale, --systems and --results.');
   }
-  return { ...values, only, systems, repeats: values.repeats && repeats, scale };
+  return { ...values, only, systems, repeats, rounds, minRounds, scale };
 }
 
 function withoutCompleteCells(measurements) {
-  const isStored = ({ cell, variant, repeat }) =>
-    results.rows.some(
-      row => row.figures && row.cell === cell.name && row.variant === variant.name && row.repeat === repeat,
+  const isStored = ({ cell, variants, repeat }) =>
+    variants.every(({ name }) =>
+      results.rows.some(row => row.figures && row.cell === cell.name && row.variant === name && row.repeat === repeat),
     );
   const incomplete = new Set(measurements.filter(each => !isStored(each)).map(({ cell }) => cell));
 
@@ -69,37 +73,41 @@ function withoutCompleteCells(measurements) {
 }
 
 async function measure(measurements) {
-  if (measurements.some(({ variant }) => variant.mikroOrm === 6)) {
+  if (measurements.some(({ variants }) => variants.some(({ mikroOrm }) => mikroOrm === 6))) {
     installMikroOrm('6');
   }
   const server = await startCountingServer();
 
   try {
     const run = { id: new Date().toISOString(), scale: options.scale, ...(await environmentOf(server)) };
-    for (const [index, { cell, variant, repeat }] of measurements.entries()) {
-      const { error, ...outcome } = await runVariant(server, cell, variant, options);
-      const failure = error && { error: stripVTControlCharacters(error.message).split('\n')[0] };
+    for (const [index, { cell, variants, repeat }] of measurements.entries()) {
+      const rows = await (cell.turns
+        ? runPaired(cell, variants, options)
+        : runVariant(server, cell, variants[0], options));
       Object.assign(run.versions, mysqlVersions);
-      results = withRow(results, run, { cell: cell.name, variant: variant.name, repeat, ...outcome, ...failure });
-      saveResults(file, results);
 
-      const [[figure, value] = []] = Object.entries(outcome.figures ?? {});
-      const progress = `${index + 1}/${measurements.length} ${cell.name}: ${variant.name} (${format(outcome.seconds)} s):`;
-      console.error(progress, error ?? `${figure} ${format(value)}`);
+      for (const { error, ...row } of rows) {
+        const failure = error && { error: stripVTControlCharacters(error.message).split('\n')[0] };
+        results = withRow(results, run, { cell: cell.name, repeat, ...row, ...failure });
+
+        const [[figure, value] = []] = Object.entries(row.figures ?? {});
+        const progress = `${index + 1}/${measurements.length} ${cell.name}: ${row.variant} (${format(row.seconds)} s):`;
+        console.error(progress, error ?? `${figure} ${quartiles([value].flat())}`);
+      }
+      saveResults(file, results);
     }
   } finally {
     await server.stop();
   }
 }
 
-/** Targets are calibrated for the full scale, so a smaller run fails only if a measurement does. */
-function conclude(rows) {
+/** Times depend on the machine, so only failures and counts decide the exit code. Targets assume the full scale. */
+function conclude({ runs, rows }) {
   const failed = new Set(rows.filter(row => row.error !== undefined).map(row => row.cell));
-  // A published target must also have been measured often enough to be judged.
-  const isMissed = ({ isMet = !options.write }) => !isMet;
-  const missed = options.scale === 1 ? judge(targets, rows).filter(isMissed) : [];
+  const atFullScale = rows.filter(row => runs.find(({ id }) => id === row.run).scale === 1);
+  const missed = judge(targets, atFullScale).filter(({ isMet }) => isMet === false);
 
   if (failed.size > 0) console.error(`Failed cells: ${[...failed].join(',')}`);
-  if (missed.length > 0) console.error(`Missed: ${missed.map(({ name }) => name).join('; ')}`);
-  if (failed.size > 0 || missed.length > 0) process.exitCode = 1;
+  for (const { name, isEnforced } of missed) console.error(`${isEnforced ? 'Failed' : 'Missed'}: ${name}`);
+  if (failed.size > 0 || missed.some(({ isEnforced }) => isEnforced)) process.exitCode = 1;
 }

@@ -3,7 +3,8 @@ import path from 'node:path';
 
 /**
  * Reads `{ runs, rows }` from a JSON Lines file. A run describes a machine and its versions, and a row is one measurement:
- * `{ run, cell, variant, repeat, seconds, othersPercent }` with `figures` or `error`.
+ * `{ run, cell, variant, repeat, seconds, othersPercent }` with `figures` or `error`. In a paired cell, each figure is an array
+ * with one value per round.
  */
 export function readResults(file) {
   const text = fs.existsSync(file) ? fs.readFileSync(file, 'utf8') : '';

@@ -1,12 +1,23 @@
 // Installs the peers, builds the library, then runs a benchmark: by default the comparison with other job queues.
-//   npm run bench [-- [claim-growth|compare|dashboard|relay|sizing|steady|step-modes|telemetry] <its arguments>…]
+//   npm run bench [-- [claim-growth|compare|dashboard|profile|relay|sizing|steady|step-modes|telemetry] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { programOf, runProgram } from '../scripts/dispatch.mjs';
 
 const root = path.join(import.meta.dirname, '..');
-const names = ['main', 'claim-growth', 'compare', 'dashboard', 'relay', 'sizing', 'steady', 'step-modes', 'telemetry'];
+const names = [
+  'main',
+  'claim-growth',
+  'compare',
+  'dashboard',
+  'profile',
+  'relay',
+  'sizing',
+  'steady',
+  'step-modes',
+  'telemetry',
+];
 const [program, args] = programOf(Object.fromEntries(names.map(name => [name, `bench/${name}.mjs`])), 'bench/main.mjs');
 
 if (!isInstalled()) {

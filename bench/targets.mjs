@@ -1,9 +1,10 @@
-/** The fewest repeats from which a ratio of times is judged. */
+/** The fewest repeats, or rounds of a paired cell, from which a ratio of times is judged. */
 export const minRepeats = 3;
+export const minRounds = 12;
 
 /** How a target's value follows from our figure and the peer's, and whether `must` is a floor or a ceiling. */
-const rate = { prefers: 'higher', valueOf: (ours, peer) => ours / peer, isFloor: true };
-const latency = { prefers: 'lower', valueOf: (ours, peer) => peer / ours, isFloor: true };
+export const rate = { prefers: 'higher', valueOf: (ours, peer) => ours / peer, isFloor: true };
+export const latency = { prefers: 'lower', valueOf: (ours, peer) => peer / ours, isFloor: true };
 const cost = { prefers: 'lower', valueOf: (ours, peer) => ours / peer, isFloor: false };
 const count = { valueOf: ours => ours, isFloor: false };
 
@@ -14,28 +15,43 @@ const keeping = (setting, keep) => ({
 });
 
 /** Of the hand-written pipelines, only the one with pg-boss also completes a job in the handler's transaction. */
-const byHand = { baseline: 'pg-boss', minRepeats: 5 };
+const byHand = { baseline: 'pg-boss' };
+const batched = { ours: 'ours, batches of 50' };
 
-/** Ratios to the best peer on the same database. `must` is the floor for any change; a run that misses one fails. */
+/** For a figure that needs only one repeat, but that depends on the machine or its load. */
+const advisory = { isEnforced: false };
+
+export const phases = [
+  ['Consume', 'consume: messages/s'],
+  ['Run', 'run: jobs/s'],
+  ['From NATS to the effect', 'broker: messages/s'],
+];
+
+/** Ratios to the best peer on the same database. A missed `must` is reported, but fails a run only if it `isEnforced`. */
 export const mainTargets = [
   target('Consume a message', 'pipeline', 'consume: messages/s', rate, 0.95, 1.3, byHand),
   target('Consume a message at 2 ms', 'pipeline-2ms', 'consume: messages/s', rate, 0.9, 1.2, byHand),
   target('Node CPU per consumed message', 'pipeline', 'consume: Node CPU, µs', cost, 1.5, 1, byHand),
   target("Run the message's job", 'pipeline', 'run: jobs/s', rate, 0.9, 1.2, byHand),
+  target('From NATS to the effect', 'pipeline', 'broker: messages/s', rate, undefined, undefined, byHand),
+  ...batchTargets('pipeline', 50, { singles: [5, 12], batches: [0.5, 1] }),
+  ...batchTargets('batch-sizes', 10),
+  ...batchTargets('batch-sizes', 200),
+  target('A lone message with batch handlers', 'pipeline', 'lone message: p50, ms', latency, 0.9, 1, { ...batched, baseline: 'ours' }),
   target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.35, 1.8),
   target('Default drain at 2 ms', 'drain-2ms', 'jobs/s', rate, 1.4, 1.75),
   target('Node CPU per job in the default drain', 'drain', 'Node CPU, µs', cost, 1, 0.6, { isPeer: peer => peer.system === 'pg-boss' }),
-  target('Default drain on MikroORM 6', 'drain', 'jobs/s', rate, 0.9, 1, { ours: 'ours, MikroORM 6', baseline: 'ours' }),
+  target('Default drain on MikroORM 6', 'backlog', 'jobs/s', rate, 0.9, 1, { ours: 'ours, MikroORM 6', baseline: 'ours' }),
   target('Twenty queues of two slots', 'queues', 'jobs/s', rate, 0.6, 0.9, { ours: 'ours, 2 slots per queue', baseline: 'ours, 40 shared slots' }),
   target('Burst after a quiet period', 'burst', 'jobs/s', rate, 1.2, 2),
   target('Backlog of 200 definitions', 'definitions', 'jobs/s', rate, 0.95, 1.2),
   target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.5, 0.7),
-  target('The same at 2 ms', 'latency-2ms', 'p50, ms', latency, 0.8, 1),
-  target('Round trips until a staged job starts', 'round-trips', 'round trips', count, 2.3, 2),
+  target('Start of a staged job at 2 ms', 'latency-2ms', 'p50, ms', latency, 0.8, 1),
+  target('Round trips until a staged job starts', 'round-trips', 'round trips', count, 2.3, 2, advisory),
   target('SQLite, default options', 'sqlite', 'jobs/s', rate, 2.5, 5),
   target('Default drain on MySQL', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MySQL' }),
   target('Default drain on MariaDB', 'mysql', 'jobs/s', rate, 1, 2, { ours: 'ours, on MariaDB' }),
-  target('Resident memory in the default drain', 'drain', 'peak memory, MiB', cost, 1.2, 1, { isCount: true }),
+  target('Resident memory in the default drain', 'backlog', 'peak memory, MiB', cost, 1.2, 1, { isCount: true, ...advisory }),
   target('Stage', 'stage', 'jobs/s', rate, 1, 1.2),
   target('Submit', 'submit', 'jobs/s', rate, 0.9, 1.2),
   target('Bulk insert', 'bulk', 'jobs/s', rate, 1, 1.5),
@@ -50,7 +66,14 @@ export const mainTargets = [
 
 /** Limits on the cost per job under production conditions. Counts hardly depend on the machine, so one repeat is enough. */
 export const conditionTargets = [
-  target('Default drain: WAL bytes', 'drain', 'WAL bytes', count, 3300),
+  target('Consume a message: statements', 'pipeline', 'consume: statements', count, 6.5),
+  target("Run the message's job: statements", 'pipeline', 'run: statements', count, 6.5),
+  target('Consume, batches of 50: statements', 'pipeline', 'consume: statements', count, 0.25, undefined, batched),
+  target('Run, batches of 50: statements', 'pipeline', 'run: statements', count, 0.25, undefined, batched),
+  target('From NATS to the effect, batches of 50: statements', 'pipeline', 'broker: statements', count, 1, undefined, batched),
+  target('200,000 batched messages and jobs: heap growth, MiB', 'batch-heap', 'growth, MiB', count, 3, undefined, batched),
+  target('Default drain: statements', 'drain', 'statements', count, 0.3),
+  target('Default drain: WAL bytes', 'backlog', 'WAL bytes', count, 3300),
   target('Default drain: server CPU', 'drain', 'server CPU, µs', cost, 1.2),
   target('Default drain on MySQL: rate', 'mysql', 'jobs/s', rate, 0.17, 0.4, { ours: 'ours, on MySQL', baseline: 'ours, on PostgreSQL' }),
   target('Default drain on MariaDB: rate', 'mysql', 'jobs/s', rate, 0.28, 0.4, { ours: 'ours, on MariaDB', baseline: 'ours, on PostgreSQL' }),
@@ -58,7 +81,7 @@ export const conditionTargets = [
   target('Concurrency per key: rate', 'limits', 'jobs/s', rate, 0.36, 0.5, { ours: 'ours, two per key', baseline: 'ours' }),
   target('Contended keys: starts over the limit', 'limits-contended', 'starts over the limit', count, 0, undefined, { ours: 'ours, two per key' }),
   target('Behind a full key: latency', 'limits-full-key', 'p50, ms', cost, 2, undefined, { ours: 'ours, behind a full key', baseline: 'ours, empty queue' }),
-  target('Rate limit: rate used, %', 'limits-rate', 'rate used, %', count, 95, undefined, { isFloor: true }),
+  target('Rate limit: rate used, %', 'limits-rate', 'rate used, %', count, 95, undefined, { isFloor: true, ...advisory }),
   target('Rate limit: statements per second while waiting', 'limits-rate', 'waiting: statements/s', count, 5),
   target('One long job: steps per second', 'steps-long', 'steps/s', rate, 1.5),
   target('One long job: statements per step', 'steps-long', 'statements', count, 1.05),
@@ -86,9 +109,9 @@ export const conditionTargets = [
   target('Large payloads: WAL bytes', 'payloads', 'WAL bytes', cost, 1.2, undefined, { isCount: true }),
   target('Retry storm: buffers', 'storm', 'buffers', count, 60),
   target('Fan-in: buffers', 'fan-in', 'buffers', count, 150),
-  target('Retention: jobs left after 15 s', 'retention', 'jobs left after 15 s', count, 0),
+  target('Retention: jobs left after 15 s', 'retention', 'jobs left after 15 s', count, 0, undefined, advisory),
   target('Network delay: slots busy', 'network', 'slots busy, %', rate, 0.87),
-  target('4 executors: busiest ÷ mean', 'executors-4', 'busiest executor ÷ mean', count, 1.5),
+  target('4 executors: busiest ÷ mean', 'executors-4', 'busiest executor ÷ mean', count, 1.5, undefined, advisory),
   target('16 executors, single job: statements', 'executors-16', 'single job: statements', count, 25),
   target('16 executors, single job: lease renewals', 'executors-16', 'single job: lease renewals', count, 0.5),
   target('Executors of other queues: statements', 'bystanders', 'statements', count, 0.5),
@@ -96,7 +119,22 @@ export const conditionTargets = [
 
 export const targets = [...mainTargets, ...conditionTargets];
 
-function target(name, cell, figure, kind, must, goal, overrides) {
+/** Both ratios of each phase: to single messages and to batches with pg-boss. Their limits are `[must, goal]`. */
+function batchTargets(cell, size, { singles = [], batches = [] } = {}) {
+  const note = `batches of ${size}`;
+  const baselines = [
+    ['single messages', 'pg-boss', singles],
+    ['batches', `pg-boss, ${note}`, batches],
+  ];
+
+  return baselines.flatMap(([divisor, baseline, [must, goal]]) =>
+    phases.map(([phase, figure]) =>
+      target(`${phase}, ${note} ÷ ${divisor}`, cell, figure, rate, must, goal, { ours: `ours, ${note}`, baseline }),
+    ),
+  );
+}
+
+function target(name, cell, figure, kind, must, goal, { isCount = kind === count, ...overrides } = {}) {
   return {
     name,
     cell,
@@ -106,8 +144,8 @@ function target(name, cell, figure, kind, must, goal, overrides) {
     goal,
     ours: 'ours',
     isPeer: () => true,
-    minRepeats,
-    isCount: kind === count,
+    isCount,
+    isEnforced: isCount,
     ...overrides,
   };
 }

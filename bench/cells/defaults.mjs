@@ -1,4 +1,4 @@
-import { addAnalyzed, addHistory, drainBacklog, rateAndBuffers, rateAndCpu } from './steps.mjs';
+import { addAnalyzed, addHistory, drainBacklog, pairedDrain, rateAndBuffers, rateAndCpu } from './steps.mjs';
 import { tenAtOnce, variant } from './variants.mjs';
 
 /** Statements that delay all queued jobs by a day, as reminders and retries are. */
@@ -11,6 +11,16 @@ const postpone = {
 export const defaultCells = {
   drain: {
     title: 'Default drain',
+    description:
+      'In each turn, an executor starts on a backlog of 2,000 empty jobs with random ids, and runs ten at once. Every process has loaded MikroORM, as the application would.',
+    shape: { hasOwnIds: true, hasApplication: true },
+    variants: tenAtOnce,
+    seconds: 50,
+    ...pairedDrain(2000),
+  },
+
+  backlog: {
+    title: 'Large backlog in a new process',
     description:
       'One executor runs a backlog of 20,000 empty jobs with random ids, ten at once. On PostgreSQL, every process has loaded MikroORM, as the application would. WAL includes the insert.',
     shape: { hasOwnIds: true, hasApplication: true },
@@ -55,14 +65,16 @@ export const defaultCells = {
   latency: {
     title: 'Start latency',
     description:
-      "The producer stages a job every 10 ms on average. Latency runs from the end of the transaction's callback, so before the commit, to the handler's start in another process.",
+      "The producer stages 20 jobs per turn, one every 10 ms on average. Latency runs from the end of the transaction's callback, so before the commit, to the handler's start in another process.",
     shape: { hasOwnIds: true, stages: true },
     variants: tenAtOnce,
-    async run(rig) {
+    seconds: 20,
+    async warmUp(rig) {
       await rig.sql('vacuum analyze');
-      const { p50, p95, statements } = await rig.trickle(200, { gapMs: 10, warmUps: 400 });
-      return { 'p50, ms': p50, 'p95, ms': p95, statements };
+      await rig.startWorkers();
+      await rig.measureLatency(400, 3);
     },
+    turns: [rig => rig.measureLatency(20, 10).then(({ p50, statements }) => ({ 'p50, ms': p50, statements }))],
   },
 
   'latency-2ms': {
@@ -114,11 +126,10 @@ export const defaultCells = {
 
   sqlite: {
     title: 'SQLite',
-    description: 'One executor runs a backlog of 20,000 empty jobs. plainjob has no concurrency option.',
+    description:
+      'In each turn, an executor starts on a backlog of 1,500 empty jobs. plainjob has no concurrency option.',
     variants: ['ours', 'plainjob'].map(system => variant(system, 'default', { database: 'sqlite' })),
-    async run(rig, { keep }) {
-      await rig.add(20_000);
-      return rateAndCpu(await drainBacklog(rig, keep, 20_000, { limitMs: 2500 }));
-    },
+    seconds: 20,
+    ...pairedDrain(1500),
   },
 };

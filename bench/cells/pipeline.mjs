@@ -1,56 +1,60 @@
-import { NatsServer } from '../../test/brokers/support/nats-server.ts';
-import { median, range } from '../measure/numbers.mjs';
+import { median } from '../measure/numbers.mjs';
+import { pairedRatios, playRounds } from '../measure/rounds.mjs';
+import { hasNats } from '../rig/with-database.mjs';
+import { vacuumJobs } from './steps.mjs';
 import { ours, variant } from './variants.mjs';
 
-const inOneProcess = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true };
-export const pipelineShape = { ...inOneProcess, callers: 8 };
+/** Ten is the default concurrency of our consumers and executors. `count` is the number of messages in a turn. */
+const shape = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true, callers: 10, count: 250 };
+const singly = [variant('graphile-worker', 'default', { needsNats: false }), ours, variant('pg-boss')];
+const bothInBatches = size => ['ours', 'pg-boss'].map(system => inBatches(system, size));
+const paired = { shape: { ...shape, needsNats: hasNats }, warmUp, check: rig => rig.call('checkEffects') };
 
-const variants = [
-  ours,
-  variant('pg-boss'),
-  variant('graphile-worker', 'default', { maxRepeats: 3 }),
-  variant('orm-only', 'default', { name: 'only the business row', isMeasuredOnce: true }),
-];
+export const phases = {
+  consume: (rig, options) => rig.run('consume', options),
+  run: (rig, options) => rig.run('runJobs', options),
+  broker: (rig, options) => rig.run('drainBroker', options),
+};
 
 export const pipelineCells = {
   pipeline: {
-    title: 'Consume a message and run its job',
+    title: 'From a message to the effect of its job',
     description:
-      'Eight callers consume 8,000 messages after a warm-up of 4,000. Each commits a receipt, a business row, a job and an outbox message together. Then the jobs run, eight at once and with the same warm-up, and each updates its row. The peers give [fewer guarantees](../docs/benchmarks.md#the-message-pipeline).',
-    shape: pipelineShape,
-    repeats: 5,
-    variants,
-    run: rig => consumeAndRun(rig, 4000, 8000),
+      "The phases of the [message pipeline](../docs/benchmarks.md#the-message-pipeline), with 250 single messages or 2,000 batched ones per turn. Latency is that of 11 lone messages per turn, from the publish call until the job's transaction has committed.",
+    ...paired,
+    variants: [
+      variant('orm-only', 'default', { name: 'only the business row', needsNats: false }),
+      ...singly,
+      ...bothInBatches(50),
+    ],
+    seconds: 220,
+    turns: [consumeAndRun, drainBroker, publishSingly],
+  },
+
+  'batch-sizes': {
+    title: 'Batches of 10 and 200',
+    description: 'The same phases, with 400 messages per turn in batches of 10, and 2,000 in batches of 200.',
+    ...paired,
+    variants: [...bothInBatches(10).toReversed(), variant('pg-boss'), ...bothInBatches(200)],
+    seconds: 80,
+    turns: [consumeAndRun, drainBroker],
   },
 
   'pipeline-2ms': {
     title: 'Consume a message and run its job at 2 ms',
-    description:
-      "The same with a round trip of 2 ms to the database, and 1,500 messages after a warm-up of 2,000. In so short a run, Node's CPU time includes compilation.",
-    shape: { ...pipelineShape, rttMs: 2 },
-    repeats: 5,
-    variants,
-    run: rig => consumeAndRun(rig, 2000, 1500),
-  },
-
-  'broker-to-effect': {
-    title: "From a broker's message to its job's effect",
-    description:
-      "One process consumes from NATS JetStream and runs the jobs, with default options. The rate is that of a backlog of 2,000 messages, after a warm-up of 3,000. Then 150 messages are published one at a time, and latency runs from the publish call until the job's transaction has committed.",
-    shape: inOneProcess,
-    repeats: 3,
-    variants: ['ours', 'pg-boss'].map(system => variant(system, 'default', { needsNats: true })),
-    async run(rig) {
-      const nats = await NatsServer.start(NatsServer.find());
-      return fromBroker(rig, nats.url).finally(() => nats.stop());
-    },
+    description: 'Single messages, 150 per turn. A proxy adds a round-trip time of 2 ms to the database.',
+    ...paired,
+    shape: { ...shape, rttMs: 2, count: 150 },
+    variants: singly,
+    seconds: 40,
+    turns: [consumeAndRun],
   },
 
   'typed-message': {
     title: 'A typed message with one subscriber',
     description:
       'Eight callers commit one outbox message and one job per transaction, and no business row. The plain form calls `stage()` and `outbox.add()` with the same payload, key and Zod schema of the job; the typed message also has that schema. After a warm-up of 4,000 messages each, one process runs 16 pairs of rounds of 500, in alternating order. Figures are per message, and medians of the pairs; statements are rounded to tenths. Notifications are counted separately, because concurrent commits share them, so their number depends on timing.',
-    shape: { ...pipelineShape, adapter: 'typed-message' },
+    shape: { ...shape, callers: 8, adapter: 'typed-message' },
     variants: [
       variant('ours', 'default', { note: 'in a unit', isInUnit: true }),
       variant('ours', 'default', { note: 'in a transaction' }),
@@ -62,70 +66,97 @@ export const pipelineCells = {
     title: 'Heap of `consume()`',
     description:
       'Eight callers make 200,000 direct calls with an empty callback and one shared `signal`. The heap is sampled after a garbage collection at each tenth, and growth is the largest sample minus the first.',
-    shape: pipelineShape,
+    shape: { ...shape, callers: 8 },
     limitMs: 900_000,
     // On SQLite, a receipt's lease is never renewed, so a leak of its timer would go unnoticed.
     variants: [ours],
+    run: heapOf('sampleHeap'),
+  },
+
+  'batch-heap': {
+    title: 'Heap of batches',
+    description:
+      'One NATS consumer and one executor handle 200,000 messages and their jobs, in batches of 50. The heap is sampled in the same way.',
+    shape,
+    limitMs: 900_000,
+    variants: [{ ...inBatches('ours', 50), needsNats: true }],
     async run(rig) {
-      const { done, heapMiB, heapGrowthMiB } = await rig.run('sampleHeap', { count: 200_000 });
-      return { messages: done, 'heap, MiB': heapMiB, 'growth, MiB': heapGrowthMiB };
+      const figures = await heapOf('samplePipelineHeap')(rig);
+      await rig.call('checkEffects');
+      return figures;
     },
   },
 };
 
-async function consumeAndRun(rig, warmUps, count) {
-  await rig.run('consume', { count: warmUps });
-  const consumed = await rig.run('consume', { count });
-
-  await rig.sql('analyze');
-  await rig.call('startJobs', rig.scaled(warmUps));
-  const ran = await rig.run('finishJobs');
-  await rig.call('checkEffects');
-
-  return { ...rateAndCosts(consumed, 'messages/s', 'consume: '), ...rateAndCosts(ran, 'jobs/s', 'run: ') };
+export function inBatches(system, size) {
+  return variant(system, 'default', { note: `batches of ${size}`, size, count: Math.min(40 * size, 2000) });
 }
 
-async function fromBroker(rig, url) {
-  const drain = count => rig.call('publishBacklog', rig.scaled(count)).then(() => rig.run('drainBroker'));
-  await rig.call('openStream', url);
-  await rig.call('startJobs');
-  await drain(3000);
-
+async function warmUp(rig) {
+  const count = Math.min(8 * rig.shape.count, 5000);
+  await phases.consume(rig, { count });
   await rig.sql('analyze');
-  const backlog = await drain(2000);
-  const { p50, p95 } = await rig.run('publishSingly', { count: 150, gapMs: 10 });
-  await rig.call('checkEffects');
-  await rig.call('unsubscribe');
-
-  return { ...rateAndCosts(backlog, 'messages/s'), 'p50, ms': p50, 'p95, ms': p95 };
+  await phases.run(rig);
+  if (rig.shape.needsNats) await phases.broker(rig, { count });
 }
 
-/** The machine's speed drifts by more than the difference, so each ratio comes from two adjacent rounds. */
+async function consumeAndRun(rig) {
+  await leadIn(rig);
+  const consumed = await phases.consume(rig, { count: rig.shape.count });
+  const ran = await phases.run(rig);
+
+  return { ...rateAndCosts('consume', 'messages/s', consumed), ...rateAndCosts('run', 'jobs/s', ran) };
+}
+
+async function drainBroker(rig) {
+  if (!rig.shape.needsNats) return {};
+  await leadIn(rig);
+  return rateAndCosts('broker', 'messages/s', await phases.broker(rig, { count: rig.shape.count }));
+}
+
+async function publishSingly(rig) {
+  if (!rig.shape.needsNats) return {};
+  const { p50 } = await rig.run('publishSingly', { count: 11, gapMs: 10 });
+  return { 'lone message: p50, ms': p50 };
+}
+
+/** Untimed work that renews the query plans, which a vacuum invalidates and which expire between turns. */
+async function leadIn(rig) {
+  await vacuumJobs(rig);
+  await phases.consume(rig, { count: rig.shape.count / 4 });
+  await phases.run(rig);
+}
+
 async function typedAgainstPlain(rig) {
-  const [warmUps, measured] = [8, 16];
-  const pairs = range(warmUps + measured).map(() => ({}));
-  for (const [index, pair] of pairs.entries()) {
-    for (const form of index % 2 === 0 ? ['plain', 'typed'] : ['typed', 'plain']) {
-      pair[form] = await rig.run('publish', { form, count: 500 });
-    }
-  }
+  const publish = async form => {
+    const { nodeMicros, statements, notifications } = await rig.run('publish', { form, count: 500 });
+    // Rounded to tenths, because the 2,500 statements of a round vary by a few in either form.
+    return { nodeMicros, notifications, statements: Math.round((statements - notifications) * 10) / 10 };
+  };
+  const play = rounds => playRounds(['plain', 'typed'], [publish], played => played < rounds);
+  await play(8);
+  const [plain, typed] = await play(16);
   await rig.call('checkRows');
 
-  // Rounded to tenths, because the 2,500 statements of a round vary by a few in either form.
-  const statementsOf = ({ statements, notifications }) => Math.round((statements - notifications) * 10) / 10;
-  const medianOf = valueOf => median(pairs.slice(warmUps).map(valueOf));
   return {
-    'Node CPU, typed ÷ plain': medianOf(({ typed, plain }) => typed.nodeMicros / plain.nodeMicros),
-    'typed: Node CPU, µs': medianOf(({ typed }) => typed.nodeMicros),
-    'plain: Node CPU, µs': medianOf(({ plain }) => plain.nodeMicros),
-    'extra statements': medianOf(({ typed, plain }) => statementsOf(typed) - statementsOf(plain)),
-    'typed: statements': medianOf(({ typed }) => statementsOf(typed)),
-    'plain: statements': medianOf(({ plain }) => statementsOf(plain)),
-    'typed: notifications': medianOf(({ typed }) => typed.notifications),
-    'plain: notifications': medianOf(({ plain }) => plain.notifications),
+    'Node CPU, typed ÷ plain': median(pairedRatios(typed.nodeMicros, plain.nodeMicros)),
+    'typed: Node CPU, µs': median(typed.nodeMicros),
+    'plain: Node CPU, µs': median(plain.nodeMicros),
+    'extra statements': median(typed.statements) - median(plain.statements),
+    'typed: statements': median(typed.statements),
+    'plain: statements': median(plain.statements),
+    'typed: notifications': median(typed.notifications),
+    'plain: notifications': median(plain.notifications),
   };
 }
 
-function rateAndCosts({ rate, nodeMicros, statements }, unit, phase = '') {
-  return { [`${phase}${unit}`]: rate, [`${phase}Node CPU, µs`]: nodeMicros, [`${phase}statements`]: statements };
+function heapOf(workload) {
+  return async rig => {
+    const { done, heapMiB, heapGrowthMiB } = await rig.run(workload, { count: 200_000 });
+    return { messages: done, 'heap, MiB': heapMiB, 'growth, MiB': heapGrowthMiB };
+  };
+}
+
+function rateAndCosts(phase, unit, { rate, nodeMicros, statements }) {
+  return { [`${phase}: ${unit}`]: rate, [`${phase}: Node CPU, µs`]: nodeMicros, [`${phase}: statements`]: statements };
 }

@@ -19,6 +19,40 @@ export async function drainBacklog(rig, keep, count, options) {
   return result;
 }
 
+/**
+ * The parts of a paired cell in which each turn starts an executor on a backlog of `count` jobs. The rate leaves out the
+ * first quarter, during which the executor opens its connections and prepares its statements.
+ */
+export function pairedDrain(count, options) {
+  const drain = async (rig, jobs = count) => {
+    await rig.add(jobs);
+    // A small sample keeps the pause between two turns short.
+    await rig.sql('set default_statistics_target = 10');
+    await vacuumJobs(rig, { analyzes: true });
+    const leadIn = rig.scaled(jobs / 4);
+    const drained = await rig.drain(jobs, { limitMs: Infinity, isWholeBacklog: true, leadIn, ...options });
+    if (drained.done !== rig.scaled(jobs)) throw new Error(`${rig.scaled(jobs)} jobs ran ${drained.done} times.`);
+
+    const [{ done, leadInEnd, lastEnd }] = drained.reports;
+    const rate = (1000 * (done - leadIn)) / (lastEnd - leadInEnd);
+    return { ...rateAndCpu({ ...drained, rate }), statements: drained.statements };
+  };
+
+  return { warmUp: rig => drain(rig, 3 * count), turns: [drain] };
+}
+
+const jobTables = {
+  ours: 'durable_job',
+  'pg-boss': 'pgboss.job_common',
+  'graphile-worker': 'graphile_worker._private_jobs',
+};
+
+/** Autovacuum is off, so each round of a paired cell would otherwise read more dead rows than the last. */
+export async function vacuumJobs(rig, { analyzes = false } = {}) {
+  const table = jobTables[rig.system];
+  if (table !== undefined) await rig.sql(`vacuum (index_cleanup on, analyze ${analyzes}) ${table}`);
+}
+
 /** Allows 1 % more, because ours keeps the row of a long attempt. */
 function checkKept({ jobs, attempts = 0 }, keep, count) {
   const [expectedJobs, expectedAttempts] = { everything: [count, count], job: [count, 0], nothing: [0, 0] }[keep];

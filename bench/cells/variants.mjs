@@ -10,8 +10,7 @@ const kept = {
 
 /**
  * A system with a setting: one row of a cell's table. `note` names what else is special about it. A variant with
- * `isMeasuredOnce` isn't repeated, because it is far from the best peer or isn't compared. One with `maxRepeats`
- * takes part in only the first repeats.
+ * `isMeasuredOnce` isn't repeated, because it is far from the best peer or isn't compared.
  */
 export function variant(system, setting = 'default', { note, ...shape } = {}) {
   const name = [system, setting !== 'default' && setting, note].filter(Boolean).join(', ');

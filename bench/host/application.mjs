@@ -13,11 +13,16 @@ export const Purchase = defineEntity({
 });
 
 /** Opens the host application's ORM, which is the same for every system. */
-export async function openApplication({ database, url, file, connections }, ormOptions = { entities: [] }) {
+export async function openApplication(
+  { database, url, file, connections, isLongLived },
+  ormOptions = { entities: [] },
+) {
   const options = { ...ormOptions, entities: [Purchase, ...ormOptions.entities] };
   if (file === undefined) {
     const { MikroORM } = await import(`@mikro-orm/${database}`);
-    return MikroORM.init({ ...options, clientUrl: url, pool: { min: 0, max: connections } });
+    // Connections must stay open while the other variants of a paired cell take their turns.
+    const pool = { min: 0, max: connections, ...(isLongLived && { idleTimeoutMillis: 3_600_000 }) };
+    return MikroORM.init({ ...options, clientUrl: url, pool });
   }
 
   const { MikroORM } = await import('@mikro-orm/sqlite');

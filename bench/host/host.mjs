@@ -110,7 +110,7 @@ const commands = {
 };
 
 /** `inJobTransaction` runs SQL in the transaction that also completes the job, if the system has one. */
-function handler(orm, index, { sleepMs, writes, fails, recordsRuns }) {
+function handler(orm, index, { sleepMs, writes, fails, recordsRuns, leadIn }) {
   return async ({ n, key }, inJobTransaction) => {
     const started = now();
     tally.firstStart ??= started;
@@ -123,7 +123,7 @@ function handler(orm, index, { sleepMs, writes, fails, recordsRuns }) {
     tally.lastEnd = now();
     tally.busyMs += tally.lastEnd - started;
     if (recordsRuns) tally.runs.push({ key, start: started, end: tally.lastEnd });
-    tally.done++;
+    if (++tally.done === leadIn) tally.leadInEnd = tally.lastEnd;
     tally.byExecutor[index]++;
     if (fails) throw new Error('The payment service is down.');
   };

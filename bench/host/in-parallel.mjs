@@ -10,3 +10,7 @@ export async function inParallel(callers, items, work) {
     }),
   );
 }
+
+export function chunksOf(items, size) {
+  return range(Math.ceil(items.length / size)).map(index => items.slice(index * size, (index + 1) * size));
+}

@@ -1,9 +1,9 @@
 import { cells } from '../cells.mjs';
 import { median } from '../measure/numbers.mjs';
 import { seriesOf } from './judge.mjs';
-import { format, spread, table } from './table.mjs';
+import { format, quartiles, spread, table } from './table.mjs';
 
-/** Rates and latencies vary between repeats, so they are shown with their range. */
+/** Rates and latencies vary between repeats, so they are shown with their range or quartiles. */
 const hasRange = /(jobs|messages|steps)\/s|p\d\d, ms|%/;
 
 /** A section for each cell that has rows. */
@@ -11,7 +11,17 @@ export function measurements(rows) {
   return cells
     .map(cell => [cell, rows.filter(row => row.cell === cell.name)])
     .filter(([, ofCell]) => ofCell.length > 0)
-    .flatMap(([cell, ofCell]) => [`### ${cell.title}`, cell.description, figures(cell, ofCell), ...failures(ofCell)]);
+    .flatMap(([cell, ofCell]) => [
+      `### ${cell.title}`,
+      description(cell, ofCell),
+      figures(cell, ofCell),
+      ...failures(ofCell),
+    ]);
+}
+
+function description(cell, [{ figures = {} }]) {
+  const [series] = Object.values(figures);
+  return Array.isArray(series) ? `${cell.description} Paired rounds: ${series.length}.` : cell.description;
 }
 
 function figures(cell, rows) {
@@ -20,7 +30,8 @@ function figures(cell, rows) {
   const textOf = (name, column) => {
     const values = [...seriesOf(rows, cell.name, name, column).values()];
     if (values.length === 0) return '–';
-    return hasRange.test(column) ? spread(values) : format(median(values));
+    if (!hasRange.test(column)) return format(median(values));
+    return cell.turns ? quartiles(values) : spread(values);
   };
 
   return table(

@@ -1,7 +1,7 @@
 import { conditionTargets, mainTargets } from '../targets.mjs';
 import { judge } from './judge.mjs';
 import { measurements } from './measurements.mjs';
-import { spread, table } from './table.mjs';
+import { quartiles, spread, table } from './table.mjs';
 
 /** The terminal's report, which ends with the verdicts. */
 export function report(results) {
@@ -41,7 +41,7 @@ function summary(judged) {
     '### Summary',
     "Each value is our speed divided by that of the best peer or the named variant, so above 1 we are faster. Where the `must` is a ceiling, it is our cost divided by the peer's, or a count.",
     table(
-      ['scenario', 'compared with', 'median (range)', 'must', 'goal', 'result'],
+      ['scenario', 'compared with', 'median [quartiles] or (range)', 'must', 'goal', 'result'],
       judged.map(each => [
         each.name,
         each.peer ?? '–',
@@ -74,16 +74,17 @@ function limits(judged) {
   ];
 }
 
-function valueText({ values }) {
-  return spread(values) || '–';
+export function valueText({ values, isPaired }) {
+  return (isPaired ? quartiles(values) : spread(values)) || '–';
 }
 
 function limit({ isFloor }, value) {
   return value === undefined ? '–' : `${isFloor ? '≥' : '≤'} ${value.toLocaleString('en')}`;
 }
 
-function result({ values, isMet, isGoalMet, minRepeats }) {
-  if (isMet === undefined) return values.length === 0 ? 'not measured' : `needs ${minRepeats} repeats`;
+function result({ values, isMet, isGoalMet, needs }) {
+  if (needs !== undefined) return values.length === 0 ? 'not measured' : `needs ${needs}`;
+  if (isMet === undefined) return '–';
   if (!isMet) return '**missed**';
   return isGoalMet ? 'goal met' : 'must met';
 }

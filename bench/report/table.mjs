@@ -1,4 +1,4 @@
-import { median } from '../measure/numbers.mjs';
+import { median, quantile } from '../measure/numbers.mjs';
 
 /** A table in Markdown; the first `texts` columns hold words, the others numbers. */
 export function table(head, rows, texts) {
@@ -12,6 +12,14 @@ export function spread(values) {
   const [middle, least, most] = [median(values), Math.min(...values), Math.max(...values)].map(format);
 
   return least === most ? middle : `${middle} (${least}–${most})`;
+}
+
+/** The median and the quartiles: `1.02 [0.97–1.10]`. */
+export function quartiles(values) {
+  if (values.length < 2) return spread(values);
+  const [lower, upper] = [0.25, 0.75].map(share => format(quantile(values, share)));
+
+  return `${format(median(values))} [${lower}–${upper}]`;
 }
 
 /** As many digits as say something. */

@@ -5,12 +5,14 @@ import path from 'node:path';
 const folder = path.join(import.meta.dirname, '../host');
 
 /** Starts ../host/host.mjs in a process of its own. `call` runs one of its commands. */
-export function startHost({ system, adapter = system, hasApplication, mikroOrm, heapMiB, build }) {
+export function startHost({ system, adapter = system, hasApplication, mikroOrm, heapMiB, build, isLongLived }) {
   const preload = mikroOrm === 6 ? ['--import', path.join(folder, 'use-mikro-orm-6.mjs')] : [];
   if (build !== undefined) preload.push('--import', path.join(folder, 'use-build.mjs'));
-  const heapLimit = heapMiB === undefined ? [] : [`--max-old-space-size=${heapMiB}`];
+  const heapFlags = heapMiB === undefined ? [] : [`--max-old-space-size=${heapMiB}`];
+  // A process under steady load is never idle, so V8 must not shrink the heap between turns.
+  if (isLongLived) heapFlags.push('--no-memory-reducer');
   const child = fork(path.join(folder, 'host.mjs'), {
-    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...heapLimit, ...preload],
+    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...heapFlags, ...preload],
     env: { ...process.env, BENCH_BUILD: build },
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });

@@ -27,6 +27,10 @@ export class Rig {
     if (!shape.isProducerOnly) this.#hosts.push(startHost(shape));
   }
 
+  get shape() {
+    return this.#shape;
+  }
+
   get system() {
     return this.#shape.system;
   }
@@ -68,13 +72,13 @@ export class Rig {
     return this.#producer.call('call', { method, args });
   }
 
-  /** Runs a command of the producer. Returns its measurement, and the fields that it returns. */
+  /** Runs a command of the producer. Returns its measurement, overridden by the fields that it returns. */
   async produce(command, { count, ...options }) {
     let returned;
     const work = async () => (returned = await this.#producer.call(command, { count: this.scaled(count), ...options }));
     const result = await this.#meter('producer', [this.#producer], work);
 
-    return { ...returned, ...result, rate: (1000 * result.done) / (result.endedAt - result.startedAt) };
+    return { ...result, rate: (1000 * result.done) / (result.endedAt - result.startedAt), ...returned };
   }
 
   /** Runs a whole workload of the system's adapter in the producer, and measures it. */
@@ -158,9 +162,16 @@ export class Rig {
     await this.startWorkers(options);
     await sleep(300);
     await this.#feed(warmUps, gapMs && Math.min(gapMs, 3));
+    const result = await this.measureLatency(count, gapMs);
+    await this.#closeWorkers();
+
+    return result;
+  }
+
+  /** The measurement of `trickle`, for workers that have been started. */
+  async measureLatency(count, gapMs) {
     const commits = {};
     const result = await this.measure(async () => Object.assign(commits, await this.#feed(count, gapMs)));
-    await this.#closeWorkers();
 
     const starts = result.reports.flatMap(report => Object.entries(report.starts));
     const latencies = starts.map(([n, startedAt]) => startedAt - commits[n]);

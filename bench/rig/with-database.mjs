@@ -16,6 +16,8 @@ const createPurchase = `
     id serial primary key, customer text not null, total double precision not null, created_at timestamptz not null
   )`;
 
+export const hasNats = NatsServer.find() !== null;
+
 export async function startCountingServer() {
   const server = await startServer({
     max_connections: '300',
@@ -32,11 +34,7 @@ export async function startCountingServer() {
 
 /** Whether the programs that a variant needs are installed. */
 export function isAvailable({ database, isPooled, needsNats }) {
-  return (
-    (database !== 'redis' || hasRedis) &&
-    (!isPooled || PgBouncer.isInstalled) &&
-    (!needsNats || NatsServer.find() !== null)
-  );
+  return (database !== 'redis' || hasRedis) && (!isPooled || PgBouncer.isInstalled) && (!needsNats || hasNats);
 }
 
 /**
@@ -54,7 +52,7 @@ export function withDatabase(server, shape, work) {
   return openers[shape.database](server, shape, work);
 }
 
-function withPostgresql(server, { rttMs, isPooled }, work) {
+function withPostgresql(server, { rttMs, isPooled, needsNats }, work) {
   return inFreshDatabase(server.url, 'bench', async url => {
     const cleanUps = [];
     const connect = async () => {
@@ -66,11 +64,13 @@ function withPostgresql(server, { rttMs, isPooled }, work) {
     const addresses = {};
 
     try {
+      const nats = needsNats ? await NatsServer.start(NatsServer.find()) : undefined;
+      if (nats) cleanUps.push(() => nats.stop());
       for (const role of roles) {
         const direct = Object.assign(new URL(url), { username: role }).href;
         const proxy = isPooled ? await PgBouncer.start(direct) : rttMs && (await startDelayProxy(direct, rttMs));
         if (proxy) cleanUps.push(() => proxy.stop());
-        addresses[role] = { url: proxy?.url ?? direct, ...(isPooled && { listenUrl: direct }) };
+        addresses[role] = { url: proxy?.url ?? direct, natsUrl: nats?.url, ...(isPooled && { listenUrl: direct }) };
       }
       const client = await connect();
       const sql = async (text, values) => (await client.query(text, values)).rows;

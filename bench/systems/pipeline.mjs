@@ -1,8 +1,10 @@
 // The workloads from a message to its job's effect. Each system's part is in pipeline/.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inParallel } from '../host/in-parallel.mjs';
-import { quantile, range } from '../measure/numbers.mjs';
+import { chunksOf, inParallel } from '../host/in-parallel.mjs';
+import { heapSampler } from '../measure/heap.mjs';
+import { median, range } from '../measure/numbers.mjs';
+import { timed } from '../measure/timed.mjs';
 import { createPaymentTable, orderPaid, Payment } from './pipeline/payments.mjs';
 
 const moduleOf = ({ system }) => import(`./pipeline/${system}.mjs`);
@@ -13,12 +15,15 @@ export async function ormOptions(shape) {
 }
 
 export async function open(shape) {
-  const { orm, callers } = shape;
+  const { orm, callers, size, natsUrl } = shape;
   const effects = counter();
-  const system = await (await moduleOf(shape)).open({ ...shape, onEffect: effects.increment });
-  const ids = [];
-  let stream;
-  let unsubscribe;
+  const system = await (await moduleOf(shape)).open({ ...shape, onEffects: effects.add });
+  const stream = natsUrl && (await (await import('../messaging/brokers.mjs')).openStream(natsUrl));
+  const allEffects = () => effects.until(sent);
+  const withJobs = work => during(system.startJobs(), work);
+  const withJobsAndConsumer = work => withJobs(() => during(system.subscribe(stream.address), work));
+  const publish = count => inParallel(Math.min(count, 100), newIds(count), id => stream.publish(orderPaid(id)));
+  let sent = 0;
 
   return {
     async prepare() {
@@ -26,67 +31,69 @@ export async function open(shape) {
       await system.prepare?.();
     },
 
-    async consume({ count }) {
-      await inParallel(callers, addIds(count), system.consume);
-      return { done: count };
+    consume: ({ count, profileFile }) => timed(count, () => consume(count), profileFile),
+
+    // The clock starts after the executor and the consumer have, because an application starts them only once.
+    runJobs: ({ profileFile }) => withJobs(() => timed(sent - effects.value(), allEffects, profileFile)),
+
+    async drainBroker({ count, profileFile }) {
+      await publish(count);
+      return withJobsAndConsumer(() => timed(count, allEffects, profileFile));
     },
 
-    async startJobs(warmUps = 0) {
-      await system.startJobs(ids);
-      await effects.until(warmUps);
-    },
-    finishJobs,
+    publishSingly: ({ count, gapMs }) =>
+      withJobsAndConsumer(async () => {
+        const latencies = [];
+        while (latencies.length < count) {
+          await sleep(gapMs);
+          const startedAt = performance.now();
+          await Promise.all([publish(1), allEffects()]);
+          latencies.push(performance.now() - startedAt);
+        }
+        return { done: count, p50: median(latencies) };
+      }),
 
-    async openStream(servers) {
-      const { openStream } = await import('../messaging/brokers.mjs');
-      stream = await openStream(servers);
-    },
-
-    /** Stops the consumer first, so that the messages wait in the broker. */
-    async publishBacklog(count) {
-      await unsubscribe?.();
-      await inParallel(100, addIds(count), id => stream.publish(orderPaid(id)));
-    },
-
-    async drainBroker() {
-      const finished = finishJobs();
-      unsubscribe = await system.subscribe(stream.address);
-      return finished;
-    },
-
-    async publishSingly({ count, gapMs }) {
-      const latencies = [];
-      while (latencies.length < count) {
-        await sleep(gapMs);
-        const [id] = addIds(1);
-        const startedAt = performance.now();
-        await Promise.all([stream.publish(orderPaid(id)), finishJobs()]);
-        latencies.push(performance.now() - startedAt);
-      }
-      return { done: count, p50: quantile(latencies, 0.5), p95: quantile(latencies, 0.95) };
-    },
+    /** One consumer and one executor stay up, so that whatever they retain adds up. Samples find them idle. */
+    samplePipelineHeap: ({ count }) =>
+      withJobsAndConsumer(async () => {
+        const heap = heapSampler(count);
+        const step = Math.ceil(count / 40);
+        for (let done = 0; done < count; done += step) {
+          await publish(step);
+          await allEffects();
+          if (done === 0) await orm.em.execute('analyze');
+          heap.advance(step);
+        }
+        return heap.result();
+      }),
 
     async checkEffects() {
-      const booked = await orm.em.fork().count(Payment, { receipts: 1 });
-      if (booked !== ids.length) throw new Error(`Only ${booked} of ${ids.length} payments were booked exactly once.`);
+      for (const rows of ['payment where receipts = 1', ...(system.rowsPerMessage ?? [])]) {
+        const [{ count }] = await orm.em.execute(`select count(*)::int from ${rows}`);
+        if (count !== sent) throw new Error(`${shape.name} left ${count} rows in ${rows}, for ${sent} messages.`);
+      }
     },
 
-    unsubscribe: () => unsubscribe(),
     sampleHeap: system.sampleHeap,
-    close: async () => system.close?.(),
+    close: () => Promise.all([system.close?.(), stream?.close()]),
   };
 
-  function addIds(count) {
-    const added = range(count).map(() => randomUUID());
-    for (const id of added) ids.push(id);
-    return added;
+  function consume(count) {
+    const ids = newIds(count);
+    if (size === undefined) return inParallel(callers, ids, system.consume);
+    return inParallel(callers, chunksOf(ids, size), system.consumeBatch);
   }
 
-  async function finishJobs() {
-    const done = ids.length - effects.value();
-    await effects.until(ids.length);
-    return { done };
+  function newIds(count) {
+    sent += count;
+    return range(count).map(() => randomUUID());
   }
+}
+
+/** @param starting resolves to the function that stops what it has started */
+async function during(starting, work) {
+  const stop = await starting;
+  return work().finally(stop);
 }
 
 /** A count that one caller at a time can wait for. */
@@ -96,8 +103,9 @@ function counter() {
 
   return {
     value: () => value,
-    increment: () => {
-      if (++value === waiter?.count) waiter.resolve();
+    add: count => {
+      value += count;
+      if (value >= waiter?.count) waiter.resolve();
     },
     async until(count) {
       if (value < count) await new Promise(resolve => (waiter = { count, resolve }));

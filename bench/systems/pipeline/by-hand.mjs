@@ -1,4 +1,4 @@
-// The inbox and the outbox that the user of another job queue writes by hand.
+// The consumer, inbox and outbox that the user of another job queue writes by hand.
 import { insertPayment } from './payments.mjs';
 
 export async function createMessageTables({ em }) {
@@ -8,14 +8,49 @@ export async function createMessageTables({ em }) {
   );
 }
 
-export function consumeByHand(orm, id, enqueue) {
+/** Consumes all `ids` in one transaction, with one statement per table. `enqueue` gets those that aren't duplicates. */
+export function consumeByHand(orm, ids, enqueue) {
   return orm.em.fork().transactional(async em => {
-    const receipts = await em.execute('insert into inbox values (?) on conflict do nothing returning id', [id]);
-    if (receipts.length === 0) return;
+    const insertReceipts = `insert into inbox values ${ids.map(() => '(?)').join()} on conflict do nothing returning id`;
+    const newIds = (await em.execute(insertReceipts, ids)).map(({ id }) => id);
+    if (newIds.length === 0) return;
 
-    insertPayment(em, id);
-    await enqueue(em);
-    const message = [id, 'payment.booked', JSON.stringify({ id })];
-    await em.execute('insert into outbox (id, name, content) values (?, ?, ?)', message);
+    for (const id of newIds) insertPayment(em, id);
+    await enqueue(em, newIds);
+    await em.execute(
+      `insert into outbox (id, name, content) values ${newIds.map(() => '(?, ?, ?)').join()}`,
+      newIds.flatMap(id => [id, 'payment.booked', JSON.stringify({ id })]),
+    );
   });
+}
+
+/** A NATS consumer that passes the ids that are ready, up to `size`, to `consume`. Returns the function that stops it. */
+export async function subscribeByHand({ servers, stream, durable }, { callers, size = 1 }, consume) {
+  const { connect } = await import('@nats-io/transport-node');
+  const { jetstream } = await import('@nats-io/jetstream');
+  const connection = await connect({ servers, noAsyncTraces: true });
+  const consumer = await jetstream(connection).consumers.get(stream, durable);
+  const ready = [];
+  const running = new Set();
+  const messages = await consumer.consume({
+    max_messages: Math.max(100, callers * size),
+    callback: delivery => void (ready.push(delivery) === 1 && setImmediate(dispatch)),
+  });
+
+  return async () => {
+    await Promise.all([messages.close(), ...running]);
+    await connection.drain();
+  };
+
+  function dispatch() {
+    while (ready.length > 0 && running.size < callers) {
+      const deliveries = ready.splice(0, size);
+      const handled = consume(deliveries.map(delivery => delivery.json().id)).then(() => {
+        for (const delivery of deliveries) delivery.ack();
+        running.delete(handled);
+        dispatch();
+      });
+      running.add(handled);
+    }
+  }
 }

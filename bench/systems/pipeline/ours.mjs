@@ -1,31 +1,47 @@
 import { randomUUID } from 'node:crypto';
-import { defineJob, Jobs } from '../../dist/index.mjs';
+// Named imports would fail with the build of a commit that has no batches.
+import * as library from '../../dist/index.mjs';
 import { inParallel } from '../../host/in-parallel.mjs';
 import { heapSampler } from '../../measure/heap.mjs';
 import { range } from '../../measure/numbers.mjs';
-import { bookPayment, insertPayment, orderPaid } from './payments.mjs';
+import { bookPayment, bookPayments, insertPayment, orderPaid } from './payments.mjs';
 
 export { ormOptions } from '../ours.mjs';
 
-const receipt = defineJob()({ name: 'receipt' });
+const receipt = library.defineJob()({ name: 'receipt' });
 
-export function open({ orm, callers, onEffect }) {
-  const jobs = new Jobs({ orm });
-  const handler = jobs.handler(receipt, async job => {
-    await job.transactional(em => bookPayment(em, job.payload.id));
-    onEffect();
-  });
+/** The executor and the consumer have default options. */
+export function open({ orm, callers, size, onEffects }) {
+  const jobs = new library.Jobs({ orm });
+  const { handleJobs, handleMessages } = size ? batchHandlers(jobs, size, onEffects) : singleHandlers(onEffects);
 
   return {
     prepare: () => orm.migrator.up(),
-    consume: id => jobs.unitOfWork.consume(orderPaid(id), 'billing', unit => handleMessage(unit, { id })),
-    startJobs: () => jobs.executor({ handlers: [handler], ...(callers && { concurrency: callers }) }).start(),
+    consume: id => jobs.unitOfWork.consume(orderPaid(id), 'billing', unit => handleMessages(unit, { id })).then(check),
+    async consumeBatch(ids) {
+      const results = await jobs.unitOfWork.consumeBatch(ids.map(orderPaid), 'billing', handleMessages);
+      results.forEach(check);
+    },
+
+    async startJobs() {
+      const executor = jobs.executor({ handlers: [jobs.handler(receipt, handleJobs)] });
+      await executor.start();
+      return () => executor.stop();
+    },
 
     async subscribe({ servers, ...source }) {
       const { nats } = await import('../../dist/nats.mjs');
-      const consumer = await nats({ connection: { servers } }).consume(jobs, source, handleMessage);
-      return () => consumer.stop();
+      const broker = nats({ connection: { servers } });
+      const consumer = await broker.consume(jobs, source, handleMessages);
+      return () => consumer.stop().then(() => broker.close());
     },
+
+    rowsPerMessage: [
+      'durable_outbox_message',
+      `durable_inbox_message where state = 'processed'`,
+      `durable_job where state = 'succeeded'`,
+      'durable_job_attempt',
+    ],
 
     /** All calls share one signal, like an application's shutdown signal, which must retain nothing of them. */
     async sampleHeap({ count }) {
@@ -40,8 +56,38 @@ export function open({ orm, callers, onEffect }) {
   };
 }
 
-async function handleMessage(unit, { id }) {
+function singleHandlers(onEffects) {
+  return {
+    handleMessages: async (unit, { id }) => void (await unit.stage(addPayment(unit, id))),
+    handleJobs: async job => {
+      await job.transactional(em => bookPayment(em, job.payload.id));
+      onEffects(1);
+    },
+  };
+}
+
+function batchHandlers(jobs, size, onEffects) {
+  // A batch's callback returns before the commit, so only the event tells when an effect is committed.
+  jobs.events.subscribe(({ event }) => event === 'attempt_settled' && onEffects(1));
+
+  return {
+    handleMessages: library.messageBatchHandler({ size }, async (unit, messages) => {
+      await unit.stage(messages.map(({ id }) => addPayment(unit, id)));
+    }),
+    handleJobs: library.transactionalBatch({ size }, (em, batch) => {
+      const ids = batch.map(job => job.payload.id);
+      return bookPayments(em, ids);
+    }),
+  };
+}
+
+/** Adds a message's row and outbox message to the unit, and returns its job. */
+function addPayment(unit, id) {
   insertPayment(unit.em, id);
-  await unit.stage(receipt.create({ id }, { id }));
   unit.outbox.add({ id: `${id}:booked`, name: 'payment.booked', version: '1', content: JSON.stringify({ id }) });
+  return receipt.create({ id }, { id });
+}
+
+function check({ outcome, error }) {
+  if (outcome !== 'processed') throw error ?? new Error(`Expected a message to be processed, got ${outcome}.`);
 }

@@ -17,6 +17,10 @@ export async function bookPayment(em, id) {
   (await em.findOneOrFail(Payment, id)).receipts++;
 }
 
+export async function bookPayments(em, ids) {
+  for (const payment of await em.find(Payment, ids)) payment.receipts++;
+}
+
 export function orderPaid(id) {
   return { id, name: 'order.paid', version: '1', content: JSON.stringify({ id }) };
 }

@@ -1,56 +1,60 @@
 import { fromKysely, PgBoss } from 'pg-boss';
-import { range } from '../../measure/numbers.mjs';
-import { consumeByHand, createMessageTables } from './by-hand.mjs';
-import { bookPayment } from './payments.mjs';
+import { chunksOf } from '../../host/in-parallel.mjs';
+import { consumeByHand, createMessageTables, subscribeByHand } from './by-hand.mjs';
+import { bookPayment, bookPayments } from './payments.mjs';
 
-/** `callers` defaults to the concurrency of our consumers and executors. */
-export async function open({ orm, url, callers = 10, onEffect }) {
-  const boss = await new PgBoss({ connectionString: url, max: 4, schedule: false, supervise: false }).start();
+export async function open({ orm, url, callers, size, onEffects }) {
+  const pool = { connectionString: url, max: 4, idleTimeoutMillis: 0 };
+  const boss = await new PgBoss({ ...pool, schedule: false, supervise: false }).start();
   const within = em => ({ db: fromKysely(em.getTransactionContext()) });
-  const consume = id => consumeByHand(orm, id, em => boss.send('receipt', { id }, { id, ...within(em) }));
-  let enqueued;
+  const send = (em, [id]) => boss.send('receipt', { id }, { id, ...within(em) });
+  const insert = (em, ids) => boss.insert('receipt', ids.map(jobOf), within(em));
+  const consume = ids => consumeByHand(orm, ids, size ? insert : send).then(() => enqueued.resolve());
+  const running = new Set();
+  let enqueued = Promise.withResolvers();
 
   return {
     async prepare() {
       await createMessageTables(orm);
       await boss.createQueue('receipt');
     },
-    consume,
-    startJobs: () => void fetchJobs(),
+    consume: id => consume([id]),
+    consumeBatch: consume,
+    subscribe: address => subscribeByHand(address, { callers, size }, consume),
 
-    async subscribe({ servers, stream, durable }) {
-      const { connect } = await import('@nats-io/transport-node');
-      const { jetstream } = await import('@nats-io/jetstream');
-      const connection = await connect({ servers, noAsyncTraces: true });
-      const messages = await (await jetstream(connection).consumers.get(stream, durable)).consume();
-      const deliveries = messages[Symbol.asyncIterator]();
-      const loops = range(callers).map(() => handleDeliveries(deliveries));
+    startJobs() {
+      const stopping = new AbortController();
+      const loop = fetchJobs(stopping.signal);
 
-      return async () => {
-        await Promise.all([messages.close(), ...loops]);
-        await connection.drain();
+      return () => {
+        stopping.abort();
+        enqueued.resolve();
+        return loop;
       };
     },
 
+    rowsPerMessage: ['inbox', 'outbox', `pgboss.job where state = 'completed'`],
     close: () => boss.stop(),
   };
 
-  async function handleDeliveries(deliveries) {
-    for await (const delivery of deliveries) {
-      await consume(delivery.json().id);
-      enqueued.resolve();
-      delivery.ack();
+  /** The consumer wakes this loop directly, so pg-boss pays for neither a polling interval nor a notification. */
+  async function fetchJobs(signal) {
+    while (!signal.aborted) {
+      enqueued = Promise.withResolvers();
+      const batchSize = (callers - running.size) * (size ?? 1);
+      const jobs = await boss.fetch('receipt', { batchSize });
+      await (size ? startBatches(jobs) : Promise.all(jobs.map(runJob)));
+      if (jobs.length < batchSize) await enqueued.promise;
     }
   }
 
-  /** The consumer wakes this loop directly, so pg-boss pays for neither a polling interval nor a notification. */
-  async function fetchJobs() {
-    while (true) {
-      enqueued = Promise.withResolvers();
-      const batch = await boss.fetch('receipt', { batchSize: callers });
-      await Promise.all(batch.map(runJob));
-      if (batch.length < callers) await enqueued.promise;
+  /** Resolves when a slot is free, so that one fetch refills all free slots, as a claim of our executor does. */
+  async function startBatches(jobs) {
+    for (const batch of chunksOf(jobs, size)) {
+      const done = runBatch(batch).then(() => running.delete(done));
+      running.add(done);
     }
+    if (running.size === callers) await Promise.race(running);
   }
 
   async function runJob(job) {
@@ -58,6 +62,19 @@ export async function open({ orm, url, callers = 10, onEffect }) {
       await bookPayment(em, job.data.id);
       await boss.complete('receipt', job.id, null, within(em));
     });
-    onEffect();
+    onEffects(1);
   }
+
+  async function runBatch(jobs) {
+    const [jobIds, paymentIds] = [jobs.map(job => job.id), jobs.map(job => job.data.id)];
+    await orm.em.fork().transactional(async em => {
+      await bookPayments(em, paymentIds);
+      await boss.complete('receipt', jobIds, null, within(em));
+    });
+    onEffects(jobs.length);
+  }
+}
+
+function jobOf(id) {
+  return { id, data: { id } };
 }

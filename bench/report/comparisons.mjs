@@ -1,0 +1,140 @@
+// The generated tables of the README and the manual.
+import { median, quantile } from '../measure/numbers.mjs';
+import { latency, mainTargets, phases, rate } from '../targets.mjs';
+import { judge, seriesOf } from './judge.mjs';
+import { valueText } from './report.mjs';
+import { format, table } from './table.mjs';
+
+const [consume, run, broker] = phases.map(([, figure]) => figure);
+const lone = 'lone message: p50, ms';
+const byHand = { baseline: 'pg-boss' };
+const graphile = { baseline: 'graphile-worker' };
+const detail = { isDetail: true };
+
+/** The paired comparisons. Without a `baseline`, the best peer is the divisor. The README leaves out the details. */
+const scenarios = [
+  scenario('Consume a message', 'pipeline', consume, byHand),
+  scenario('Consume a message', 'pipeline', consume, { ...graphile, ...detail }),
+  scenario('Run its job', 'pipeline', run, byHand),
+  scenario('Run its job', 'pipeline', run, graphile),
+  scenario("From NATS to the job's effect", 'pipeline', broker, byHand),
+  scenario('The same for a lone message', 'pipeline', lone, { ...byHand, ...latency }),
+  scenario('A lone message with batch handlers', 'pipeline', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency, ...detail }),
+  ...phases.flatMap(phase => inBatches('pipeline', 50, phase)),
+  scenario('Consume a message, 2 ms from the database', 'pipeline-2ms', consume, detail),
+  scenario('Run its job, 2 ms from the database', 'pipeline-2ms', run, detail),
+  scenario('Run a backlog of empty jobs', 'drain', 'jobs/s'),
+  scenario('The same on SQLite', 'sqlite', 'jobs/s'),
+  scenario('Start a job that another process staged', 'latency', 'p50, ms', latency),
+  scenario('Enqueue in a transaction', 'stage', 'jobs/s'),
+  scenario('Enqueue outside a transaction', 'submit', 'jobs/s', detail),
+  scenario('Enqueue in bulk', 'bulk', 'jobs/s', detail),
+]; // prettier-ignore
+
+/** The unpaired comparisons: each cell's first target, under a label that needs no knowledge of the harness. */
+const unpairedLabels = {
+  definitions: 'Run a backlog of 200 definitions',
+  tuned: 'Run a backlog with tuned settings, keeping finished jobs',
+  writing: 'The same with handlers that write',
+  limits: 'Run a backlog with a concurrency limit per key',
+  mysql: 'Run a backlog on MySQL',
+};
+
+/** The rows of "What features cost": label, cell, figure, and the variants with and without the feature. */
+const features = [
+  ['Run jobs that store a small result', 'features', 'jobs/s', 'ours, with a result', 'ours'],
+  ['Run jobs that have `onFailure`', 'features', 'jobs/s', 'ours, with onFailure', 'ours'],
+  ['Submit with `dedupe: { key }`, one caller', 'features', 'submits/s', 'ours, dedupe while active', 'ours'],
+  ["The same with `while: 'waiting'`", 'features', 'submits/s', 'ours, dedupe while waiting', 'ours'],
+  ['Run jobs of 200 keys, with a concurrency of two per key', 'limits', 'jobs/s', 'ours, two per key', 'ours'],
+  ['Run the jobs of one ordered key (one run)', 'limits-ordered', 'jobs/s', 'ours'],
+  ['Run jobs through PgBouncer (one run)', 'stacks', 'jobs/s', 'ours, PgBouncer', 'ours'],
+  ['Run jobs on MySQL instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MySQL', 'ours, on PostgreSQL'],
+  ['Run jobs on MariaDB instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MariaDB', 'ours, on PostgreSQL'],
+];
+
+export function headline(rows) {
+  const lines = measured(scenarios, rows)
+    .filter(({ isDetail }) => !isDetail)
+    .map(each => [each.label, peerText(each), valueText(each), standingOf(each.values)]);
+
+  return table(['Scenario', 'Compared with', 'Our speed ÷ theirs', 'We are'], lines, 2);
+}
+
+export function overview(rows) {
+  return detailedTable(scenarios, rows);
+}
+
+export function unpaired(rows) {
+  const labelled = Object.entries(unpairedLabels).map(([name, label]) => ({
+    ...mainTargets.find(({ cell }) => cell === name),
+    label,
+  }));
+
+  return detailedTable(labelled, rows);
+}
+
+export function batchSizes(rows) {
+  const sized = [10, 200].flatMap(size => phases.flatMap(phase => inBatches('batch-sizes', size, phase)));
+  return detailedTable(sized, rows);
+}
+
+export function batchHeap(rows) {
+  return rows
+    .filter(({ cell, figures }) => cell === 'batch-heap' && figures !== undefined)
+    .map(({ figures }) => ['messages', 'heap, MiB', 'growth, MiB'].map(name => format(figures[name])))
+    .map(
+      ([messages, heap, growth]) =>
+        `Over ${messages} NATS messages and their jobs in batches of 50, the heap after a garbage collection grew by ${growth} MiB from the first tenth on, to at most ${heap} MiB.`,
+    );
+}
+
+export function featureCosts(rows) {
+  const lines = features.map(([label, cell, figure, withIt, without]) => [
+    label,
+    ...[withIt, without].map(variant => medianText(seriesOf(rows, cell, variant, figure), figure)),
+  ]);
+
+  return table(['scenario', 'with the feature', 'without it'], lines, 1);
+}
+
+function scenario(label, cell, figure, overrides) {
+  return { label, cell, figure, ...rate, ours: 'ours', isPeer: () => true, ...overrides };
+}
+
+/** A ratio to single messages would mislead by itself, so it always comes with the ratio to hand-written batches. */
+function inBatches(cell, size, [phase, figure]) {
+  const note = `batches of ${size}`;
+  const peers = [{ ...byHand, peerLabel: 'pg-boss, singly' }, { baseline: `pg-boss, ${note}` }];
+
+  return peers.map(peer => scenario(`${phase}, ${note}`, cell, figure, { ours: `ours, ${note}`, ...peer }));
+}
+
+function detailedTable(listed, rows) {
+  const lines = measured(listed, rows).map(each => [
+    each.label,
+    peerText(each),
+    valueText(each),
+    standingOf(each.values),
+    medianText(seriesOf(rows, each.cell, each.ours, each.figure), each.figure),
+  ]);
+
+  return table(['scenario', 'compared with', 'our speed ÷ theirs', 'we are', 'our median'], lines, 2);
+}
+
+function measured(listed, rows) {
+  return judge(listed, rows).filter(({ needs }) => needs === undefined);
+}
+
+function peerText({ peerLabel, baseline, peer }) {
+  return peerLabel ?? baseline ?? peer.split(',')[0];
+}
+
+function standingOf(ratios) {
+  if (quantile(ratios, 0.25) > 1) return 'faster';
+  return quantile(ratios, 0.75) < 1 ? 'slower' : 'level';
+}
+
+function medianText(series, figure) {
+  return series.size === 0 ? '–' : `${format(median([...series.values()]))} ${figure.split(' ').at(-1)}`;
+}
