@@ -9,9 +9,11 @@ import { consumerLoggerOf } from '../core/messages/consumer-logger.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { asReceived } from '../core/messages/publication.ts';
 import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
+import { batchRoutesOf, type BatchRoutes, type MessageBatching } from '../unit-of-work/message-handlers.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
 import { ConsumerStatus } from './held/consumer-status.ts';
-import { HeldMessages, type Received } from './held/held-messages.ts';
+import { fetchWindowFor, type FetchWindow } from './held/fetch-window.ts';
+import { HeldMessages, type Batchable, type Received } from './held/held-messages.ts';
 import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 import type { Deliveries, DeliveryHandle, Source } from './source.ts';
 
@@ -21,7 +23,10 @@ export interface ConsumerOptions<Delivery> {
    * @default the name of the queue
    */
   readonly consumer?: string;
-  /** The maximum number of callbacks that run concurrently, 1 to 1,000. The connection pool caps it. @default 10 */
+  /**
+   * The maximum number of callbacks that run concurrently, 1 to 1,000. A batch counts as one. The connection pool caps it.
+   * @default 10
+   */
   readonly concurrency?: number;
   /**
    * Converts each delivery into a message. Set it for deliveries that aren't in the JSON format of the outbox relay
@@ -75,8 +80,8 @@ export function resolveConsumerOptions<Delivery>(
 }
 
 /**
- * Handles the deliveries from a broker, each in a transaction of `jobs.unitOfWork.consume()`, and reconnects when the
- * connection is lost.
+ * Handles the deliveries from a broker, each in a transaction of `jobs.unitOfWork.consume()` or together in one of
+ * `consumeBatch()`, and reconnects when the connection is lost.
  */
 export class Consumer<Em extends EntityManager, Delivery> implements RunningConsumer {
   readonly #source: Source<Delivery>;
@@ -84,6 +89,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #handle: HandleMessage<Em>;
   readonly #options: ResolvedConsumerOptions<Delivery>;
   readonly #status: ConsumerStatus;
+  readonly #batchRoutes: BatchRoutes<Em> | undefined;
+  readonly #window: FetchWindow;
   readonly #held: HeldMessages;
   readonly #stopping = new AbortController();
   /** The `unit` arguments of the callbacks that are running. */
@@ -107,7 +114,11 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     this.#options = options;
     const { broker, queue, logger = consumerLoggerOf(jobs) } = source;
     this.#status = new ConsumerStatus({ broker, queue, logger }, messagingProblemsOf(jobs).reporter());
-    this.#held = new HeldMessages({ concurrency: options.concurrency, status: this.#status, inbox: this.#inbox });
+    const { concurrency, isConcurrencyExplicit } = options;
+    const routes = batchRoutesOf<Em>(handle);
+    this.#batchRoutes = routes !== undefined && this.#checkCanBatch() ? routes : undefined;
+    this.#window = fetchWindowFor(concurrency, this.#batchRoutes?.largestSize, isConcurrencyExplicit);
+    this.#held = new HeldMessages({ concurrency, window: this.#window, status: this.#status, inbox: this.#inbox });
     // Every message that waits for a database connection adds a listener to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
@@ -226,9 +237,10 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     let reconnect = () => {};
     const replaced = new Promise<'replaced'>(resolve => (reconnect = () => resolve('replaced')));
     const deliveries = await this.#source.open({
-      concurrency: this.#options.concurrency,
+      window: this.#window,
       stopping: this.#stopping.signal,
-      freeCapacity: window => held.freeCapacity(window),
+      freeCapacity: prefetch => held.freeCapacity(prefetch),
+      checkLimit: (option, limit) => this.#checkLimit(option, limit),
       isPaused: () => held.isPaused,
       isIdle: () => held.isIdle,
       onChange: listener => (held.onChange = listener),
@@ -274,8 +286,75 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
       message,
       // The `key` option may return a header that is a Buffer, which would be compared by identity.
       key: key === null ? null : String(key),
+      trace,
+      batch: this.#batchableOf(message),
       attempt: () => this.#inbox.attempt(message, work, trace),
     };
+  }
+
+  #batchableOf(message: Message): Batchable | undefined {
+    // The message isn't validated yet. The single path rejects a malformed one.
+    const handler = typeof message.content === 'string' ? this.#batchRoutes?.of(message) : undefined;
+    if (handler === undefined) return undefined;
+
+    const group = this.#groupOf(message, handler);
+    if (group === null) return undefined;
+
+    const bytes = Buffer.byteLength(message.content);
+    return { handler, group, bytes, attempt: members => this.#attemptBatch(members, handler) };
+  }
+
+  #groupOf(message: Message, { groupOf }: MessageBatching<Em>): string | null {
+    try {
+      return groupOf === undefined ? '' : groupOf(message);
+    } catch (error) {
+      this.#status.batchLimited(this.#options.consumer, 'groupBy', '`groupBy` failed, so a message runs alone', error);
+      return null;
+    }
+  }
+
+  async #attemptBatch(members: readonly Received[], handler: MessageBatching<Em>): ReturnType<Batchable['attempt']> {
+    const units: Array<Unit<Em>> = [];
+    const work = async (unit: Unit<Em>, messages: readonly Message[]) => {
+      this.#held.inboxReached();
+      this.#units.add(unit);
+      units.push(unit);
+      try {
+        await handler.run(unit, messages);
+      } finally {
+        this.#units.delete(unit);
+      }
+    };
+
+    try {
+      return this.#checkCanBatch() ? await this.#inbox.attemptBatch(members, handler, work) : [];
+    } catch (error) {
+      // The single tries tell an outage from an error that one message causes.
+      if (!this.#held.isPaused) this.#status.batchFailed(this.#options.consumer, members.length, error);
+      return [];
+    } finally {
+      // A callback that was abandoned after `splitAfter` may never end.
+      for (const unit of units) this.#units.delete(unit);
+    }
+  }
+
+  #checkCanBatch(): boolean {
+    const { canBatch } = this.#inbox;
+    if (!canBatch) {
+      const why =
+        "messages run one by one, because a batch would bypass the application's own `unitOfWork.consume()`; " +
+        'pass an object whose `unitOfWork` has both `consume()` and `consumeBatch()`';
+      this.#status.batchLimited(this.#options.consumer, 'consume', why);
+    }
+    return canBatch;
+  }
+
+  #checkLimit(option: string, limit: number): void {
+    const { batchSize, size } = this.#window;
+    if (limit < batchSize) {
+      const why = `batches can't reach their \`size\` of ${batchSize}, because \`${option}\` is ${limit}; raise it to ${size}`;
+      this.#status.batchLimited(this.#options.consumer, option, why);
+    }
   }
 }
 

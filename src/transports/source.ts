@@ -1,5 +1,6 @@
 import type { Logger } from '../core/basics/logger.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
+import type { FetchWindow } from './held/fetch-window.ts';
 import type { Connection } from './lazy-connection.ts';
 
 /** The part of a message consumer that is specific to its broker (RabbitMQ or NATS): connecting and reading headers. */
@@ -17,14 +18,16 @@ export interface Source<Delivery> {
 
 /** What the consumer gives each broker connection: a way to hand over deliveries, and to ask how many to fetch. */
 export interface Intake<Delivery> {
-  readonly concurrency: number;
+  readonly window: FetchWindow;
   /** Aborted when the consumer stops. */
   readonly stopping: AbortSignal;
   /**
-   * How many more deliveries to fetch now, to have `window` running or ready (at most 2 × `concurrency`). 0 while the
-   * consumer is busy, full or stopping, and at most 1 while it is paused.
+   * How many more deliveries to fetch now, to fill the window, or the broker's `prefetch` if that is smaller. 0 while
+   * the consumer is busy, full or stopping, and at most 1 while it is paused.
    */
-  freeCapacity(window?: number): number;
+  freeCapacity(prefetch?: number): number;
+  /** Reports a setting that limits the unacknowledged deliveries, if it keeps batches from filling (`batch_limited`). */
+  checkLimit(option: string, limit: number): void;
   /** Whether the inbox (the database table that records handled messages) is unreachable. */
   isPaused(): boolean;
   /**

@@ -1,4 +1,5 @@
 import type { EntityManager } from '@mikro-orm/core';
+import type { Batching } from '../core/job/batching.ts';
 import type { Message } from '../core/messages/message.ts';
 import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
 import { refusalFor } from './errors.ts';
@@ -23,12 +24,12 @@ interface BrokerInboxOptions extends Pick<BrokerCall, 'stopping' | 'concurrency'
 }
 
 interface HasConsume<Em extends EntityManager> {
-  readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'>;
+  readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'> & Partial<Pick<UnitOfWork<Em>, 'consumeBatch'>>;
 }
 
 /**
- * Calls `jobs.unitOfWork.consume()` for one RabbitMQ or NATS consumer, and turns its errors into results: no method
- * rejects. `jobs` is a `Jobs`, or the application's wrapper with its own `unitOfWork.consume()`.
+ * Calls `jobs.unitOfWork.consume()` for one RabbitMQ or NATS consumer, and turns its errors into results: only
+ * `attemptBatch()` rejects. `jobs` is a `Jobs`, or the application's wrapper with its own `unitOfWork.consume()`.
  */
 export class BrokerInbox<Em extends EntityManager> {
   readonly #jobs: HasConsume<Em>;
@@ -42,6 +43,42 @@ export class BrokerInbox<Em extends EntityManager> {
   constructor(jobs: HasConsume<Em>, options: BrokerInboxOptions) {
     this.#jobs = jobs;
     this.#options = options;
+  }
+
+  /** False if a batch would bypass the application's own `consume()`, which may select a tenant or a database. */
+  get canBatch(): boolean {
+    const { unitOfWork } = this.#jobs;
+    const isReplaced =
+      this.#ownInbox() !== undefined &&
+      unitOfWork.consume !== (Object.getPrototypeOf(unitOfWork) as typeof unitOfWork).consume;
+
+    return typeof unitOfWork.consumeBatch === 'function' && !isReplaced;
+  }
+
+  /**
+   * Tries messages of one group in a shared transaction. A message without a result is unfinished, and needs `attempt()`.
+   *
+   * @throws what `consumeBatch()` throws, as in an outage
+   */
+  async attemptBatch(
+    members: ReadonlyArray<{ readonly message: Message } & Pick<ConsumeOptions, 'trace'>>,
+    { size, splitAfterMs, groupOf }: Batching<Message>,
+    work: (unit: Unit<Em>, messages: readonly Message[]) => Promise<void>,
+  ): Promise<Array<TryResult | undefined>> {
+    const { consumer, stopping, concurrency } = this.#options;
+    const call: BrokerCall = { stopping, concurrency, onInbox: async () => {}, onNewFailure: () => {} };
+    const options = {
+      size,
+      splitAfter: splitAfterMs,
+      // The caller has grouped them. Without a `groupBy`, `consumeBatch()` must still keep possible tenants apart.
+      groupBy: groupOf && (() => ''),
+      trace: (_: Message, index: number) => members[index]!.trace,
+      [brokerCall]: call,
+    };
+    const messages = members.map(({ message }) => message);
+    const results = await this.#jobs.unitOfWork.consumeBatch!(messages, consumer, work, options);
+
+    return results.map(result => (result.reply === 'requeue' ? undefined : result));
   }
 
   /** Calls `consume()` once, without waiting for a message that another delivery holds (`busyWait`). */

@@ -11,12 +11,11 @@ import {
   type Unit,
 } from '../../src/index.ts';
 import { ConsumeMessage } from '../../src/nestjs/index.ts';
-import { nats } from '../../src/transports/nats/index.ts';
-import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { decorate, openShop } from '../nestjs/shop.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
+import { brokerAt, sourceAt } from './support/topic-clients.ts';
 import { topicServers, type TopicServer } from './support/topics.ts';
 
 const schema = z.object({ orderId: z.number() });
@@ -152,14 +151,4 @@ async function startNest(...[url, queue, routes, logger]: Parameters<Host>): Pro
   await shop.start([Orders], { broker: brokerAt(url), logger });
 
   return () => shop.close();
-}
-
-function brokerAt(url: string, logger?: Log) {
-  return url.startsWith('nats:')
-    ? nats({ connection: { servers: url }, logger })
-    : rabbitmq({ url, exchange: 'events', logger });
-}
-
-function sourceAt(url: string, queue: string) {
-  return url.startsWith('nats:') ? { stream: 'events', durable: queue } : { queue };
 }

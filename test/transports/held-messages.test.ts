@@ -2,7 +2,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { MessagingProblems } from '../../src/core/events/problems.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
-import { HeldMessages } from '../../src/transports/held/held-messages.ts';
+import { fetchWindowFor } from '../../src/transports/held/fetch-window.ts';
+import { HeldMessages, type Batchable } from '../../src/transports/held/held-messages.ts';
 import type { Answer, DeliveryHandle } from '../../src/transports/source.ts';
 import type { TryResult } from '../../src/unit-of-work/broker-inbox.ts';
 import { Log } from '../executor/support/log.ts';
@@ -26,14 +27,23 @@ beforeEach(() => {
 });
 afterEach(() => void jest.useRealTimers());
 
-function create(concurrency: number, probe: () => Promise<boolean> = async () => true): HeldMessages {
+function create(concurrency: number, probe: () => Promise<boolean> = async () => true, batchSize = 1): HeldMessages {
   const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, problems.reporter());
-  return new HeldMessages({ concurrency, status, inbox: { probe, markDiscarded: async () => true } });
+  const window = fetchWindowFor(concurrency, batchSize);
+  return new HeldMessages({ concurrency, window, status, inbox: { probe, markDiscarded: async () => true } });
 }
 
 function deliver(
   held: HeldMessages,
-  { id = 'm', key = null as string | null, content = '', isRedelivery = false, canDelay = false },
+  {
+    id = 'm',
+    key = null as string | null,
+    content = '',
+    isRedelivery = false,
+    canDelay = false,
+    batch = undefined as Batchable | undefined,
+    isNearLimit = false,
+  },
   attempt: () => Promise<TryResult>,
   onAnswer: (answer: Answer) => void = () => {},
 ): DeliveryHandle {
@@ -41,7 +51,7 @@ function deliver(
     isOpen: true,
     isRedelivery,
     canDelay,
-    isNearLimit: false,
+    isNearLimit,
     isLast: false,
     answer(answer: Answer) {
       if (!handle.isOpen) return;
@@ -49,16 +59,17 @@ function deliver(
       onAnswer(answer);
     },
   };
-  held.add({ message: { id, name: 'n', version: '1', content }, key, attempt }, handle);
+  held.add({ message: { id, name: 'n', version: '1', content }, key, batch, attempt }, handle);
   return handle;
 }
 
-test.each(Array.from({ length: 40 }, (_, seed) => seed))(
-  'each key finishes in order under failures, redeliveries, outages and stops (seed %d)',
+test.each(Array.from({ length: 60 }, (_, seed) => seed))(
+  'each key finishes in order under failures, redeliveries, outages, stops and batches (seed %d)',
   async seed => {
     const random = randomNumbers(seed);
     const below = (limit: number) => Math.floor(random() * limit);
     const concurrency = 1 + below(6);
+    const handler = { size: seed < 40 ? 1 : 2 + below(8) };
     const canDelay = seed % 2 === 0;
     const messages = Array.from({ length: 60 }, (_, index) => ({
       id: `m-${index}`,
@@ -73,7 +84,8 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
     let isDown = false;
     let isStopping = false;
     const probe = async () => !isDown;
-    let held = create(concurrency, probe);
+    let running = 0;
+    let held = create(concurrency, probe, handler.size);
 
     type Simulated = (typeof messages)[number];
     const outcomeOf = (message: Simulated): TryResult => {
@@ -91,7 +103,7 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
       message.result ??= below(10) === 0 ? 'reject' : 'ack';
       return message.result === 'ack' ? processed : { outcome: 'dead_lettered', reply: 'reject' };
     };
-    const attempt = async (message: Simulated) => {
+    const start = (message: Simulated) => {
       const first = messages.find(({ key, result }) => key === message.key && result === null);
       if (message.key !== null && message.result === null && first !== message) {
         violations.push(`${message.id} overtook`);
@@ -99,11 +111,21 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
       if (message.isRunning) violations.push(`${message.id} ran twice at once`);
       if (isStopping) violations.push(`${message.id} started during a stop`);
       message.isRunning = true;
-      if (messages.filter(({ isRunning }) => isRunning).length > concurrency) violations.push('too many ran');
-      await after(below(300));
-      message.isRunning = false;
-      return isDown ? unavailable : outcomeOf(message);
     };
+    const run = async (members: readonly Simulated[]) => {
+      members.forEach(start);
+      if (++running > concurrency || members.length > handler.size) violations.push('too many ran');
+      await after(below(300));
+      running--;
+      for (const member of members) member.isRunning = false;
+      return members.map(member => (isDown ? unavailable : outcomeOf(member)));
+    };
+    const attempt = async (message: Simulated) => (await run([message]))[0]!;
+    const attemptBatch: Batchable['attempt'] = async members => {
+      const results = await run(members.map(({ message }) => messages.find(({ id }) => id === message.id)!));
+      return results.map(result => (result.reply === 'requeue' ? undefined : result));
+    };
+    const batch = handler.size === 1 ? undefined : { handler, group: '', bytes: 0, attempt: attemptBatch };
     const fetch = () => {
       const ready = messages.filter(({ isSettled, handle }) => !isSettled && !handle?.isOpen);
       for (const message of ready.slice(0, held.freeCapacity())) {
@@ -111,7 +133,7 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
           message.isSettled = kind !== 'requeue';
           if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
         };
-        message.handle = deliver(held, { ...message, canDelay }, () => attempt(message), onAnswer);
+        message.handle = deliver(held, { ...message, canDelay, batch }, () => attempt(message), onAnswer);
         message.isRedelivery = true;
       }
     };
@@ -137,7 +159,7 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
       if (event === 11) {
         await stop();
         disconnect();
-        held = create(concurrency, probe);
+        held = create(concurrency, probe, handler.size);
       }
     }
 
@@ -279,4 +301,62 @@ test('a message whose error only looks like an outage does not stop the others',
   isBroken = false;
   await jest.advanceTimersByTimeAsync(30_000);
   expect(held.size).toBe(0);
+});
+
+/** A consumer with a batch handler of the default size, whose tries never end. */
+function createBatching() {
+  const held = create(10, undefined, 50);
+  const handler = { size: 50 };
+  const sizes: number[] = [];
+  const attempt = ({ length }: readonly unknown[] = [null]) => (sizes.push(length), never());
+  const add = (count: number, { content = '', isNearLimit = false } = {}) => {
+    const batch = { handler, group: '', bytes: content.length, attempt };
+    for (let index = 0; index < count; index++) {
+      deliver(held, { id: `m-${held.size}`, content, isNearLimit, batch }, attempt);
+    }
+  };
+
+  return { held, sizes, add };
+}
+
+test('a burst that arrives in small reads fills batches although slots are free', async () => {
+  const { sizes, add } = createBatching();
+
+  for (let reads = 0; reads < 23; reads++) {
+    add(5);
+    await jest.advanceTimersByTimeAsync(1);
+  }
+  await jest.advanceTimersByTimeAsync(250);
+
+  expect(sizes).toEqual([5, 5, 50, 50, 5]);
+});
+
+test('a lone message starts without a delay, also beside batches that hang', async () => {
+  const { sizes, add } = createBatching();
+
+  for (let count = 1; count <= 5; count++) {
+    add(1);
+    await jest.advanceTimersByTimeAsync(0);
+    expect(sizes).toHaveLength(count);
+    await jest.advanceTimersByTimeAsync(30);
+  }
+});
+
+test('large messages make batches and pulls smaller', () => {
+  const { held, sizes, add } = createBatching();
+
+  add(held.freeCapacity(), { content: 'x'.repeat(2 ** 20) });
+
+  expect(sizes).toEqual(Array(10).fill(4));
+  expect(held.size + held.freeCapacity()).toBe(64);
+});
+
+test('a message near its delivery limit runs alone', async () => {
+  const { sizes, add } = createBatching();
+
+  add(3);
+  add(1, { isNearLimit: true });
+  await jest.advanceTimersByTimeAsync(0);
+
+  expect(sizes.toSorted((a, b) => a - b)).toEqual([1, 3]);
 });

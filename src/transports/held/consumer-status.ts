@@ -15,6 +15,7 @@ export class ConsumerStatus {
   readonly #logger: Logger;
   readonly #problems: ProblemReporter;
   readonly #fullReasons = new Map<'consumer' | 'broker', string>();
+  readonly #batchLimits = new Set<string>();
   #connectError: string | null = null;
   #unloggedPause: Record<string, unknown> | null = null;
   #pauseLoggedAt = -Infinity;
@@ -48,6 +49,23 @@ export class ConsumerStatus {
   nearLimit(messageId: string): void {
     const text = `a message is near its delivery limit, after which ${this.#broker} discards or dead-letters it`;
     this.#warn('message_near_delivery_limit', text, { messageId });
+  }
+
+  /** Logs once for each option. */
+  batchLimited(consumer: string, option: string, why: string, error?: unknown): void {
+    if (!this.#batchLimits.has(option)) {
+      this.#batchLimits.add(option);
+      this.#warn('batch_limited', why, {
+        consumer,
+        option,
+        ...(error !== undefined && { error: loggableError(error) }),
+      });
+    }
+  }
+
+  batchFailed(consumer: string, size: number, error: unknown): void {
+    const fields = { consumer, size, error: loggableError(error) };
+    this.#warn('batch_split', 'a batch could not be tried; its messages run one by one', fields);
   }
 
   paused(messageId: string | undefined, error: unknown): void {

@@ -1,20 +1,32 @@
 import { runDetached } from '../../core/loops/async-context.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
+import type { TraceContext } from '../../core/job/trace-context.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
+import { BatchCollector, type Batch, type BatchMembership } from './batch-collector.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
+import type { FetchWindow } from './fetch-window.ts';
 import { InboxOutage } from './inbox-outage.ts';
 
 export interface Received {
   readonly message: Message;
   readonly key: string | null;
-  /** Tries to handle the message once. Never rejects. */
+  readonly trace?: Partial<TraceContext>;
+  /** Undefined if the message runs alone. */
+  readonly batch?: Batchable | undefined;
+  /** Tries to handle the message once, alone. Never rejects. */
   attempt(): Promise<TryResult>;
+}
+
+export interface Batchable extends BatchMembership {
+  /** Tries the members in one transaction. Those without a result must run alone. Never rejects. */
+  attempt(members: readonly Received[]): Promise<ReadonlyArray<TryResult | undefined>>;
 }
 
 interface HeldMessagesParts {
   readonly concurrency: number;
+  readonly window: FetchWindow;
   readonly status: ConsumerStatus;
   readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded'>;
 }
@@ -33,20 +45,20 @@ interface Held {
   timer: NodeJS.Timeout | undefined;
 }
 
-/** The most deliveries that a consumer holds. Equal to NATS JetStream's default `max_ack_pending`. */
-const maxHeld = 1000;
 const maxHeldChars = 64 * 2 ** 20;
 
 /**
  * The messages that a consumer has received and not finished. A message that waits for a retry, the database or an
  * earlier message with its ordering key takes no concurrency slot. A message outlives its delivery, so a redelivery
- * keeps its position among those of its key.
+ * keeps its position among those of its key. A batch takes one slot, and has at most one message of each key.
  */
 export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
   readonly #inbox: HeldMessagesParts['inbox'];
-  readonly #slots: ConsumerSlots<Held>;
+  readonly #window: FetchWindow;
+  readonly #slots: ConsumerSlots<Held | Batch<Held>>;
+  readonly #batches: BatchCollector<Held>;
   readonly #outage: InboxOutage;
   readonly #stall: ConsumerStallWatch;
   /** In order of arrival. */
@@ -55,15 +67,24 @@ export class HeldMessages {
   readonly #order = new KeyOrder<Held>();
   #weight = 0;
   #chars = 0;
+  /** The mean content length of the held messages at the last delivery. */
+  #meanChars: number | null = null;
   #onIdle: (() => void) | null = null;
   /** Called when `freeCapacity` or `isPaused` may have changed. */
   onChange: () => void = () => {};
 
-  constructor({ concurrency, status, inbox }: HeldMessagesParts) {
+  constructor({ concurrency, window, status, inbox }: HeldMessagesParts) {
     this.#concurrency = concurrency;
     this.#status = status;
     this.#inbox = inbox;
-    this.#slots = new ConsumerSlots(concurrency, (held, isRetry) => void this.#run(held, isRetry));
+    this.#window = window;
+    this.#slots = new ConsumerSlots(concurrency, (item, isRetry) => {
+      void ('members' in item ? this.#runBatch(item) : this.#run(item, isRetry));
+    });
+    this.#batches = new BatchCollector(
+      batch => this.#slots.enqueue(batch, false),
+      () => this.#advance(),
+    );
     this.#stall = new ConsumerStallWatch(status);
     this.#outage = new InboxOutage(
       status,
@@ -81,11 +102,26 @@ export class HeldMessages {
   }
 
   get isIdle(): boolean {
-    return this.#slots.firstTries === 0 && !this.isPaused;
+    return this.#firstTries === 0 && !this.isPaused;
+  }
+
+  /** How many messages run or are ready for their first try. The slots count a batch as one. */
+  get #firstTries(): number {
+    return this.#slots.firstTries - this.#batches.active + this.#batches.members;
+  }
+
+  /** How many more messages can be held. A window of several batches could far exceed `maxHeldChars` in one pull. */
+  get #room(): number {
+    const { maxHeld, batchSize, refill } = this.#window;
+    const byCount = maxHeld - this.#weight;
+    if (batchSize === 1) return byCount;
+
+    const byChars = this.#meanChars === null ? refill : Math.ceil((maxHeldChars - this.#chars) / this.#meanChars);
+    return Math.min(byCount, byChars);
   }
 
   get #load(): number {
-    return Math.max(this.#weight / maxHeld, this.#chars / maxHeldChars);
+    return Math.max(this.#weight / this.#window.maxHeld, this.#chars / maxHeldChars);
   }
 
   get #isStopping(): boolean {
@@ -93,14 +129,15 @@ export class HeldMessages {
   }
 
   /**
-   * How many more deliveries to fetch, to have `window` messages running or ready for their first try. Messages that
-   * wait for a retry or for their key count only against `maxHeld`.
+   * How many more deliveries to fetch, to fill the window with messages that run or are ready for their first try.
+   * Messages that wait for a retry or for their key count only against `maxHeld`.
    */
-  freeCapacity(window = Infinity): number {
-    const wanted = Math.min(window, 2 * this.#concurrency);
-    const { firstTries } = this.#slots;
-    const isBusy = firstTries > wanted / 2 || !this.#outage.allowsFetch || this.#load >= 1 || this.#isStopping;
-    return isBusy ? 0 : Math.min(this.isPaused ? 1 : wanted - firstTries, maxHeld - this.#weight);
+  freeCapacity(prefetch?: number): number {
+    const wanted = Math.min(prefetch ?? Infinity, this.#window.size);
+    const missing = wanted - this.#firstTries;
+    const refill = prefetch === undefined ? this.#window.refill : wanted / 2;
+    const isBusy = missing < refill || !this.#outage.allowsFetch || this.#load >= 1 || this.#isStopping;
+    return isBusy ? 0 : Math.min(this.isPaused ? 1 : missing, this.#room);
   }
 
   checkInbox(): Promise<void> {
@@ -124,8 +161,9 @@ export class HeldMessages {
       held.handles = [...held.handles.filter(({ isOpen }) => isOpen), handle];
       this.#weigh(held, held.handles.length);
     }
+    this.#meanChars = this.#chars / this.#weight;
 
-    if (handle.isNearLimit || (handle.isLast && handle.isRedelivery)) void this.#flag(held);
+    if (needsFlag(handle)) void this.#flag(held);
     if (handle.isNearLimit && held.waitsForKey && !this.#isStopping) {
       this.#status.orderAbandoned(received.message.id);
       this.#admit(held);
@@ -136,6 +174,7 @@ export class HeldMessages {
   /** Starts no more tries. Resolves when none runs. */
   async stop(): Promise<void> {
     this.#outage.stop();
+    this.#batches.stop();
     this.#stall.reset();
     this.#all.forEach(({ timer }) => clearTimeout(timer));
     await new Promise<void>(resolve => {
@@ -172,9 +211,17 @@ export class HeldMessages {
   #admit(held: Held): void {
     if (held.waitsForKey) {
       held.waitsForKey = false;
-      // A redelivery may fail slowly again, so it counts as a retry, and retries get only half of the slots.
-      this.#slots.enqueue(held, held.handles[0]!.isRedelivery);
+      // Redeliveries join batches too: most were only prefetched, and the inbox leaves out those that have failed.
+      const { batch } = held.received;
+      // A message near its delivery limit can't afford another one's crash, and may overtake an earlier one of its key.
+      if (batch === undefined || held.handles.some(needsFlag)) this.#enqueueAlone(held);
+      else this.#batches.add(held, batch);
     }
+  }
+
+  #enqueueAlone(held: Held): void {
+    // A redelivery may fail slowly again, so it counts as a retry, and retries get only half of the slots.
+    this.#slots.enqueue(held, held.handles[0]!.isRedelivery);
   }
 
   #advance(): void {
@@ -186,7 +233,7 @@ export class HeldMessages {
     this.#stall.setWaiting(this.#slots.hasReady && !this.isPaused);
 
     // With all slots busy, this is just a backlog. The 10% hysteresis avoids a log entry per message at the limit.
-    if (this.#load >= 1 && this.#slots.firstTries < this.#concurrency && !this.isPaused) {
+    if (this.#load >= 1 && this.#firstTries < this.#concurrency && !this.isPaused) {
       this.#status.full('consumer', 'too many messages wait for a retry or for their key', this.#weight);
     } else if (this.#load < 0.9) {
       this.#status.full('consumer', null, this.#weight);
@@ -194,16 +241,44 @@ export class HeldMessages {
     this.onChange();
   }
 
-  async #run(held: Held, isRetry: boolean): Promise<void> {
+  async #runBatch(batch: Batch<Held>): Promise<void> {
+    this.#batches.close(batch);
+    const { members } = batch;
+    const first = members[0]!;
+    if (members.length === 1 && !first.handles[0]!.isRedelivery) {
+      return this.#run(first, false, batch);
+    }
+
+    // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
+    for (const { flagged } of members) if (flagged !== null) await flagged;
+    const received = members.map(held => held.received);
+    const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
+
+    this.#release(false, batch);
+    for (const [index, held] of members.entries()) {
+      const result = results[index];
+      if (result === undefined) this.#enqueueAlone(held);
+      else this.#follow(held, result);
+    }
+    this.#advance();
+  }
+
+  /** @param batch the batch whose only member this is */
+  async #run(held: Held, isRetry: boolean, batch?: Batch<Held>): Promise<void> {
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
     if (held.flagged !== null) await held.flagged;
     const result = await held.received.attempt();
     if (result.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
 
-    this.#slots.release(isRetry);
-    this.#stall.reset();
+    this.#release(isRetry, batch);
     this.#follow(held, result);
     this.#advance();
+  }
+
+  #release(isRetry: boolean, batch: Batch<Held> | undefined): void {
+    if (batch !== undefined) this.#batches.end(batch);
+    this.#slots.release(isRetry);
+    this.#stall.reset();
   }
 
   #follow(held: Held, result: TryResult): void {
@@ -287,6 +362,10 @@ export class HeldMessages {
 
 function isSame(a: Message, b: Message): boolean {
   return a.name === b.name && a.version === b.version && a.content === b.content;
+}
+
+function needsFlag({ isNearLimit, isLast, isRedelivery }: DeliveryHandle): boolean {
+  return isNearLimit || (isLast && isRedelivery);
 }
 
 function isOnLastDelivery({ handles }: Held): boolean {

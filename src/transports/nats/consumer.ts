@@ -286,7 +286,8 @@ class Puller {
   }
 
   async #pull(freeCapacity: number): Promise<void> {
-    const { max_batch: maxBatch, max_expires: maxExpiresNs } = this.#durable.config;
+    const { max_batch: maxBatch, max_expires: maxExpiresNs, max_ack_pending: maxPending = -1 } = this.#durable.config;
+    if (maxPending > 0) this.#intake.checkLimit('max_ack_pending', maxPending);
     // The durable's `max_bytes` can be ignored: it limits only requests that ask for a number of bytes.
     this.#request = await this.#durable.consumer.fetch({
       max_messages: Math.min(freeCapacity, maxBatch || Infinity),

@@ -18,7 +18,7 @@ export interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage>
   /**
    * How many deliveries are fetched ahead, 1 to 65,535. On a queue with a single active consumer it also limits the
    * messages that can wait for a retry or for their key, so set 1,000 there.
-   * @default 2 × `concurrency`, raised when waiting messages stall a single active consumer
+   * @default 2 × `concurrency` or a few batches, raised when waiting messages stall a single active consumer
    */
   readonly prefetch?: number;
 }
@@ -41,19 +41,21 @@ export function rabbitmqConsumer<Em extends EntityManager>(
   const known = ['queue', 'consumer', 'concurrency', 'read', 'key', 'prefetch'];
   const queue = checkedText('queue', checkKnown(options, known).queue);
   const resolved = resolveConsumerOptions(options, queue, { read, key });
-  const isExplicit = options.prefetch !== undefined;
-  let prefetch = isExplicit ? checkedInteger('prefetch', options.prefetch, 1, 65_535) : 2 * resolved.concurrency;
-  const largestPrefetch = isExplicit ? prefetch : Math.max(1000, 10 * resolved.concurrency);
+  const explicit = options.prefetch === undefined ? null : checkedInteger('prefetch', options.prefetch, 1, 65_535);
+  let hasStalled = false;
 
   const open = (intake: Intake<ConsumeMessage>) => {
-    const isLargest = prefetch === largestPrefetch;
+    const { size, maxHeld } = intake.window;
+    const prefetch = explicit ?? (hasStalled ? Math.max(maxHeld, 10 * resolved.concurrency) : size);
+    const isLargest = explicit !== null || hasStalled;
+    intake.checkLimit('prefetch', prefetch);
     const onStall = () => {
       if (isLargest) {
         return intake.setFull('waiting messages fill the `prefetch` of a single active consumer');
       }
       // Reconnect to raise the prefetch: it is fixed per consumer tag, and on a queue with a single active consumer a
       // second tag receives nothing.
-      prefetch = largestPrefetch;
+      hasStalled = true;
       intake.reconnect();
     };
     return openQueue(connecting, { queue, prefetch, holdLimitMs, intake, onStall });

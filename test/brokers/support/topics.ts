@@ -12,8 +12,9 @@ export interface TopicServer {
    *
    * @param pattern routing keys or subjects, such as `order.*`
    * @param ackWaitMs how soon NATS redelivers a dead consumer's messages
+   * @param maxAckPending how many unacknowledged messages NATS allows
    */
-  bind(name: string, pattern: string, ackWaitMs?: number): Promise<Binding>;
+  bind(name: string, pattern: string, ackWaitMs?: number, maxAckPending?: number): Promise<Binding>;
   stop(): Promise<void>;
 }
 
@@ -82,7 +83,7 @@ async function startNats(programs: string): Promise<TopicServer> {
 
   return {
     url: server.url,
-    async bind(name, pattern, ackWaitMs) {
+    async bind(name, pattern, ackWaitMs, maxAckPending) {
       const deadLetters: string[] = [];
       const keep = async (seq: number) => deadLetters.push((await streams.getMessage('events', { seq }))!.string());
       connection.subscribe(`$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.events.${name}`, {
@@ -92,6 +93,7 @@ async function startNats(programs: string): Promise<TopicServer> {
         durable_name: name,
         ack_policy: 'explicit',
         filter_subject: pattern,
+        max_ack_pending: maxAckPending,
         ...(ackWaitMs !== undefined && { ack_wait: nanos(ackWaitMs) }),
       });
 

@@ -1,0 +1,28 @@
+/** How far a consumer fetches ahead. All values are numbers of messages. */
+export interface FetchWindow {
+  /** How many it wants running or ready for their first try. */
+  readonly size: number;
+  /** How many of those must be missing before it pulls more. */
+  readonly refill: number;
+  /** The most that it holds, including those that wait for a retry or their key. */
+  readonly maxHeld: number;
+  /** The largest batch of its handlers, or 1 without batches. */
+  readonly batchSize: number;
+}
+
+/** Equal to NATS JetStream's default `max_ack_pending`, which all processes of a durable consumer share. */
+const maxHeld = 1000;
+/** Every fetched message is kept from other processes, and a crash counts towards its delivery limit. */
+const defaultBatches = 5;
+
+export function fetchWindowFor(concurrency: number, batchSize = 1, isConcurrencyExplicit = false): FetchWindow {
+  if (batchSize === 1) {
+    return { size: 2 * concurrency, refill: concurrency, maxHeld, batchSize };
+  }
+
+  const wanted = isConcurrencyExplicit ? concurrency + 1 : defaultBatches;
+  const batches = Math.max(Math.min(wanted, Math.floor(maxHeld / 2 / batchSize)), 2);
+  const size = Math.max(batches * batchSize, 2 * concurrency);
+
+  return { size, refill: Math.max(batchSize, concurrency), maxHeld: Math.max(maxHeld, 2 * size), batchSize };
+}
