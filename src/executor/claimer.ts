@@ -1,6 +1,7 @@
 import type { ResolvedExecutorOptions } from '../core/attempts/executor-options.ts';
 import type { Clock, Micros } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
+import type { Attempt } from '../core/contracts/attempt.ts';
 import type { DueLane, DueLanes } from '../core/contracts/claims.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
 import type { ExhaustiveRequest } from '../core/contracts/store.ts';
@@ -8,6 +9,7 @@ import type { EventStream } from '../core/events/event-stream.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/stuck-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
+import { batchableOf, claimToFill } from './attempts/batches/batch-claims.ts';
 import { CrashIsolation } from './claims/crash-isolation.ts';
 import type { LateJobs } from './claims/late-jobs.ts';
 import { QueueSlots } from './claims/slots.ts';
@@ -23,12 +25,20 @@ interface ClaimerParts<Em> {
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
   readonly runsUntilIdle: boolean;
+  /** How many jobs like this one may share a slot. */
+  readonly batchSizeOf: (attempt: Attempt) => number;
+  readonly onFillFailed: (error: unknown) => void;
   /** Called when jobs that were excluded from claims become claimable again. */
   readonly wake: (lanes?: DueLanes) => void;
   readonly problems: Pick<Problems, 'report' | 'clear'>;
   readonly events: EventStream;
   readonly clock: Clock;
   readonly logger: Logger;
+}
+
+interface BatchedAnswer extends ClaimAnswer {
+  /** Those of the attempts that share slots, by slot. */
+  readonly batches: readonly Attempt[][];
 }
 
 /** Decides which jobs an executor asks the store for. `Poller`, the claim loop, decides when, and how many. */
@@ -69,9 +79,43 @@ export class Claimer<Em> {
     return this.queueSlots?.claim(request, narrowed => this.isolation.claim(narrowed)) ?? this.isolation.claim(request);
   }
 
+  /** Like `claim`, but `limit` counts slots, each of which may get a whole batch. */
+  async claimBatches(limit: number, lanes: DueLanes): Promise<BatchedAnswer | null> {
+    const answer = await this.claim(limit, lanes);
+    if (answer === null) {
+      return null;
+    }
+
+    const attempts = [...answer.attempts];
+    const batches: Attempt[][] = [];
+    for (const claimed of batchableOf(attempts, this.#parts.batchSizeOf)) {
+      const first = claimed[0]!;
+      const size = this.#parts.batchSizeOf(first);
+      const mayHaveMore = answer.attempts.length === limit || this.queueSlots?.wasFilled(first.queue);
+      const more = mayHaveMore ? await this.#fill(claimed, size) : [];
+      attempts.push(...more);
+
+      const unplaced = [...claimed, ...more];
+      for (const attempt of claimed) {
+        if (unplaced.length > 0) batches.push(unplaced.splice(0, size));
+        else this.queueSlots?.freed(attempt);
+      }
+    }
+
+    return { ...answer, attempts, batches };
+  }
+
   /** When the next job of these queues that this executor can claim is due. */
   async nextDueAt(queues: readonly string[] | null): Promise<Micros | null> {
     return (await this.#parts.store.claim({ ...this.#request(0, 'anywhere'), queues })).nextDueAt;
+  }
+
+  /** Never rejects, because the jobs that are claimed already must begin. */
+  #fill(claimed: readonly Attempt[], size: number): Promise<Attempt[]> {
+    return claimToFill(this.#parts.store, this.#request(0, 'anywhere'), claimed, size).catch((error: unknown) => {
+      this.#parts.onFillFailed(error);
+      return [];
+    });
   }
 
   #request(limit: number, lanes: DueLanes): ClaimRequest & ExhaustiveRequest {

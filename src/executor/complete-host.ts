@@ -80,6 +80,9 @@ export function completeRecurring(store: RecurringStore & Partial<ExecutorRecurr
 export function completeEnvironment<Em>(
   given: ExecutorEnvironment<Em> & Partial<CompleteEnvironment<Em>>,
 ): CompleteEnvironment<Em> {
+  const runLazily: CompleteEnvironment<Em>['runLazily'] = (work, abandoned) =>
+    given.runLazily?.(work, abandoned) ?? given.run(em => work({ em, isMade: true }), abandoned);
+
   return {
     ...forwarded(given, ['check', 'refuseTransaction', 'transactional', 'stepMode', 'resolvesTo']),
     runsSteps: 'stepMode' in given,
@@ -93,8 +96,11 @@ export function completeEnvironment<Em>(
     beforeClose: listener => given.beforeClose?.(listener) ?? (() => {}),
     hasUnflushed: em => given.hasUnflushed?.(em) ?? false,
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
-    runLazily: (work, abandoned) =>
-      given.runLazily?.(work, abandoned) ?? given.run(em => work({ em, isMade: true }), abandoned),
+    runLazily,
+    cancelsStatements: given.cancelsStatements ?? false,
+    tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),
+    isSameTenant: (first, second) => given.isSameTenant?.(first, second) ?? true,
+    runAs: (tenant, work, abandoned) => given.runAs?.(tenant, work, abandoned) ?? runLazily(work, abandoned),
     resultStoreIn: em => given.resultStoreIn?.(em) ?? Promise.resolve(null),
     keepWrites: () => given.keepWrites?.() ?? Promise.resolve(),
   };

@@ -1,9 +1,10 @@
+import type { Settlement } from '../core/contracts/attempt.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
-import type { JobStore } from '../core/contracts/job-store.ts';
+import type { JobStore, SettleAnswer } from '../core/contracts/job-store.ts';
 import type { StepAttempt, StepEnvironment, StepMode } from '../core/contracts/step-environment.ts';
 import type { MemoryStepStore } from './memory-step-store.ts';
 
-type Store = Pick<JobStore, 'settle'> & { readonly steps?: MemoryStepStore };
+type Store = Pick<JobStore, 'settle'> & Partial<Pick<JobStore, 'status'>> & { readonly steps?: MemoryStepStore };
 
 /** Runs handlers without a database: they get no EntityManager and no transaction to roll back. */
 export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEnvironment<undefined> {
@@ -31,9 +32,19 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
   ): Promise<T> {
     const result = await work(em);
-    await settle(this.#store, result);
+    const store: Store = { steps: this.#store.steps, settle: settlements => this.#settleAllOrNone(settlements) };
+    await settle(store, result);
 
     return result;
+  }
+
+  /** Without a rollback, the successes of a batch must not be written unless all of them can be. */
+  async #settleAllOrNone(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+    const statuses = settlements.length > 1 ? await this.#store.status?.(settlements) : undefined;
+
+    return statuses?.some(status => status !== 'active')
+      ? statuses.map(status => (status === 'active' ? { answer: 'settled', state: 'succeeded' } : { answer: 'lost' }))
+      : this.#store.settle(settlements);
   }
 
   stepMode(_: unknown, { checkpoints }: StepAttempt): StepMode<undefined> {

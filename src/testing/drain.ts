@@ -1,11 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { KeyReader, keyReason, type KeyReason } from '../control/limits/key-reader.ts';
+import { batchingOf } from '../core/attempts/batch-handler.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
 import { microsOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError, JobsError } from '../core/basics/errors.ts';
 import { keyText } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Attempt } from '../core/contracts/attempt.ts';
 import type { JobQueries, ListPosition } from '../core/contracts/job-queries.ts';
 import type { ClaimAnswer, ClaimRequest, JobStore } from '../core/contracts/job-store.ts';
 import type { DefinedLimit, LimitedDefinition, TurnOrders, TurnsRequest } from '../core/contracts/limits.ts';
@@ -14,13 +16,14 @@ import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { HandlerList } from '../executor/attempts/handler-list.ts';
+import { claimToFill } from '../executor/attempts/batches/batch-claims.ts';
 import { completeRecurring, completeStore } from '../executor/complete-host.ts';
 import { DeclaredSchedules } from '../executor/maintenance/declared-schedules.ts';
 import { Scheduler } from '../executor/maintenance/scheduler.ts';
 import { resolveAwaiting, sweepMerges } from '../executor/maintenance/sweeps.ts';
 import { drainResult, type DrainError, type DrainResult, type Ending } from './drain-result.ts';
 import { Replay } from './replay.ts';
-import { runAttempt } from './run-attempt.ts';
+import { runAttempts } from './run-attempt.ts';
 
 /** The options of `drain()`. */
 export interface DrainOptions<Em> {
@@ -50,7 +53,7 @@ export interface DrainOptions<Em> {
   readonly replay?: boolean;
 }
 
-/** Runs due jobs one at a time, so that each claim sees the jobs that earlier attempts have staged. */
+/** Runs one due job or batch at a time, so that each claim sees the jobs that earlier attempts have staged. */
 export class Drain<Em> {
   readonly #bench: TestBench<Em>;
   readonly #handlers: HandlerList<unknown>;
@@ -127,19 +130,18 @@ export class Drain<Em> {
 
       const key = keyText(attempt);
       const replay = this.#replays ? (this.#suspended.get(key) ?? new Replay()) : undefined;
-      const { ending, error } = await runAttempt(attempt, this.#handlers, this.#bench, stores, replay);
-      if (replay?.endAttempt() && ending === 'snoozed') {
+      const batch = [attempt, ...(await this.#fill(stores.store(), attempt))];
+      const ends = await runAttempts(batch, this.#handlers, this.#bench, stores, replay);
+      if (replay?.endAttempt() && ends[0]!.ending === 'snoozed') {
         this.#suspended.set(key, replay);
         continue;
       }
 
       this.#suspended.delete(key);
-      this.#endings.push(ending);
-      if (error !== null) {
-        this.#errors.push(error);
-        if (this.#throwErrors) {
-          return null;
-        }
+      this.#endings.push(...ends.map(({ ending }) => ending));
+      this.#errors.push(...ends.flatMap(({ error }) => error ?? []));
+      if (this.#throwErrors && this.#errors.length > 0) {
+        return null;
       }
     }
   }
@@ -160,6 +162,13 @@ export class Drain<Em> {
     };
 
     return store.claim(request);
+  }
+
+  #fill(store: JobStore, first: Attempt): Promise<Attempt[]> {
+    const size = first.attempt === 1 ? (batchingOf(this.#handlers.of(first))?.size ?? 1) : 1;
+    const executor = { executorId: this.#executorId, definitions: this.#handlers.definitions };
+
+    return claimToFill(store, executor, [first], Math.min(size, this.#limit - this.#endings.length));
   }
 
   #check(nextDueAt: Micros | null): void {

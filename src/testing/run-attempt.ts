@@ -8,7 +8,9 @@ import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
 import { AttemptRunner } from '../executor/attempts/attempt-runner.ts';
 import type { HandlerList } from '../executor/attempts/handler-list.ts';
 import { RunningAttempts } from '../executor/attempts/running-attempt.ts';
+import { SharedSlots } from '../executor/attempts/batches/shared-slots.ts';
 import { completeEnvironment, completeStore } from '../executor/complete-host.ts';
+import { withSavepointPerCallback } from './batch-savepoints.ts';
 import type { DrainError, Ending } from './drain-result.ts';
 import type { Replay } from './replay.ts';
 
@@ -18,33 +20,38 @@ interface AttemptEnd {
   readonly error: DrainError | null;
 }
 
-/** Runs one attempt as an executor does, and stores its outcome immediately. */
-export async function runAttempt(
-  attempt: Attempt,
+/** Runs one attempt, or those of one batch, as an executor does, and then stores the outcomes. */
+export async function runAttempts(
+  attempts: readonly Attempt[],
   handlers: HandlerList<unknown>,
   bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear' | 'stage'>,
   stores: TestStores,
   replay?: Replay,
-): Promise<AttemptEnd> {
-  const expired = expirySettlementFor(attempt, handlers.expiryOf(attempt));
-  if (expired !== null) {
-    return end(stores.store(), attempt, expired, { kind: 'threw', error: new Error(expired.error) });
+): Promise<AttemptEnd[]> {
+  const decided = new Map<Attempt, readonly [Settlement, Outcome]>();
+  for (const attempt of attempts) {
+    const expired = expirySettlementFor(attempt, handlers.expiryOf(attempt));
+    if (expired !== null) decided.set(attempt, [expired, { kind: 'threw', error: new Error(expired.error) }]);
   }
 
   const { clock, logger } = bench;
-  let decided: { readonly settlement: Settlement; readonly outcome: Outcome } | undefined;
+  const environment = completeEnvironment(stores.environment);
+  const isBatch = attempts.length > 1;
+  const sharedSlots = new SharedSlots();
+  if (isBatch) sharedSlots.add(attempts, []);
   const running = new RunningAttempts(() => {});
   const runner = new AttemptRunner({
     store: completeStore(stores.store()),
     handlers,
     middleware: [],
     events: new EventStream(logger),
-    environment: completeEnvironment(stores.environment),
+    environment: isBatch && environment.isInTransaction ? withSavepointPerCallback(environment) : environment,
+    sharedSlots,
     idempotency: stores.idempotency,
     stage: bench.stage,
     running,
     replay,
-    settle: ({ settlement }, outcome) => (decided = { settlement, outcome }),
+    settle: ({ attempt, settlement }, outcome) => decided.set(attempt, [settlement, outcome]),
     // Only a shutdown interrupts attempts, and a drain has none.
     interrupt: () => {},
     abortGraceMs: defaultAbortGraceMs,
@@ -64,12 +71,16 @@ export async function runAttempt(
     }
   });
 
-  const isSettled = await runner.run(attempt).finally(unsubscribe);
-  if (decided === undefined) {
-    return { ending: isSettled ? 'succeeded' : 'lost', error: null };
-  }
+  const runs = attempts.map(async attempt => !decided.has(attempt) && runner.run(attempt));
+  const isSettled = await Promise.all(runs).finally(unsubscribe);
 
-  return end(stores.store(), attempt, decided.settlement, decided.outcome);
+  const ends: AttemptEnd[] = [];
+  for (const [index, attempt] of attempts.entries()) {
+    const decision = decided.get(attempt);
+    const ending = isSettled[index] ? 'succeeded' : 'lost';
+    ends.push(decision === undefined ? { ending, error: null } : await end(stores.store(), attempt, ...decision));
+  }
+  return ends;
 }
 
 async function end(store: JobStore, attempt: Attempt, settlement: Settlement, outcome: Outcome): Promise<AttemptEnd> {

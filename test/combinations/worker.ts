@@ -7,7 +7,7 @@ import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
 import { HandlerList } from '../../src/executor/attempts/handler-list.ts';
 import { InvalidSubmissionError, PermanentError } from '../../src/index.ts';
-import { runAttempt } from '../../src/testing/run-attempt.ts';
+import { runAttempts } from '../../src/testing/run-attempt.ts';
 import { labelOf } from '../conformance/sequences/store-runner.ts';
 import { KeyModel } from '../limits/key-model.ts';
 import { aDay, type Flow, type flow } from '../steps/flow.ts';
@@ -101,7 +101,7 @@ export class Worker {
     const attempt = this.attempts.get(entry)!;
     this.#plan = plan;
 
-    const { ending, error } = await runAttempt(attempt, this.#handlers, bench, stores);
+    const { ending, error } = (await runAttempts([attempt], this.#handlers, bench, stores))[0]!;
     if (error?.error instanceof InvalidSubmissionError && error.error.message.includes("`keep: 'nothing'`")) {
       this.#reached.add('a member is deduplicated to a job that is not kept');
     } else if (error !== null && !Object.values<unknown>(errors).includes(error.error)) {

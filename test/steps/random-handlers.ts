@@ -4,7 +4,7 @@ import type { EntityClass } from '@mikro-orm/core';
 import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { HandlerList } from '../../src/executor/attempts/handler-list.ts';
 import { defineJob, Jobs, type JobOf } from '../../src/index.ts';
-import { runAttempt } from '../../src/testing/run-attempt.ts';
+import { runAttempts } from '../../src/testing/run-attempt.ts';
 import type { TestOrm } from '../support/orm.ts';
 import { Random } from '../support/property.ts';
 import { randomProgram } from './random-program.ts';
@@ -234,7 +234,7 @@ export class HandlerChecker {
       const attempt = await store.tryStart({ scope: '', id }, id);
       if (attempt === null) return null;
 
-      const { ending, error } = await runAttempt(attempt, handlers, bench, stores);
+      const { ending, error } = (await runAttempts([attempt], handlers, bench, stores))[0]!;
       if (ending === 'succeeded') return shopRows(this.#orm.em.fork());
       if (error !== null && !(error.error instanceof Interruption)) this.#troubles.push(String(error.error));
     }

@@ -3,7 +3,7 @@ import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { HandlerList } from '../../src/executor/attempts/handler-list.ts';
 import { defineWorkflow, Jobs, StepError, StepFailedError, type RegisteredHandler } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { runAttempt } from '../../src/testing/run-attempt.ts';
+import { runAttempts } from '../../src/testing/run-attempt.ts';
 import type { TestOrm } from '../support/orm.ts';
 import { plainSteps } from './random-workflow-oracle.ts';
 import { Refusal, WorkflowRun, type RunOptions } from './random-workflow-run.ts';
@@ -199,7 +199,7 @@ export class WorkflowChecker {
       const attempt = await store.tryStart({ scope: '', id }, id);
       if (attempt === null) return 'waiting';
 
-      const { ending, error } = await runAttempt(attempt, handlers, bench, stores);
+      const { ending, error } = (await runAttempts([attempt], handlers, bench, stores))[0]!;
       if (error !== null) this.#errors.push(error.error);
 
       return ending;

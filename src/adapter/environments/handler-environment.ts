@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
+import type { BatchEnvironment, Tenant } from '../../core/contracts/executor-contract.ts';
 import type { ExecutorEnvironment, LazyEm } from '../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { StepAttempt, StepEnvironment, StepMode, Transact } from '../../core/contracts/step-environment.ts';
@@ -21,7 +22,9 @@ import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transacti
 import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
+import { haveSameTenant } from '../handlers/same-tenant.ts';
 import { settledTransaction } from '../handlers/settled-transaction.ts';
+import { callerOf } from '../handlers/unit-forks.ts';
 import { IsolatedSteps } from '../steps/isolated/isolated-steps.ts';
 import { SharedSteps } from '../steps/shared/shared-steps.ts';
 
@@ -29,7 +32,7 @@ type StoreIn = (transaction: EntityManager, tables: Tables) => JobStore & Result
 
 /** Provides an executor's handlers with EntityManager forks and transactions of the application's ORM. */
 export class MikroOrmHandlerEnvironment<Em extends EntityManager>
-  implements ExecutorEnvironment<Em>, ResultEnvironment<Em>, StepEnvironment<Em>
+  implements ExecutorEnvironment<Em>, ResultEnvironment<Em>, StepEnvironment<Em>, BatchEnvironment<Em>
 {
   readonly #em: Em;
   readonly #session: OwnSession;
@@ -112,7 +115,40 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   runLazily<T>(work: (lazy: LazyEm<Em>) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
-    const forks = new HandlerForks(this.#em, this.#context, abandoned && new AbandonableTransactions(abandoned));
+    return this.#runOnForks(this.#em, this.#context, work, abandoned);
+  }
+
+  get cancelsStatements(): boolean {
+    return !this.#dialect.hasOneWriter;
+  }
+
+  /** The tenant is a copy of each ORM's current EntityManager, or undefined for one that the handler hasn't used. */
+  tenantOf(lazy: LazyEm<Em>): Tenant | null {
+    const used = [this.#em, ...this.#context].map(origin => (lazy as AttemptForks<Em>).usedFor(origin));
+    if (used.some(em => em !== undefined && (em.isInTransaction() || hasUnflushed(em)))) {
+      return null;
+    }
+
+    // Unlike `job.em`, a copy doesn't resolve to the EntityManager of the job that compares it.
+    return used.map(em => em?.fork({ disableContextResolution: true }));
+  }
+
+  isSameTenant(first: Tenant, second: Tenant): boolean {
+    return first.every((em, at) => (em && second[at] ? haveSameTenant(em as Em, second[at] as Em) : em === second[at]));
+  }
+
+  runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T> {
+    const [em, ...context] = [this.#em, ...this.#context].map((origin, at) => (tenant[at] ?? origin) as Em);
+    return this.#runOnForks(em!, context, work, abandoned);
+  }
+
+  #runOnForks<T>(
+    em: Em,
+    context: readonly EntityManager[],
+    work: (lazy: LazyEm<Em>) => Promise<T>,
+    abandoned?: AbortSignal,
+  ): Promise<T> {
+    const forks = new AttemptForks(em, context, abandoned && new AbandonableTransactions(abandoned));
     const run = () => forks.run(() => this.#runInContext(forks, work, abandoned));
     if (abandoned === undefined || this.#dialect.hasOneWriter) {
       return run();
@@ -194,6 +230,25 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
           await em.rollback();
         }
       }
+    }
+  }
+}
+
+class AttemptForks<Em extends EntityManager> extends HandlerForks<Em> {
+  #mayFork = true;
+
+  override get(name: string): EntityManager | undefined {
+    return this.#mayFork || this.has(name) ? super.get(name) : undefined;
+  }
+
+  /** The calling code's EntityManager of an ORM, unless that would have to be forked first. */
+  usedFor(origin: EntityManager): EntityManager | undefined {
+    this.#mayFork = false;
+    try {
+      const current = callerOf(origin);
+      return current === origin ? this.get(origin.name) : current;
+    } finally {
+      this.#mayFork = true;
     }
   }
 }

@@ -10,7 +10,9 @@ import {
   type Returned,
 } from '../job/definition.ts';
 import type { JobFailure } from '../job/failure-job.ts';
+import { hasSteps } from '../job/steps.ts';
 import type { TraceContext } from '../job/trace-context.ts';
+import { batchingOf } from './batch-handler.ts';
 import type { OnceOptions } from './once-options.ts';
 import type { StepMethodsOf } from './step-methods.ts';
 
@@ -139,6 +141,11 @@ export function registerHandler<D extends AnyDefinition, Em>(
   checkDefinition(definition);
   if (typeof run !== 'function') {
     throw new InvalidOptionError(`handler of ${definition.name}`, 'be a function', run);
+  }
+  if (hasSteps(definition) && batchingOf({ run }) !== undefined) {
+    throw new InvalidOptionError('steps', 'be omitted with `transactionalBatch()`', definition.name, {
+      message: `The definition "${definition.name}" has steps or signals, so its jobs can't share a transaction. Use an ordinary handler instead of \`transactionalBatch()\`.`,
+    });
   }
 
   return Object.freeze({ definition, run: run as RegisteredHandler<Em>['run'] });

@@ -1,6 +1,6 @@
 // What an executor calls. These types have no optional members: `executor/complete-host.ts` supplies those that a
 // store or an environment lacks.
-import type { ExecutorEnvironment } from './executor-environment.ts';
+import type { ExecutorEnvironment, LazyEm } from './executor-environment.ts';
 import type { ExpiringStore } from './expiry.ts';
 import type { PrunesLimitKeys } from './limits.ts';
 import type { RecurringStore } from './recurring-store.ts';
@@ -43,8 +43,25 @@ export interface ExecutorRecurringStore extends Required<Pick<RecurringStore, Re
 type RecurringMember =
   | 'getRecurring' | 'upsertRecurring' | 'removeRecurring' | 'dueRecurring' | 'fire' | 'fireAll' | 'farthest' | 'putBack';
 
+/** What a handler's code has selected on its EntityManagers, such as filters. Empty if it has used none. */
+export type Tenant = readonly unknown[];
+
+/** What a transaction that several jobs share needs from an environment. */
+export interface BatchEnvironment<Em> {
+  /** Whether an abandoned transaction keeps its locks until its running statement has been cancelled. */
+  readonly cancelsStatements: boolean;
+  /** Call it in the handler's async context. @returns null if only the job's own EntityManager can complete it */
+  tenantOf(lazy: LazyEm<Em>): Tenant | null;
+  isSameTenant(first: Tenant, second: Tenant): boolean;
+  /** Like `runLazily`, with new EntityManagers for this tenant. */
+  runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T>;
+}
+
 export interface CompleteEnvironment<Em>
-  extends Required<Omit<ExecutorEnvironment<Em>, 'run'> & StepEnvironment<Em>>, ResultEnvironment<Em> {
+  extends
+    Required<Omit<ExecutorEnvironment<Em>, 'run'> & StepEnvironment<Em>>,
+    ResultEnvironment<Em>,
+    BatchEnvironment<Em> {
   /** Whether `stepMode` and `resolvesTo` may be called. */
   readonly runsSteps: boolean;
 }

@@ -68,6 +68,12 @@ export interface QueueClaimRequest extends ClaimRequest {
   readonly slotsByQueue?: ReadonlyMap<string, number>;
 }
 
+/** What the built-in stores accept in a claim that fills a batch, and so asks for a part of its executor's jobs. */
+export interface FillRequest extends ClaimRequest {
+  /** Skips jobs with a lower priority. */
+  readonly minPriority?: number;
+}
+
 /** What the built-in stores accept in a claim, from a caller that stops after a poll that starts nothing. */
 export interface ExhaustiveRequest {
   /** Before it returns no job, the claim reads all limit keys, instead of leaving some to the following polls. */

@@ -72,6 +72,13 @@ export function limitOf(definition: object): Limit | undefined {
   return (definition as { readonly [limitField]?: Limit })[limitField];
 }
 
+const oneKeyField = Symbol.for('mikro-orm-jobs.definition.hasOneLimitKey');
+
+/** Whether a definition has `limit` without `key`, so that all its jobs count together. */
+export function hasOneLimitKey(definition: object): boolean {
+  return (definition as { readonly [oneKeyField]?: boolean })[oneKeyField] ?? false;
+}
+
 const maxKeyLength = 128;
 
 /** Validates the `limit` option of `defineJob`. @throws InvalidOptionError */
@@ -234,7 +241,7 @@ function withLimit(
     const limitKey = keyOf(submission.payload, payload);
     return limit.ordered && isRealKey(limitKey) ? { limitKey, [orderedField]: true } : { limitKey };
   };
-  return { fields: { [limitField]: limit, [keyField]: keyOf }, keysOf };
+  return { fields: { [limitField]: limit, [keyField]: keyOf, [oneKeyField]: options.key === undefined }, keysOf };
 }
 
 /** `key` gets the payload as the handler does, so `create` and `createFromJson` give the same key. */

@@ -1,4 +1,4 @@
-import { keyText, type JobKey } from '../basics/job-key.ts';
+import type { JobKey } from '../basics/job-key.ts';
 import { AsyncVariable } from '../loops/async-context.ts';
 import { dedupeHashOf, type DedupeKey } from './dedupe.ts';
 import type { JobSnapshot, StageResult } from './snapshot.ts';
@@ -7,8 +7,8 @@ import { withField, type Submission } from './submission.ts';
 type Enqueue = (submissions: readonly Submission[]) => Promise<StageResult[]>;
 type ListByKey = (key: DedupeKey) => Promise<readonly JobSnapshot[]>;
 
-/** The job in whose `job.transactional()` the calling code runs. */
-export const completingJob = new AsyncVariable<JobKey & { readonly payload: string }>();
+/** The jobs in whose `job.transactional()` or `transactionalBatch()` the calling code runs. */
+export const completingJobs = new AsyncVariable<ReadonlyArray<JobKey & { readonly payload: string }>>();
 
 /**
  * Keeps a job that is about to end from absorbing its replacement or successor under `dedupe: { key }`. Such a submission
@@ -23,7 +23,7 @@ export function enqueueWithSuccessors(
     return enqueue(submissions);
   }
 
-  const completing = completingJob.get();
+  const completing = completingJobs.get();
   return enqueue(submissions).then(async results => {
     const answers = [...results];
     const successors = new Map<string | null, JobSnapshot>();
@@ -47,14 +47,14 @@ export function enqueueWithSuccessors(
 function isSuccessor(
   { dedupe, after, payload }: Submission,
   { job, matched }: StageResult,
-  completing: ReturnType<typeof completingJob.get>,
+  completing: ReturnType<typeof completingJobs.get>,
 ): boolean {
   if (matched !== 'uniqueKey' || dedupe === undefined || after.length > 0 || job.state !== 'running') {
     return false;
   }
 
   // The same payload stays a duplicate: a hook that stages the job for each change would otherwise loop forever.
-  const isOwn = completing !== undefined && keyText(completing) === keyText(job) && completing.payload !== payload;
+  const isOwn = completing?.some(own => own.id === job.id && own.scope === job.scope && own.payload !== payload);
   return isOwn || job.cancelRequestedAt !== null;
 }
 

@@ -1,4 +1,5 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
+import { batchingOf } from '../../core/attempts/batch-handler.ts';
 import type { RegisteredHandler } from '../../core/attempts/handler.ts';
 import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import { declaredBy, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
@@ -21,6 +22,8 @@ export class HandlerList<Em> {
   readonly metadata: ReturnType<typeof definitionsMetadata> & Pick<ExecutorMetadata, 'schedules'>;
   /** Whether a definition has `steps` or `signals`. */
   readonly hasSteps: boolean;
+  /** The largest `size` of a batch handler; 1 if there is none. */
+  readonly largestBatch: number;
   /** The schedules that the handlers declare. */
   readonly schedules: readonly DeclaredSchedule[];
   /** The definitions for which the warning `result_dropped` was logged. */
@@ -40,6 +43,7 @@ export class HandlerList<Em> {
     }
     const all = [...this.#byName.values()].flatMap(byVersion => [...byVersion.values()]);
     this.hasSteps = all.some(({ definition }) => hasSteps(definition));
+    this.largestBatch = all.reduce((most, handler) => Math.max(most, batchingOf(handler)?.size ?? 1), 1);
     this.#firstExpiring = all.find(({ definition }) => expiryOf(definition) !== undefined)?.definition;
     this.schedules = declaredBy(all);
     this.metadata = {

@@ -16,6 +16,13 @@ export class RunningAttempt {
   isSignalUsed = false;
   /** Created when the handler first reads `job.log`. */
   log: AttemptLog | null = null;
+  /** Set while the attempt is a member of a batch. They cost less than a listener of `signal`. */
+  onAbort: ((reason: AttemptAbortedError) => void) | null = null;
+  onRemoved: (() => void) | null = null;
+  /** Whether its batch has returned the job to the queue, so that the handler's ending doesn't count. */
+  isPostponed = false;
+  #timeoutMs: number | null = null;
+  #isTimeoutPaused = false;
   #hasEnded = false;
   readonly #aborts: AttemptAbortedError[] = [];
   /** Created lazily, when the signal is first read or aborted. */
@@ -79,6 +86,15 @@ export class RunningAttempt {
     return this.#abandonment !== null;
   }
 
+  get timeoutMs(): number | null {
+    return this.#timeoutMs;
+  }
+
+  /** The first abort that would roll back a transaction. */
+  get abortOfTransaction(): AttemptAbortedError | undefined {
+    return this.#aborts.find(({ why }) => why !== 'stopped');
+  }
+
   /** When it last completed a step, page or wait. */
   get steppedAt(): Micros | null {
     return this.#steppedAt;
@@ -105,6 +121,7 @@ export class RunningAttempt {
     if (why !== 'stopped') {
       this.#transactionAbort?.abort(reason);
     }
+    this.onAbort?.(reason);
 
     return reason;
   }
@@ -128,7 +145,10 @@ export class RunningAttempt {
       abandonment.abort(reason);
     };
 
+    this.#timeoutMs = ms;
     this.#timeout = setTimeout(() => {
+      if (this.#isTimeoutPaused) return;
+
       // A commit in progress gets a second grace period, so that its job isn't reported as both failed and succeeded.
       afterGrace(() => (this.isSettling ? afterGrace(abandon) : abandon()));
       if (!this.isOver) {
@@ -137,6 +157,17 @@ export class RunningAttempt {
     }, ms);
 
     return abandonment.signal;
+  }
+
+  pauseTimeout(): void {
+    this.#isTimeoutPaused = true;
+  }
+
+  /** Restarts a paused timeout in full, also for a handler that continues after its commit. */
+  resumeTimeout(now: Micros): void {
+    this.#isTimeoutPaused = false;
+    this.#steppedAt = now;
+    if (!this.#hasEnded && !this.wasAborted('timed_out')) this.#timeout?.refresh();
   }
 
   /** Restarts the timeout, unless it has expired. */
@@ -328,6 +359,7 @@ export class RunningAttempts implements Iterable<RunningAttempt> {
 
   remove(run: RunningAttempt): void {
     if (this.#byToken.delete(run.token)) {
+      run.onRemoved?.();
       this.#onRemoved(run);
     }
     if (this.size === 0) {

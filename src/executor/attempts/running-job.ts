@@ -1,3 +1,4 @@
+import type { JobBatching } from '../../core/attempts/batch-handler.ts';
 import type { HandlerResult, RunningJob } from '../../core/attempts/handler.ts';
 import { throughMiddleware, type JobMiddleware, type MiddlewareJob } from '../../core/attempts/middleware.ts';
 import { noResult, type Outcome } from '../../core/attempts/settlement.ts';
@@ -15,7 +16,7 @@ import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { checkedResultDefinition, hasResult, type AnyDefinition } from '../../core/job/definition.ts';
 import { asOption, checkedId } from '../../core/job/option-checks.ts';
 import { parsedResult } from '../../core/job/result.ts';
-import { completingJob } from '../../core/job/successors.ts';
+import { completingJobs } from '../../core/job/successors.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import { AttemptLog, type LogParts } from './attempt-log.ts';
 import { settledEvent } from './settler.ts';
@@ -25,7 +26,7 @@ import type { Ending, RunningAttempt } from './running-attempt.ts';
 
 type HandlerMethod = 'progress' | 'log' | 'transactional' | 'once' | 'resultOf';
 
-interface JobParts<P, Em> {
+export interface JobParts<P, Em> {
   readonly run: RunningAttempt;
   readonly payload: P;
   readonly lazy: LazyEm<Em>;
@@ -34,15 +35,17 @@ interface JobParts<P, Em> {
   readonly once: () => Once<Em>;
   readonly resultOf: RunningJob<P, Em>['resultOf'];
   readonly steps: AttemptSteps | null;
+  readonly batches: { run(job: object, parts: JobParts<unknown, Em>, batching: JobBatching): Promise<unknown> };
   readonly host: LogParts;
 }
 
 type Lazy = 'signal' | 'em';
 
-const source = Symbol('source');
+/** A registered symbol, so that a batch handler of the ESM copy of this package runs in a CommonJS executor too. */
+const source = Symbol.for('mikro-orm-jobs.job.source');
 
 interface Sourced {
-  readonly [source]: () => Pick<JobParts<unknown, unknown>, 'run' | 'lazy' | 'steps' | 'host'>;
+  readonly [source]: () => JobParts<unknown, unknown>;
 }
 
 // Getters shared by all jobs. An object literal would create new ones per job, which V8 retains, together with the
@@ -108,10 +111,15 @@ export function middlewareJob<P, Em>(parts: JobParts<P, Em>): Omit<RunningJob<P,
   return Object.freeze(withGetters(fieldsOf(parts), parts));
 }
 
-function fieldsOf<P, Em>({
+/** Undefined unless an executor has created `job`. */
+export function partsOf(job: object): JobParts<unknown, unknown> | undefined {
+  return (job as Partial<Sourced>)[source]?.();
+}
+
+export function fieldsOf<P, Em>({
   run: { attempt },
   payload,
-}: JobParts<P, Em>): Omit<RunningJob<P, Em>, HandlerMethod | Lazy> {
+}: Pick<JobParts<P, Em>, 'run' | 'payload'>): Omit<RunningJob<P, Em>, HandlerMethod | Lazy> {
   return {
     scope: attempt.scope,
     id: attempt.id,
@@ -206,7 +214,12 @@ export class Completion<Em> {
 
   /** @throws as a rejection, the errors documented on `RunningJob.transactional` */
   transactional<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
-    const result = this.#begin(em, work, beforeSettle);
+    return this.completeBy(() => this.commit(em, work, beforeSettle));
+  }
+
+  /** Like `transactional`, for a `complete` that calls either `commit()`, or `successWith()` and then `committed()`. */
+  completeBy<T>(complete: () => Promise<T>): Promise<T> {
+    const result = this.#begin(complete);
     // A handler that doesn't await it must not end the process with an unhandled rejection; its attempt fails visibly.
     result.catch(() => {});
 
@@ -220,23 +233,28 @@ export class Completion<Em> {
     return this.#failure !== null && isSwallowed ? this.#failure : ending;
   }
 
-  async #begin<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+  async #begin<T>(complete: () => Promise<T>): Promise<T> {
     const { scope, id, attempt } = this.#run.attempt;
     if (this.#run.wasAborted('lost')) {
       throw this.#run.lose();
     }
-    const hasBegun = this.#run.isCompleting || this.#failure !== null;
+    const hasBegun = this.#run.isCompleting || this.#committing !== null || this.#failure !== null;
     if (hasBegun || this.#hasHandlerEnded || this.#run.isOver) {
       throw new AttemptSettledError({ scope, id }, attempt, '`transactional()`', this.#whyTooLate(), {
         cause: this.#failure?.kind === 'threw' ? this.#failure.error : undefined,
       });
     }
 
-    this.#committing = this.#commit(em, work, beforeSettle);
-    return (await this.#committing) as T;
+    try {
+      this.#committing = complete();
+      return (await this.#committing) as T;
+    } catch (error) {
+      this.#failure ??= { kind: 'threw', error };
+      throw error;
+    }
   }
 
-  async #commit<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
+  async commit<T>(em: Em, work: (em: Em) => Promise<T>, beforeSettle?: BeforeSettle): Promise<T> {
     const transactionAbort = this.#run.beginCompleting();
 
     try {
@@ -244,11 +262,9 @@ export class Completion<Em> {
         if (beforeSettle) await beforeSettle(store);
         await this.#settle(store, value, transactionAbort);
       };
-      const ownWork = (transaction: Em) => completingJob.run(this.#run.attempt, () => work(transaction));
+      const ownWork = (transaction: Em) => completingJobs.run([this.#run.attempt], () => work(transaction));
       const result = await this.#environment.transactional(em, ownWork, settle, transactionAbort, this.#run.attempt);
-      this.#isCommitted = true;
-      this.#run.complete();
-      this.#emitSettled();
+      this.committed();
 
       return result;
     } catch (thrown) {
@@ -260,22 +276,38 @@ export class Completion<Em> {
     }
   }
 
-  /** Stores the job's success in the transaction. Throws for any other outcome, so that the transaction rolls back. */
-  async #settle(store: Pick<JobStore, 'settle'>, value: unknown, transactionAbort: AbortSignal): Promise<void> {
-    transactionAbort.throwIfAborted();
+  /** Returns the settlement that the transaction is about to store. @throws ResultInvalidError */
+  successWith(value: unknown): Settlement {
     this.#run.beginSettling();
     const settlement = this.#decide({ kind: 'returned', value });
     if (settlement.outcome !== 'succeeded') {
       const why = 'error' in settlement ? firstLineOf(settlement.error)?.replace(/^\w+: /, '') : '';
-      const error = new ResultInvalidError(
+      throw new ResultInvalidError(
         `The callback of \`job.transactional()\` returned an invalid result, so its transaction was rolled back. ${why}`,
       );
+    }
+
+    return (this.#settlement = settlement);
+  }
+
+  committed(): void {
+    this.#isCommitted = true;
+    this.#run.complete();
+    this.#emitSettled();
+  }
+
+  /** Stores the job's success in the transaction. Throws for any other outcome, so that the transaction rolls back. */
+  async #settle(store: Pick<JobStore, 'settle'>, value: unknown, transactionAbort: AbortSignal): Promise<void> {
+    transactionAbort.throwIfAborted();
+    let settlement: Settlement;
+    try {
+      settlement = this.successWith(value);
+    } catch (error) {
       // Not the value: if it were valid on a second check, the job would succeed without its writes.
       this.#failure = { kind: 'result_invalid', error };
       throw error;
     }
 
-    this.#settlement = settlement;
     const [settled] = await store.settle([settlement]);
     if (settled?.answer === 'settled') {
       if (settled.state !== 'succeeded') {
@@ -305,7 +337,9 @@ export class Completion<Em> {
       return 'had failed in an earlier `transactional()` call';
     }
 
-    return this.#run.isCompleting ? 'had already called `transactional()`' : 'had ended with its handler';
+    return this.#run.isCompleting || this.#committing !== null
+      ? 'had already called `transactional()`'
+      : 'had ended with its handler';
   }
 
   #emitSettled(): void {

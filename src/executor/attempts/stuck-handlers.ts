@@ -4,6 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, Progress } from '../../core/contracts/attempt.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
+import type { SharedSlots } from './batches/shared-slots.ts';
 import type { RunningAttempt, RunningAttempts } from './running-attempt.ts';
 
 const stalledAfterMs = 60_000;
@@ -17,6 +18,7 @@ interface StallWatchParts {
   readonly options: ResolvedExecutorOptions;
   /** How many handlers may run now. */
   readonly slots: { readonly limit: number };
+  readonly sharedSlots: SharedSlots;
   /** Null if the queues share the executor's slots. */
   readonly queueSlots: { filledBy(attempts: readonly Attempt[]): string[] } | null;
   /** When the next job that this executor serves in these queues is due; null: none is queued. */
@@ -132,10 +134,17 @@ export class StallWatch {
   }
 
   #idleSlots(now: Micros): IdleSlots | null {
-    const { running, slots, queueSlots } = this.#parts;
+    const { running, slots, sharedSlots, queueSlots } = this.#parts;
     const isIdle = (run: RunningAttempt) => msBetween(this.#observe(run, now).activeAt, now) >= stalledAfterMs;
-    const runs = [...running].filter(isIdle);
-    if (running.size >= slots.limit && runs.length === running.size) {
+    const holders = new Map<object, RunningAttempt>();
+    for (const run of running) {
+      // A slot that a batch shares is idle only if all its jobs are.
+      const slot = sharedSlots.of(run.attempt) ?? run;
+      if (!holders.has(slot) || !isIdle(run)) holders.set(slot, run);
+    }
+
+    const runs = [...holders.values()].filter(isIdle);
+    if (holders.size >= slots.limit && runs.length === holders.size) {
       return { runs, queues: null };
     }
 

@@ -50,6 +50,13 @@ export class Poller {
     this.#waiter.wake('anywhere');
   }
 
+  /** Call when a claim to fill a batch has failed. It may have been committed nevertheless. */
+  fillFailed(error: unknown): void {
+    this.#reconciler.claimFailed();
+    this.#health.failed(error);
+    this.requestReconcile();
+  }
+
   /** An attempt of this executor has ended. */
   slotFreed(): void {
     this.#waiter.jobEndedHere();
@@ -220,7 +227,7 @@ class ClaimPipeline {
       }
       this.#waiter.claimed(lanes, answer);
       this.#health.worked();
-      if (answer.attempts.length !== limit) {
+      if (answer.attempts.length < limit) {
         return { kind: 'partial', answer, lanes };
       }
 

@@ -8,6 +8,7 @@ import type { ConnectionBudget, ExecutorShare } from '../../core/loops/connectio
 interface SlotsParts {
   readonly concurrency: number;
   readonly running: { readonly size: number };
+  readonly sharedSlots: { readonly surplus: number };
   /** Called when a slot (capacity for one handler) may be free although no attempt of this executor has ended. */
   readonly wake: () => void;
   readonly logger: Logger;
@@ -43,14 +44,18 @@ export class Slots {
     return Math.min(this.#parts.concurrency, this.#share?.limit() ?? Infinity);
   }
 
+  get inUse(): number {
+    return this.#parts.running.size + this.#claiming - this.#parts.sharedSlots.surplus;
+  }
+
   /** Whether a claim is in flight, or has returned attempts that haven't begun. */
   get isClaiming(): boolean {
     return this.#claiming > 0;
   }
 
   join({ budget, connections, isExplicit }: SharedPool): void {
-    const { concurrency, running, wake, logger } = this.#parts;
-    const inUse = () => running.size + this.#claiming;
+    const { concurrency, wake, logger } = this.#parts;
+    const inUse = () => this.inUse;
     const hasBacklog = () => this.#hasBacklog;
 
     this.#share = budget.join({ concurrency, isExplicit, inUse, hasBacklog, wake }, connections, logger);
@@ -61,15 +66,15 @@ export class Slots {
   }
 
   /** Holds `limit` slots during a claim, and one for each claimed attempt until `begun()`. */
-  async claim(limit: number, send: () => Promise<ClaimAnswer | null>): Promise<ClaimAnswer | null> {
-    let answer: ClaimAnswer | null = null;
+  async claim<Answer extends ClaimAnswer>(limit: number, send: () => Promise<Answer | null>): Promise<Answer | null> {
+    let answer: Answer | null = null;
     this.#claiming += limit;
     try {
       answer = await send();
       return answer;
     } finally {
       this.#claiming -= limit - (answer?.attempts.length ?? 0);
-      this.#hasBacklog = answer?.attempts.length === limit;
+      this.#hasBacklog = (answer?.attempts.length ?? 0) >= limit;
       this.freed();
     }
   }
@@ -91,7 +96,10 @@ export class QueueSlots {
   readonly #concurrency: Readonly<Record<string, number>>;
   /** The queue that was served last comes last, so that queues take turns when the claim's limit can't fill them all. */
   readonly #free: Map<string, number>;
+  readonly #wasFilled = new Map<string, boolean>();
   readonly #wake: (lanes: DueLanes) => void;
+  /** The slots that the claim in flight may fill. */
+  #offered: ReadonlyMap<string, number> | null = null;
 
   constructor(concurrency: Readonly<Record<string, number>>, wake: (lanes: DueLanes) => void) {
     this.#concurrency = concurrency;
@@ -101,6 +109,11 @@ export class QueueSlots {
 
   isFull(queue: string): boolean {
     return this.#free.get(queue) === 0;
+  }
+
+  /** Whether the queue's latest jobs took all the slots that their claim offered, so that more may be due. */
+  wasFilled(queue: string): boolean {
+    return this.#wasFilled.get(queue) ?? false;
   }
 
   /** The queues of which `attempts` hold every slot. */
@@ -123,7 +136,14 @@ export class QueueSlots {
       return null;
     }
 
-    const answer = await send(this.#narrowed(request, open));
+    let answer: ClaimAnswer;
+    this.#offered = open;
+    try {
+      answer = await send(this.#narrowed(request, open));
+    } finally {
+      this.#offered = null;
+    }
+
     const counts = new Map<string, number>();
     answer.attempts.forEach(({ queue }) => counts.set(queue, (counts.get(queue) ?? 0) + 1));
     counts.forEach((count, queue) => this.#take(queue, count, open.get(queue)!));
@@ -134,6 +154,15 @@ export class QueueSlots {
     }
 
     return answer;
+  }
+
+  /** Takes a slot until `freed()`, if one is free and no claim in flight may fill it. */
+  tryTake(queue: string): boolean {
+    const free = this.#free.get(queue)!;
+    const isFree = free > (this.#offered?.get(queue) ?? 0);
+    if (isFree) this.#free.set(queue, free - 1);
+
+    return isFree;
   }
 
   freed({ queue }: Pick<Attempt, 'queue'>): void {
@@ -167,6 +196,7 @@ export class QueueSlots {
     const free = this.#free.get(queue)! - count;
     this.#free.delete(queue);
     this.#free.set(queue, free);
+    this.#wasFilled.set(queue, count === offered);
     // The store takes the queue for full, but handlers have ended during the claim.
     if (count === offered && free > 0) {
       this.#wake('anywhere');

@@ -4,7 +4,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { LimitedDefinition, TurnOrders, TurnsRequest } from '../../core/contracts/limits.ts';
-import type { PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
+import type { FillRequest, PollAnswer, QueueClaimRequest } from '../../core/contracts/store.ts';
 import { effectiveLimit, isRealKey, unlimitedKey, type Limit } from '../../core/job/limit.ts';
 import { holdingStates } from '../../core/job/states.ts';
 import { isAtMost, isCrash, suspicionOf } from '../../core/stores/claim-rules.ts';
@@ -91,11 +91,12 @@ function requestedLimits({ definitions }: ClaimRequest): (job: StoredJob) => Lim
   return job => (limits.size === 0 ? undefined : limits.get(definitionKey(job)));
 }
 
-function matcherOf({ definitions, queues }: ClaimRequest): (job: StoredJob) => boolean {
+function matcherOf({ definitions, queues, minPriority = -Infinity }: FillRequest): (job: StoredJob) => boolean {
   const known = new Set(definitions.map(definitionKey));
   const served = queues === null ? null : new Set(queues);
 
-  return job => known.has(definitionKey(job)) && (served === null || served.has(job.queue));
+  return job =>
+    job.priority >= minPriority && known.has(definitionKey(job)) && (served === null || served.has(job.queue));
 }
 
 function isWithinSuspicion({ maxSuspicion = 'last_start' }: ClaimRequest): (job: StoredJob) => boolean {

@@ -3,6 +3,7 @@ import type { NotifiedLane, StoreHint } from '../../../core/contracts/claims.ts'
 import type { ClaimAnswer, ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type {
   ExhaustiveRequest,
+  FillRequest,
   NotifiedClaimAnswer,
   PollAnswer,
   QueueClaimRequest,
@@ -66,7 +67,7 @@ export class DueJobs {
     this.#unblock = (lanes, now) => unblockLanes(deps, continuations, lanes, now);
   }
 
-  async claim(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer> {
+  async claim(request: QueueClaimRequest & FillRequest, now: Micros): Promise<ClaimAnswer> {
     const { executorId, limit } = request;
     if (request.definitions.length === 0 || request.queues?.length === 0) {
       return { attempts: [], nextDueAt: null, isHeldBack: false };
@@ -78,7 +79,7 @@ export class DueJobs {
       return (await this.#queueClaimsOf(request).claimCached(request, now)) ?? this.#pollAndClaim(request, now);
     }
 
-    const cache = this.#laneCaches.get(executorId);
+    const cache = request.minPriority === undefined ? this.#laneCaches.get(executorId) : undefined;
     if (cache === undefined || limit < 1 || !isFresh(cache, now) || !isRequestedBy(cache, request)) {
       return this.#pollAndClaim(request, now);
     }
@@ -152,11 +153,11 @@ export class DueJobs {
   }
 
   async #pollAndClaim(
-    request: QueueClaimRequest,
+    request: QueueClaimRequest & FillRequest,
     now: Micros,
     depth = request.limit + sparePriorities,
   ): Promise<PollAnswer> {
-    const { executorId, limit, definitions, queues } = request;
+    const { executorId, limit, definitions, queues, minPriority } = request;
     const previous = this.#laneCaches.get(executorId);
     // If the last poll found enough lanes down to some priority, the next claims won't need the lower ones.
     const floor = previous?.lanes[depth]?.priority;
@@ -173,7 +174,7 @@ export class DueJobs {
     this.#laneCaches.delete(executorId);
     const seen = (await this.#deps.session.read(isBusy ? prepared(statement) : statement))
       .map(toLane)
-      .filter(lane => !lane.isPaused);
+      .filter(lane => !lane.isPaused && lane.priority >= (minPriority ?? -Infinity));
     this.#limited.polled(seen);
     const blocked = seen.filter(lane => lane.isBlocked);
     if (blocked.length > 0 && limit > 0 && (await this.#unblock(blocked, now))) {
@@ -207,7 +208,8 @@ export class DueJobs {
       // Other callers hold or took all that the poll query listed, but it left out lower priorities.
       return this.#pollAndClaim(request, this.#deps.clock.now(), 8 * depth);
     }
-    if (attempts.length === limit && (last === null || isCacheable(due))) {
+    // Caching the lanes of a claim that fills a batch would hide the executor's other lanes from its next claims.
+    if (minPriority === undefined && attempts.length === limit && (last === null || isCacheable(due))) {
       const cache = { lanes: due, begun: 0, from: null, isHeldBack, since: now, until, polledFor: request };
       this.#laneCaches.set(executorId, cacheAfter(cache, claimed));
     }

@@ -1,0 +1,110 @@
+import { isDeepStrictEqual } from 'node:util';
+import { batchingOf, type JobBatching } from '../../../core/attempts/batch-handler.ts';
+import type { Logger } from '../../../core/basics/logger.ts';
+import type { CompleteEnvironment, Tenant } from '../../../core/contracts/executor-contract.ts';
+import type { AnyDefinition } from '../../../core/job/definition.ts';
+import { hasOneLimitKey, limitOf } from '../../../core/job/limit.ts';
+import type { JobsTelemetry } from '../../../core/telemetry/telemetry.ts';
+import type { HandlerList } from '../handler-list.ts';
+import type { Member } from './member.ts';
+
+export interface BatchRulesParts<Em> {
+  readonly handlers: HandlerList<Em>;
+  /** Begins with the hook of `telemetry`, if there is one. */
+  readonly middleware: readonly unknown[];
+  readonly telemetry?: JobsTelemetry | undefined;
+  readonly environment: CompleteEnvironment<Em>;
+  readonly logger: Logger;
+}
+
+/** Jobs may share a transaction if they have the same key and the same tenant. */
+export interface Group {
+  readonly key: string;
+  readonly tenant: Tenant;
+}
+
+/** Decides which jobs may share a transaction, and tells the operator what prevents it. */
+export class BatchRules<Em> {
+  readonly #parts: BatchRulesParts<Em>;
+  readonly #hasMiddleware: boolean;
+  readonly #warned = new Set<string>();
+
+  constructor(parts: BatchRulesParts<Em>) {
+    this.#parts = parts;
+    this.#hasMiddleware = parts.middleware.length > (parts.telemetry === undefined ? 0 : 1);
+  }
+
+  /** How many jobs of a definition one slot may hold. */
+  sizeOf(job: Pick<AnyDefinition, 'name' | 'version'>): number {
+    const { handlers } = this.#parts;
+    const handler = handlers.has(job) ? handlers.of(job) : undefined;
+    const batching = handler && batchingOf(handler);
+
+    return batching !== undefined && this.#mayShare(handler!.definition, batching) ? batching.size : 1;
+  }
+
+  warnAtStart(): void {
+    const { handlers } = this.#parts;
+    for (const { definition } of handlers.definitions.map(each => handlers.of(each))) {
+      const limit = hasOneLimitKey(definition) ? limitOf(definition) : undefined;
+      const most = Math.min(limit?.concurrency ?? Infinity, limit?.rate?.max ?? Infinity);
+      if (most < this.sizeOf(definition)) {
+        this.#warn(definition, 'limit', `\`limit\` counts jobs, so a batch has at most ${most}`);
+      }
+    }
+  }
+
+  /** Call it in the member's async context. @returns null if it runs alone */
+  groupOf(member: Member<Em>): Group | null {
+    const { job, parts, definition, batching } = member;
+    const { attempt, name, version, queue, scope } = member.run.attempt;
+    const group = attempt === 1 && this.#mayShare(definition, batching) ? this.#nameOf(member) : null;
+    if (group === null) {
+      return null;
+    }
+
+    member.sharedPayload = definition.parse(member.run.attempt.payload);
+    const key = `${name}\0${version}\0${queue}\0${scope}\0${group}`;
+    if (!this.#hasMiddleware && batchingOf(this.#parts.handlers.of(definition)) === batching) {
+      return { key, tenant: [] };
+    }
+
+    const tenant = this.#parts.environment.tenantOf(parts.lazy);
+    if (tenant !== null && isDeepStrictEqual(job.payload, member.sharedPayload)) {
+      return { key, tenant };
+    }
+    const what = tenant === null ? 'left a transaction or unflushed changes in `job.em`' : 'changed its payload';
+    this.#warn(definition, 'middleware', `a job runs alone, because the code around its batch handler has ${what}`);
+    return null;
+  }
+
+  #mayShare(definition: AnyDefinition, { size, groupOf }: JobBatching): boolean {
+    if (size > 1 && this.#hasMiddleware && groupOf === undefined) {
+      const advice = "return each job's tenant from `groupBy`, or pass `groupBy: () => ''` if there is only one";
+      this.#warn(definition, 'middleware', `jobs run alone, because middleware could select a tenant; ${advice}`);
+      return false;
+    }
+
+    return size > 1;
+  }
+
+  #nameOf({ job, definition, batching }: Member<Em>): string | null {
+    if (batching.groupOf === undefined) {
+      // Baggage can carry a tenant.
+      return (this.#parts.telemetry && job.trace?.baggage) ?? '';
+    }
+
+    try {
+      return batching.groupOf(job);
+    } catch (error) {
+      this.#warn(definition, 'groupBy', 'a job runs alone, because `groupBy` failed for it', { error });
+      return null;
+    }
+  }
+
+  #warn({ name, version }: AnyDefinition, option: string, message: string, fields?: object): void {
+    if (this.#warned.size < this.#warned.add(`${name}\0${version}\0${option}`).size) {
+      this.#parts.logger.warn({ event: 'batch_limited', name, version, option, ...fields }, message);
+    }
+  }
+}

@@ -1,0 +1,47 @@
+import { batchingField, type JobBatching } from '../core/attempts/batch-handler.ts';
+import type { RunningJob } from '../core/attempts/handler.ts';
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { resolveBatching, type BatchingOptions } from '../core/job/batching.ts';
+import { partsOf } from './attempts/running-job.ts';
+import type { BatchedJob } from './attempts/batches/batched-job.ts';
+
+export type { BatchedJob };
+
+/** One result per job if the definition has `result`. Otherwise the return value is ignored. */
+type BatchResults<R> = [void] extends [R] ? unknown : readonly R[] | Promise<readonly R[]>;
+
+/**
+ * Creates a handler that runs several due jobs in one transaction, which also completes them, as `job.transactional()`
+ * does for one. A batch takes one slot of the executor's `concurrency`. Unrelated to `job.batch()`.
+ *
+ * **`work` must have no effects outside its transaction.** If that fails, it is rolled back, no failure is counted, and
+ * `work` is called again for each job alone, even with `maxAttempts: 1`. Only first attempts of one definition, queue
+ * and scope share a transaction.
+ *
+ * @param work if the definition has `result`, returns an array with one result per job, in the order of `jobs`
+ * @throws InvalidOptionError
+ */
+export function transactionalBatch<P, Em, R = void>(
+  options: BatchingOptions<BatchedJob<P>>,
+  work: (em: Em, jobs: ReadonlyArray<BatchedJob<P>>) => BatchResults<R>,
+): (job: RunningJob<P, Em, never>) => Promise<R> {
+  const batching = Object.freeze({ ...resolveBatching(options), work }) as JobBatching;
+  if (typeof work !== 'function') {
+    throw new InvalidOptionError('work', 'be a function', work);
+  }
+
+  const handler = (job: RunningJob<P, Em, never>) => {
+    const parts = partsOf(job);
+    if (parts?.steps === null) {
+      return parts.batches.run(job, parts, batching) as Promise<R>;
+    }
+
+    // A workflow, a copy of a job or a test double can only complete itself.
+    return job.transactional(async em => {
+      const returned = await batching.work(em, [job]);
+      return (Array.isArray(returned) ? returned[0] : undefined) as never;
+    });
+  };
+
+  return Object.assign(handler, { [batchingField]: batching });
+}
