@@ -4,8 +4,8 @@ import { hasNats } from '../rig/with-database.mjs';
 import { vacuumJobs } from './steps.mjs';
 import { ours, variant } from './variants.mjs';
 
-/** Ten is the default concurrency of our consumers and executors. `count` is the number of messages in a turn. */
-const shape = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true, callers: 10, count: 250 };
+/** Ten is the default concurrency of our consumers and executors. `perTurn` is the number of messages in a turn. */
+const shape = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true, callers: 10, perTurn: 250 };
 const singly = [variant('graphile-worker', 'default', { needsNats: false }), ours, variant('pg-boss')];
 const bothInBatches = size => ['ours', 'pg-boss'].map(system => inBatches(system, size));
 const paired = { shape: { ...shape, needsNats: hasNats }, warmUp, check: rig => rig.call('checkEffects') };
@@ -44,7 +44,7 @@ export const pipelineCells = {
     title: 'Consume a message and run its job at 2 ms',
     description: 'Single messages, 150 per turn. A proxy adds a round-trip time of 2 ms to the database.',
     ...paired,
-    shape: { ...shape, rttMs: 2, count: 150 },
+    shape: { ...shape, rttMs: 2, perTurn: 150 },
     variants: singly,
     seconds: 40,
     turns: [consumeAndRun],
@@ -89,11 +89,11 @@ export const pipelineCells = {
 };
 
 export function inBatches(system, size) {
-  return variant(system, 'default', { note: `batches of ${size}`, size, count: Math.min(40 * size, 2000) });
+  return variant(system, 'default', { note: `batches of ${size}`, size, perTurn: Math.min(40 * size, 2000) });
 }
 
 async function warmUp(rig) {
-  const count = Math.min(8 * rig.shape.count, 5000);
+  const count = Math.min(8 * rig.shape.perTurn, 5000);
   await phases.consume(rig, { count });
   await rig.sql('analyze');
   await phases.run(rig);
@@ -102,7 +102,7 @@ async function warmUp(rig) {
 
 async function consumeAndRun(rig) {
   await leadIn(rig);
-  const consumed = await phases.consume(rig, { count: rig.shape.count });
+  const consumed = await phases.consume(rig, { count: rig.shape.perTurn });
   const ran = await phases.run(rig);
 
   return { ...rateAndCosts('consume', 'messages/s', consumed), ...rateAndCosts('run', 'jobs/s', ran) };
@@ -111,7 +111,7 @@ async function consumeAndRun(rig) {
 async function drainBroker(rig) {
   if (!rig.shape.needsNats) return {};
   await leadIn(rig);
-  return rateAndCosts('broker', 'messages/s', await phases.broker(rig, { count: rig.shape.count }));
+  return rateAndCosts('broker', 'messages/s', await phases.broker(rig, { count: rig.shape.perTurn }));
 }
 
 async function publishSingly(rig) {
@@ -123,7 +123,7 @@ async function publishSingly(rig) {
 /** Untimed work that renews the query plans, which a vacuum invalidates and which expire between turns. */
 async function leadIn(rig) {
   await vacuumJobs(rig);
-  await phases.consume(rig, { count: rig.shape.count / 4 });
+  await phases.consume(rig, { count: rig.shape.perTurn / 4 });
   await phases.run(rig);
 }
 
