@@ -54,6 +54,35 @@ export class Database {
     assert.deepEqual((await this.query(`select order_id from ${table}`)).sort(), orderIds.toSorted());
   }
 
+  /** Enables `staged()`, and lets `block()` select a job by its payload. */
+  async trackJobs(): Promise<void> {
+    await this.#client.query(`
+      alter table durable_job add position serial, add transaction_id bigint default txid_current();
+      create trigger gate_payload before insert on durable_job for each row execute function gate('payload');
+    `);
+  }
+
+  /** Returns the order ids of all jobs, oldest first. */
+  staged(): Promise<unknown[]> {
+    return this.query(`select payload::json ->> 'orderId' from durable_job order by position`);
+  }
+
+  jobsPerTransaction(): Promise<unknown[]> {
+    return this.query('select count(*)::int from durable_job group by transaction_id order by min(position)');
+  }
+
+  async whileRefusingJob(orderId: string, work: () => Promise<void>): Promise<void> {
+    await this.query(
+      `alter table durable_job add constraint refuse check (payload::json ->> 'orderId' <> '${orderId}')`,
+    );
+    await work();
+    await this.query('alter table durable_job drop constraint refuse');
+  }
+
+  failedMessageIds(minFailures = 1): Promise<unknown[]> {
+    return this.query(`select message_id from durable_inbox_message where failure_count >= ${minFailures}`);
+  }
+
   /** Makes inserts wait for `unblock()`. @param key an order id, or a job id */
   async block(table: Table | 'durable_job', key: string): Promise<void> {
     await this.query(`select pg_advisory_lock(hashtext('${table}'), hashtext('${key}'))`);

@@ -88,8 +88,8 @@ describe('the relay', { concurrency: 3 }, () => {
 });
 
 // These tests mostly wait for leases, retries and rebalances.
-describe('the consumer', { concurrency: 5 }, () => {
-  for (const host of ['KafkaJS', 'NestJS']) {
+describe('the consumer', { concurrency: 7 }, () => {
+  for (const host of ['KafkaJS', 'NestJS', 'batches']) {
     test(`${host}: after SIGKILL in a handler, each message takes effect once and in key order`, async t => {
       const { database, add, relay, consume, untilStaged } = await arrange(t);
       const ids = orderIds(40);
@@ -128,14 +128,14 @@ describe('the consumer', { concurrency: 5 }, () => {
       const consumer = consume(host);
 
       assert.deepEqual(await untilStaged('the last'), ['first', 'the last']);
-      assert.doesNotMatch(consumer.output, /Error when calling eachMessage/);
+      assert.doesNotMatch(consumer.output, /Error when calling each/);
       const dead = await cluster.read('billing.dead');
       await until(() => dead.length >= invalid.length);
       for (const [value, reason] of invalid) {
         const copies = dead.filter(record => hexOf(record.value) === hexOf(value));
         assert.match(copies.map(record => record.headers!.error).join(), reason);
       }
-      if (host === 'KafkaJS') assert.deepEqual([dead[0]!.key, dead[0]!.headers!.origin].map(String), ['{}', '[]']);
+      if (host !== 'NestJS') assert.deepEqual([dead[0]!.key, dead[0]!.headers!.origin].map(String), ['{}', '[]']);
     });
 
     for (const fault of ['unknownTopic', 'unauthorizedTopic'] as const) {
@@ -144,7 +144,7 @@ describe('the consumer', { concurrency: 5 }, () => {
         await cluster.setTopicError('billing.dead', errorCodes[fault]);
         await send('not JSON', body('next'));
 
-        await consume(host).untilLogged('Error when calling eachMessage');
+        await consume(host).untilLogged('Error when calling each');
         await cluster.setTopicError('billing.dead', errorCodes.none);
 
         assert.deepEqual(await untilStaged('next'), ['next']);
@@ -159,7 +159,7 @@ describe('the consumer', { concurrency: 5 }, () => {
       await database.query('alter table durable_job add constraint refuse check (false)');
       await send(body('handler'));
       const consumer = consume(host);
-      await consumer.untilLogged('Retrying message handler: failed');
+      await consumer.untilLogged(`Retrying ${host === 'batches' ? 'offset 0' : 'message handler'}: failed`);
       await database.query('alter table durable_job drop constraint refuse');
       await untilStaged('handler');
 
@@ -175,7 +175,60 @@ describe('the consumer', { concurrency: 5 }, () => {
       assert.deepEqual(await untilStaged('broker'), ['handler', 'database', 'broker']);
     });
   }
+
+  test('batches: only the failing record is blamed, and the records behind it wait', async t => {
+    const { database, send, consume, untilStaged } = await arrange(t);
+    const ids = orderIds(120);
+    await send(...ids.map(id => body(id)));
+
+    await database.whileRefusingJob('order-60', async () => {
+      await consume('batches').untilLogged('Retrying offset 60: failed');
+      assert.deepEqual(await database.staged(), ids.slice(0, 60));
+      assert.deepEqual(await database.failedMessageIds(), ['order-60']);
+    });
+
+    assert.deepEqual(await untilStaged('order-119'), ids);
+  });
+
+  test('batches: a shutdown finishes the running batch, and leaves the rest to a successor', async t => {
+    const { database, ids, consumer, consume, untilStaged } = await arrangeBlockedBatch(t);
+
+    const exitCode = consumer.kill('SIGTERM');
+    await consumer.untilLogged('consumer is stopping');
+    await database.unblock();
+
+    assert.equal(await exitCode, 0);
+    assert.deepEqual(await database.staged(), ids.slice(0, 50));
+    consume('batches');
+    assert.deepEqual(await untilStaged('order-119'), ids);
+    assert.deepEqual((await database.jobsPerTransaction()).slice(-2), [50, 20]);
+  });
+
+  test('batches: a rebalance is noticed after the running batch, and loses nothing', async t => {
+    const { cluster, database, ids, consumer, untilStaged } = await arrangeBlockedBatch(t);
+
+    await cluster.announceRebalance();
+    await database.block('durable_job', paid('order-50').content);
+    await database.query(`select pg_advisory_unlock(hashtext('durable_job'), hashtext('${paid('order-20').content}'))`);
+    await consumer.untilLogged('The group is rebalancing, re-joining');
+
+    assert.deepEqual(await database.staged(), ids.slice(0, 50));
+    await database.unblock();
+    assert.deepEqual(await untilStaged('order-119'), ids);
+  });
 });
+
+/** Starts a consumer that has fetched three batches, and is blocked in the first. */
+async function arrangeBlockedBatch(t: TestContext) {
+  const arranged = await arrange(t);
+  const ids = orderIds(120);
+  await arranged.send(...ids.map(id => body(id)));
+  await arranged.database.block('durable_job', paid('order-20').content);
+  const consumer = arranged.consume('batches');
+  await arranged.database.untilBlocked();
+
+  return { ...arranged, ids, consumer };
+}
 
 /** Each test has its own cluster, because the samples name their topics and group. */
 async function arrange(t: TestContext) {
@@ -187,11 +240,8 @@ async function arrange(t: TestContext) {
   t.after(async () => {
     for (const stop of stops) await stop();
   });
-  await database.query('alter table durable_job add position serial');
-  await database.query(
-    `create trigger gate_payload before insert on durable_job for each row execute function gate('payload')`,
-  );
-  const staged = () => database.query(`select payload::json ->> 'orderId' from durable_job order by position`);
+  await database.trackJobs();
+  const staged = () => database.staged();
 
   return {
     cluster,

@@ -7,8 +7,15 @@ import net from 'node:net';
 import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream';
 
-export const errorCodes = { none: 0, unknownTopic: 3, tooLarge: 10, invalidTopic: 17, unauthorizedTopic: 29 };
-const apiKeys = { produce: 0, joinGroup: 11, leaveGroup: 13, syncGroup: 14 };
+export const errorCodes = {
+  none: 0,
+  unknownTopic: 3,
+  tooLarge: 10,
+  invalidTopic: 17,
+  rebalancing: 27,
+  unauthorizedTopic: 29,
+};
+const apiKeys = { produce: 0, joinGroup: 11, heartbeat: 12, leaveGroup: 13, syncGroup: 14 };
 const brokerId = 1;
 
 /** The Kafka cluster of one test: librdkafka's mock, behind a proxy that adds the size limit that the mock lacks. */
@@ -55,6 +62,11 @@ export class MockCluster {
   /** The mock creates any topic on its first use, so a missing one needs an error too. It applies only to metadata requests. */
   async setTopicError(topic: string, code: number): Promise<void> {
     await this.#call('topic_set_error', topic, code);
+  }
+
+  /** Answers the next heartbeat as a broker does when another consumer joins. */
+  async announceRebalance(): Promise<void> {
+    await this.#call('push_request_errors', apiKeys.heartbeat, 1, errorCodes.rebalancing);
   }
 
   async duringOutage(work: () => Promise<void>): Promise<void> {

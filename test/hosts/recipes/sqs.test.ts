@@ -2,27 +2,22 @@ import { SQS } from '@aws-sdk/client-sqs';
 import { MikroORM } from '@mikro-orm/core';
 import { Jobs, SnoozeError, type Message } from 'mikro-orm-jobs';
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { basename } from 'node:path';
-import { afterEach, beforeEach, test } from 'node:test';
+import { afterEach, beforeEach, describe, test } from 'node:test';
+import { orderIds } from './application.js';
 import { Database } from './database.js';
 import { ormOptions, Payment, sendReceipt } from './shop.js';
-import { orderPaid, runBilling } from './sqs-billing.js';
+import { consumeSqsBatches } from './sqs-batches.js';
+import { runBilling } from './sqs-billing.js';
+import { clientOptions, orderedSqs, sqs } from './sqs-client.js';
 import { consumeSqs } from './sqs-consumer.js';
+import { orderPaid } from './sqs-messages.js';
 import { sqsTransport } from './sqs-transport.js';
 import { until } from './until.js';
-
-// Without an endpoint, the client would contact AWS.
-assert.equal(new URL(process.env.SQS_URL!).hostname, '127.0.0.1');
-const clientOptions = {
-  endpoint: process.env.SQS_URL,
-  useQueueUrlAsEndpoint: false,
-  region: 'us-east-1',
-  credentials: { accessKeyId: 'test', secretAccessKey: 'test' },
-};
-const sqs = new SQS(clientOptions);
 
 let database: Database;
 let orm: MikroORM;
@@ -195,6 +190,99 @@ test('a stop lets a running callback commit, and deletes its message', async () 
   assert.equal(await sizeOf(queue), 0);
 });
 
+describe('batches', () => {
+  beforeEach(() => database.trackJobs());
+
+  for (const [kind, create] of [
+    ['standard', createQueue],
+    ['FIFO', createFifoQueue],
+  ] as const) {
+    test(`${kind}: the messages of a receive share a transaction, and a duplicate has no effect`, async () => {
+      const queue = await create();
+      await send(queue, ...orderIds(15).map(body), body('order-3'));
+
+      consumeBatches(queue);
+      await until(async () => (await sizeOf(queue)) === 0);
+
+      assert.deepEqual(await database.jobsPerTransaction(), [10, 5]);
+    });
+
+    test(`${kind}: only the invalid messages are dead-lettered`, async () => {
+      const name = randomUUID();
+      const queue = await create({ VisibilityTimeout: '3600' }, name);
+      const dead = await create({}, `${name}-dead`);
+      const invalid = [
+        'not JSON',
+        'not JSON',
+        'null',
+        JSON.stringify({ ...message('other'), id: 'first' }),
+        JSON.stringify({ ...message('number'), content: '{"orderId":42}' }),
+      ];
+      await send(queue, body('first'), ...invalid, body('last'));
+
+      consumeBatches(queue);
+      await until(async () => (await sizeOf(queue)) === 0);
+
+      const { Messages = [] } = await sqs.receiveMessage({ QueueUrl: dead, MaxNumberOfMessages: 10 });
+      assert.deepEqual(Messages.map(({ Body }) => Body!).sort(), invalid.sort());
+      assert.deepEqual(await database.staged(), ['first', 'last']);
+    });
+
+    test(`${kind}: a failing message delays ${kind === 'FIFO' ? 'only its group' : 'no other'}`, async () => {
+      const queue = await create({ VisibilityTimeout: '3600' });
+      await send(queue, ...['before', 'failing', 'behind'].map(body));
+      await sendToGroup(queue, 'other', body('other'));
+
+      await database.whileRefusingJob('failing', async () => {
+        consumeBatches(queue);
+        await until(async () => (await database.failedMessageIds(2)).length);
+        assert.deepEqual(await database.failedMessageIds(), ['failing']);
+      });
+      await until(async () => (await sizeOf(queue)) === 0);
+
+      const rest = kind === 'FIFO' ? ['other', 'failing', 'behind'] : ['behind', 'other', 'failing'];
+      assert.deepEqual(await database.staged(), ['before', ...rest]);
+    });
+  }
+
+  test('a database outage deletes no message', async t => {
+    const { mock } = t.mock.method(console, 'error', () => {});
+    const queue = await createQueue({ VisibilityTimeout: '1' });
+    await send(queue, ...orderIds(3).map(body));
+
+    await database.duringOutage(async () => {
+      consumeBatches(queue);
+      await until(() => mock.calls.some(call => String(call.arguments[0]).includes('Could not handle')));
+    });
+    await until(async () => (await sizeOf(queue)) === 0);
+
+    assert.deepEqual((await database.staged()).sort(), orderIds(3));
+  });
+
+  test('after SIGKILL in a batch, each message takes effect once and in group order', async t => {
+    const queue = await createFifoQueue({ VisibilityTimeout: '30' });
+    await send(queue, ...orderIds(25).map(body));
+    await database.block('durable_job', message('order-15').content);
+    const env = { ...process.env, DATABASE_URL: database.url };
+    const child = spawn(process.execPath, ['compiled/start-sqs.js', queue], { env, stdio: 'inherit' });
+    t.after(() => child.kill('SIGKILL'));
+    await database.untilBlocked();
+
+    child.kill('SIGKILL');
+    await once(child, 'close');
+    await database.unblock();
+    consumeBatches(queue);
+    await until(async () => (await sizeOf(queue)) === 0);
+
+    assert.deepEqual(await database.staged(), orderIds(25));
+  });
+});
+
+function consumeBatches(queueUrl: string): void {
+  const client = queueUrl.endsWith('.fifo') ? orderedSqs : sqs;
+  running = consumeSqsBatches(jobs, { sqs: client, queueUrl, consumer: 'billing', signal: stopping.signal });
+}
+
 function consume(queueUrl: string, afterWrite?: (id: string) => void): void {
   running = consumeSqs(
     jobs,
@@ -218,8 +306,18 @@ async function createQueue(Attributes: Record<string, string> = {}, QueueName: s
   return (await sqs.createQueue({ QueueName, Attributes })).QueueUrl!;
 }
 
-async function send(QueueUrl: string, ...bodies: string[]): Promise<void> {
-  for (const MessageBody of bodies) await sqs.sendMessage({ QueueUrl, MessageBody });
+function createFifoQueue(attributes: Record<string, string> = {}, name: string = randomUUID()): Promise<string> {
+  return createQueue({ ...attributes, FifoQueue: 'true' }, `${name}.fifo`);
+}
+
+async function send(queue: string, ...bodies: string[]): Promise<void> {
+  for (const text of bodies) await sendToGroup(queue, 'customer', text);
+}
+
+/** A standard queue gets no group. */
+async function sendToGroup(QueueUrl: string, MessageGroupId: string, MessageBody: string): Promise<void> {
+  const fifo = QueueUrl.endsWith('.fifo') && { MessageGroupId, MessageDeduplicationId: randomUUID() };
+  await sqs.sendMessage({ QueueUrl, MessageBody, ...fifo });
 }
 
 async function sizeOf(QueueUrl: string): Promise<number> {

@@ -3,20 +3,33 @@ import { MikroORM } from '@mikro-orm/core';
 import { Kafka } from 'kafkajs';
 import { Jobs } from 'mikro-orm-jobs';
 import { once } from 'node:events';
+import { inBatches } from './kafka-batches.js';
 import { startBilling } from './kafka-billing.js';
 import { ormOptions } from './shop.js';
 
 const terminated = once(process, 'SIGTERM');
 const orm = await MikroORM.init(ormOptions(process.env.DATABASE_URL!));
 const jobs = new Jobs({ orm });
-const stop =
-  process.argv[2] === 'NestJS'
-    ? await startNest()
-    : await startBilling(jobs, new Kafka({ brokers: [process.env.KAFKA_BROKER!] }));
+const kafka = new Kafka({ brokers: [process.env.KAFKA_BROKER!] });
+const hosts = { KafkaJS: () => startBilling(jobs, kafka), NestJS: startNest, batches: startBatches };
+const stop = await hosts[process.argv[2] as keyof typeof hosts]();
 
 await terminated;
-await stop();
+const stopped = stop();
+console.log('consumer is stopping');
+await stopped;
 await orm.close();
+
+async function startBatches(): Promise<() => Promise<void>> {
+  const producer = kafka.producer();
+  // KafkaJS skips a heartbeat within the interval, so the default would make a rebalance depend on timing.
+  const consumer = kafka.consumer({ groupId: 'billing', heartbeatInterval: 1 });
+  await Promise.all([producer.connect(), consumer.connect()]);
+  await consumer.subscribe({ topics: ['order.paid'], fromBeginning: true });
+  await consumer.run(inBatches(jobs, producer));
+
+  return () => consumer.disconnect().then(() => producer.disconnect());
+}
 
 async function startNest(): Promise<() => Promise<void>> {
   const { NestFactory } = await import('@nestjs/core');
