@@ -14,6 +14,8 @@ export interface FetchWindow {
 const maxHeld = 1000;
 /** Every fetched message is kept from other processes, and a crash counts towards its delivery limit. */
 const defaultBatches = 5;
+/** Two batches start at any size, so only a third one has time to fill. */
+const fewestBatches = 3;
 
 export function fetchWindowFor(concurrency: number, batchSize = 1, isConcurrencyExplicit = false): FetchWindow {
   if (batchSize === 1) {
@@ -21,7 +23,7 @@ export function fetchWindowFor(concurrency: number, batchSize = 1, isConcurrency
   }
 
   const wanted = isConcurrencyExplicit ? concurrency + 1 : defaultBatches;
-  const batches = Math.max(Math.min(wanted, Math.floor(maxHeld / 2 / batchSize)), 2);
+  const batches = Math.max(Math.min(wanted, Math.floor(maxHeld / 2 / batchSize)), fewestBatches);
   const size = Math.max(batches * batchSize, 2 * concurrency);
 
   return { size, refill: Math.max(batchSize, concurrency), maxHeld: Math.max(maxHeld, 2 * size), batchSize };
