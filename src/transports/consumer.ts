@@ -12,10 +12,10 @@ import { BrokerInbox } from '../unit-of-work/broker-inbox.ts';
 import { batchRoutesOf, type BatchRoutes, type MessageBatching } from '../unit-of-work/message-handlers.ts';
 import type { Unit } from '../unit-of-work/unit.ts';
 import { ConsumerStatus } from './held/consumer-status.ts';
-import { fetchWindowFor, type FetchWindow } from './held/fetch-window.ts';
+import { fetchWindowFor } from './held/fetch-window.ts';
 import { HeldMessages, type Batchable, type Received } from './held/held-messages.ts';
 import type { HandleMessage, HandlesMessages } from './message-handler.ts';
-import type { Deliveries, DeliveryHandle, Source } from './source.ts';
+import type { Deliveries, DeliveryHandle, FetchWindow, Source } from './source.ts';
 
 export interface ConsumerOptions<Delivery> {
   /**

@@ -1,6 +1,5 @@
 import type { Logger } from '../core/basics/logger.ts';
 import type { TraceContext } from '../core/job/trace-context.ts';
-import type { FetchWindow } from './held/fetch-window.ts';
 import type { Connection } from './lazy-connection.ts';
 
 /** The part of a message consumer that is specific to its broker (RabbitMQ or NATS): connecting and reading headers. */
@@ -52,6 +51,18 @@ export interface Intake<Delivery> {
   checkInbox(): Promise<void>;
   /** Ends this connection with `end()` and `requeueAndClose([])`, and opens another once the consumer isn't paused. */
   reconnect(): void;
+}
+
+/** How far a consumer fetches ahead. All values are numbers of messages. */
+export interface FetchWindow {
+  /** How many it wants running or ready for their first try. */
+  readonly size: number;
+  /** How many of those must be missing before it pulls more. */
+  readonly refill: number;
+  /** The most that it holds, including those that wait for a retry or their key. */
+  readonly maxHeld: number;
+  /** The largest batch of its handlers, or 1 without batches. */
+  readonly batchSize: number;
 }
 
 /** A connection that receives deliveries. */

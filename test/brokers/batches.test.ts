@@ -82,10 +82,10 @@ for (const broker of topicServers) {
     test('a router batches each type apart, keeps the order of keys, and rejects only invalid content', async () => {
       const queue = await openQueue();
       const names = [placed.name, paid.name, refunded.name, 'order.other'];
-      const [first, ...valid] = messagesOf(80).map((message, n) => ({ ...message, name: names[Math.floor(n / 20)]! }));
-      const invalid = { ...first!, content: '{"n":"0"}' };
+      const valid = messagesOf(80).map((message, n) => ({ ...message, name: names[Math.floor(n / 20)]! }));
+      const invalid = { ...valid.pop()!, name: placed.name, content: '{"n":"0"}' };
       const keyOf = ({ id }: { id: string }) => `key-${numberOf({ id }) % 20}`;
-      await queue.send([invalid, ...valid], keyOf);
+      await queue.send([...valid, invalid], keyOf);
 
       const handlers = [
         messageBatchHandler(placed, {}, write),
@@ -101,7 +101,7 @@ for (const broker of topicServers) {
       expect(mixedCalls(message => message.name === paid.name && numberOf(message) % 2)).toEqual([]);
       expect(largestCall(placed.name)).toBeGreaterThan(4);
       expect(largestCall(paid.name)).toBeLessThanOrEqual(4);
-      expect(calls.flat().find(({ id }) => id === valid[0]!.id)).toMatchObject({ payload: { n: 1 } });
+      expect(calls.flat().find(({ id }) => id === valid[1]!.id)).toMatchObject({ payload: { n: 1 } });
       expect(JSON.parse(await eventually(() => queue.deadLetters[0]))).toEqual(invalid);
     });
 

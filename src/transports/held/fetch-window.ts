@@ -1,14 +1,4 @@
-/** How far a consumer fetches ahead. All values are numbers of messages. */
-export interface FetchWindow {
-  /** How many it wants running or ready for their first try. */
-  readonly size: number;
-  /** How many of those must be missing before it pulls more. */
-  readonly refill: number;
-  /** The most that it holds, including those that wait for a retry or their key. */
-  readonly maxHeld: number;
-  /** The largest batch of its handlers, or 1 without batches. */
-  readonly batchSize: number;
-}
+import type { FetchWindow } from '../source.ts';
 
 /** Equal to NATS JetStream's default `max_ack_pending`, which all processes of a durable consumer share. */
 const maxHeld = 1000;

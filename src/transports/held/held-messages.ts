@@ -3,10 +3,9 @@ import { Backoff } from '../../core/loops/waiting.ts';
 import type { TraceContext } from '../../core/job/trace-context.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
-import type { Answer, DeliveryHandle } from '../source.ts';
+import type { Answer, DeliveryHandle, FetchWindow } from '../source.ts';
 import { BatchCollector, type Batch, type BatchMembership } from './batch-collector.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
-import type { FetchWindow } from './fetch-window.ts';
 import { InboxOutage } from './inbox-outage.ts';
 
 export interface Received {
