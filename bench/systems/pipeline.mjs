@@ -43,14 +43,16 @@ export async function open(shape) {
 
     publishSingly: ({ count, gapMs }) =>
       withJobsAndConsumer(async () => {
+        // The first messages compete with the work that an executor does when it starts.
+        const untimed = 4;
         const latencies = [];
-        while (latencies.length < count) {
+        while (latencies.length < untimed + count) {
           await sleep(gapMs);
           const startedAt = performance.now();
           await Promise.all([publish(1), allEffects()]);
           latencies.push(performance.now() - startedAt);
         }
-        return { done: count, p50: median(latencies) };
+        return { done: latencies.length, p50: median(latencies.slice(untimed)) };
       }),
 
     /** One consumer and one executor stay up, so that whatever they retain adds up. Samples find them idle. */
