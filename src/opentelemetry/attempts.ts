@@ -5,8 +5,8 @@ import { attributes, system } from './conventions.ts';
 import {
   beginSpan,
   endSpan,
+  endSpanAfter,
   errorClassIn,
-  errorClassOf,
   errorSummary,
   startSpan,
   withSpan,
@@ -152,18 +152,9 @@ function keyOf({ scope, id, attempt }: Pick<EventAttempt, 'scope' | 'id' | 'atte
 }
 
 /** Runs a step in a child span of its attempt. The span has neither the name's suffix nor the value. */
-export async function inStepSpan<T>(name: string, next: () => Promise<T>): Promise<T> {
+export function inStepSpan<T>(name: string, next: () => Promise<T>): Promise<T> {
   const active = context.active();
-  const span = startSpan(`step ${name}`, {}, active);
-
-  try {
-    const result = await withSpan(span, active, next);
-    endSpan(span, null);
-    return result;
-  } catch (error) {
-    endSpan(span, { type: errorClassOf(error), summary: errorSummary(error) });
-    throw error;
-  }
+  return endSpanAfter(startSpan(`step ${name}`, {}, active), active, next);
 }
 
 interface Processing {

@@ -14,6 +14,7 @@ import {
   type TraceContext,
 } from '../index.ts';
 import { Attempts, beginProcessing, endProcessing, inStepSpan, type ProcessingResult } from './attempts.ts';
+import { inBatchSpan, type BatchMembers } from './batches.ts';
 import { currentBaggage, currentTrace, linksTo, untraced, withBaggage } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
 import { errorSummary, withSpan } from './spans.ts';
@@ -219,6 +220,10 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
       end({ outcome: 'not_handled', problem: { type: 'not_handled', summary: errorSummary(error) } });
       throw error;
     }
+  }
+
+  batch<T>(name: string, members: BatchMembers, next: () => Promise<T>): Promise<T> {
+    return inBatchSpan(name, members, this.#hasBaggage, next);
   }
 
   listen(event: JobsEvent): void {

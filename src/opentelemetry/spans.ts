@@ -69,6 +69,18 @@ export function withSpan<T>(span: Span, activeContext: Context, work: () => T): 
   return context.with(trace.setSpan(activeContext, span), work);
 }
 
+/** Like `withSpan`, and then ends the span, with the error of `work` if it rejects. */
+export async function endSpanAfter<T>(span: Span, activeContext: Context, work: () => Promise<T>): Promise<T> {
+  try {
+    const result = await withSpan(span, activeContext, work);
+    endSpan(span, null);
+    return result;
+  } catch (error) {
+    endSpan(span, { type: errorClassOf(error), summary: errorSummary(error) });
+    throw error;
+  }
+}
+
 const maxLength = 200;
 
 /** The error's class name, as a low-cardinality attribute. */

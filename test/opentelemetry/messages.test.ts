@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
-import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -12,20 +12,11 @@ import { sendWebhook } from '../../src/transports/webhook/index.ts';
 import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { activeBaggage, inBaggage } from './support/baggage.ts';
 import { placeOf, Recording } from './support/recording.ts';
 
 const refund = defineJob<object>()({ name: 'refund' });
 const paid = { id: 'm-1', name: 'order.paid', version: '1', content: '{}' };
-
-function inBaggage<T>(entries: Record<string, string>, work: () => T): T {
-  const given = Object.fromEntries(Object.entries(entries).map(([key, value]) => [key, { value }]));
-  return context.with(propagation.setBaggage(context.active(), propagation.createBaggage(given)), work);
-}
-
-function activeBaggage(): Record<string, string> {
-  const entries = propagation.getActiveBaggage()?.getAllEntries() ?? [];
-  return Object.fromEntries(entries.map(([key, { value }]) => [key, value]));
-}
 
 test('an instrumented HTTP client sees the trace of a webhook, but not its baggage', async () => {
   const recording = new Recording();
