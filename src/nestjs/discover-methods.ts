@@ -11,6 +11,8 @@ export interface DiscoveredMethod<N extends MethodMetadata = MethodMetadata> {
   /** The method's name in errors and logs, such as `Billing.charge (BillingModule)`. */
   readonly name: string;
   readonly metadata: N;
+  /** Whether its provider, or a dependency of that, is request-scoped. */
+  readonly isRequestScoped: boolean;
   /**
    * Calls the method. A request-scoped or transient provider is first instantiated with `request` (the job or message)
    * as its `REQUEST`.
@@ -53,7 +55,11 @@ function methodsOf(
   }
 
   return methods.map(({ name, metadata }) => {
-    const method = { name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`, metadata };
+    const method = {
+      name: `${String(wrapper.name)}.${String(name)} (${module.metatype.name})`,
+      metadata,
+      isRequestScoped: !wrapper.isDependencyTreeStatic(),
+    };
     if (isSingleton(wrapper)) {
       return { ...method, call: (_request, ...args) => callOn(wrapper.instance, name, args) };
     }

@@ -2,10 +2,18 @@ import { isDeepStrictEqual } from 'node:util';
 import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
+import type { Message } from '../core/messages/message.ts';
 import type { HandleMessage } from '../transports/message-handler.ts';
-import { messageHandler, routeMessages } from '../unit-of-work/message-handlers.ts';
+import {
+  messageBatchHandler,
+  messageHandler,
+  routeMessages,
+  type BatchCallback,
+  type MessageHandler,
+} from '../unit-of-work/message-handlers.ts';
 import type { ConsumerMethodMetadata } from './decorators.ts';
 import type { DiscoveredMethod } from './discover-methods.ts';
+import { tenantSafeBatching } from './tenant-safe-batching.ts';
 
 type Method = DiscoveredMethod<ConsumerMethodMetadata>;
 
@@ -25,7 +33,7 @@ export interface Subscription {
  */
 export function subscriptionsOf(methods: readonly Method[], logger: Logger): Subscription[] {
   return groupedByQueue(methods).flatMap(group => {
-    if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group);
+    if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group, logger);
 
     if (group.length > 1) {
       logger.warn(
@@ -34,7 +42,11 @@ export function subscriptionsOf(methods: readonly Method[], logger: Logger): Sub
           'name; give each method a message definition to route by name',
       );
     }
-    return group.map(method => ({ name: method.name, options: method.metadata.options, handle: handleOf(method) }));
+    return group.map(method => ({
+      name: method.name,
+      options: method.metadata.options,
+      handle: plainHandler(method, logger),
+    }));
   });
 }
 
@@ -59,19 +71,17 @@ function queueOf({ metadata }: Method): string | undefined {
   return queue ?? (durable === undefined ? undefined : `${stream}/${durable}`);
 }
 
-function routed(group: readonly Method[]): Subscription {
+function routed(group: readonly Method[], logger: Logger): Subscription {
   refuseRepeated(group);
   group.forEach(method => refuseOtherOptions(group[0]!, method));
 
   const fallback = group.find(({ metadata }) => metadata.definition === undefined);
-  const handlers = group
-    .filter(method => method !== fallback)
-    .map(method => messageHandler(method.metadata.definition!, handleOf(method)));
+  const handlers = group.filter(method => method !== fallback).map(method => typedHandler(method, logger));
 
   return {
     name: namesOf(group),
     options: group[0]!.metadata.options,
-    handle: routeMessages(handlers, fallback && { otherwise: handleOf(fallback) }),
+    handle: routeMessages(handlers, fallback && { otherwise: plainHandler(fallback, logger) }),
   };
 }
 
@@ -108,6 +118,29 @@ function differingOption({ metadata: a }: Method, { metadata: b }: Method): stri
 
 function namesOf(group: readonly Method[]): string {
   return group.map(({ name }) => name).join(', ');
+}
+
+function typedHandler(method: Method, logger: Logger): MessageHandler {
+  const definition = method.metadata.definition!;
+  const batch = batchOf(method, logger);
+
+  return batch === undefined
+    ? messageHandler(definition, handleOf(method))
+    : messageBatchHandler(definition, batch, batchCallbackOf(method));
+}
+
+function plainHandler(method: Method, logger: Logger): HandleMessage<EntityManager> {
+  const batch = batchOf(method, logger);
+  return batch === undefined ? handleOf(method) : messageBatchHandler(batch, batchCallbackOf(method));
+}
+
+function batchOf(method: Method, logger: Logger): Method['metadata']['batch'] {
+  const { consumer, queue, durable } = method.metadata.options;
+  return tenantSafeBatching(method, { consumer: consumer ?? queue ?? durable }, logger);
+}
+
+function batchCallbackOf({ call }: Method): BatchCallback<EntityManager, Message> {
+  return async (unit, messages) => void (await call(messages[0]!, unit, messages));
 }
 
 function handleOf({ call }: Method): HandleMessage<EntityManager> {

@@ -228,6 +228,7 @@ export const layers: readonly Layer[] = [
     [
       'core',
       'control',
+      'executor',
       'unit-of-work',
       'transports/message-handler.ts',
       'transports/consumer.ts',
