@@ -71,10 +71,8 @@ export class UnitContexts<Em extends EntityManager> {
    * Without the option, only the callback gets a request context. A hook of the final flush may call a method with
    * `@EnsureRequestContext()` that flushes, which needs a context of its own.
    */
-  runCallback<T>(transaction: Em, work: () => T): T {
-    return this.#option
-      ? work()
-      : withContext({ name: transaction.name, transaction }, this.#dependencies.context, work);
+  runCallback<T>(owner: ContextOwner, work: () => T): T {
+    return this.#option ? work() : withContext(owner, this.#dependencies.context, work);
   }
 
   #rootFork(): Em {

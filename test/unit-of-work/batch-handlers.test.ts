@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
 import { z } from 'zod';
 import {
@@ -6,12 +6,13 @@ import {
   messageBatchHandler,
   messageHandler,
   routeMessages,
+  type Jobs,
   type Message,
   type UnitRequest,
 } from '../../src/index.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useApplication } from './application.ts';
-import { aMessage } from './world.ts';
+import { fail, useApplication } from './application.ts';
+import { aMessage, gate } from './world.ts';
 
 const paid = defineMessage({ name: 'paid', schema: z.object({ cents: z.coerce.number() }), key: null });
 const left = defineMessage()({ name: 'left', key: null });
@@ -88,6 +89,31 @@ forEachDriver(driver => {
 
     expect(seen).toEqual([1, 1, 1, 1]);
   });
+
+  type Service = (unitOfWork: Pick<Jobs['unitOfWork'], 'execute'>) => Promise<void>;
+
+  describe.each<[string, Service]>([['execute()', unitOfWork => unitOfWork.execute(app.chargeFee)]])(
+    'a service with %s that outlives a shared transaction',
+    (_, charge) => {
+      test.each<[string, (late: Promise<void>) => Promise<unknown>, number | undefined, string]>([
+        ['cannot write after another member has thrown', late => Promise.all([late, fail()]), undefined, 'x2 y2'],
+        ['cannot write after `splitAfter`', late => late, 100, 'x2 y2'],
+        ['can write after the commit', async () => {}, undefined, 'x1 y1'],
+      ])('%s', async (_, shared, splitAfter, amounts) => {
+        const { unitOfWork } = app.jobs();
+        const resumed = gate();
+        let late = Promise.resolve();
+        const work = async (_unit: unknown, { length }: Message[]) => {
+          await (length === 1 ? charge(unitOfWork) : shared((late = resumed.promise.then(() => charge(unitOfWork)))));
+        };
+        await unitOfWork.consumeBatch(mixed.slice(0, 2), 'billing', work, { splitAfter });
+        resumed.resolve();
+        await Promise.allSettled([late]);
+
+        expect(await app.amounts()).toBe(amounts);
+      });
+    },
+  );
 
   const ofTenants = ['x1', 'y1', 'x2', 'y2', 'x3'].map(id => aMessage({ id }));
   const alone = ofTenants.map(({ id }) => id);
