@@ -160,20 +160,27 @@ export class BatchRun<Em extends EntityManager> {
       }
     }
 
-    if (waiting.length > 0) await this.#release(waiting, acquired);
+    if (waiting.length > 0) await this.#single.inbox.release(acquired.receiptFor(deliveriesOf(waiting)));
     return admitted;
   }
 
   async #commit(members: Members<Em>, acquired: AcquiredBatch, call: Call<Em>): Promise<void> {
     const { consumer, signal } = this.#request;
     const { telemetry, logger } = this.#dependencies;
-    let split: { readonly error: unknown } | undefined;
-    // It throws after a split, so that the batch's span shows the error.
+    const receipt = acquired.receiptFor(deliveriesOf(members));
+    let isReleased = false;
     const transact = () =>
-      this.#single.process(acquired.receiptFor(deliveriesOf(members)), call, async failure => {
-        await this.#release(members, acquired);
-        split = failure;
-        throw failure.error;
+      this.#single.process(receipt, call, async ({ error }) => {
+        if (!signal?.aborted) {
+          logger.warn(
+            { event: 'batch_split', consumer, size: members.length, error: loggableError(error) },
+            'the transaction of a batch failed; each of its messages is handled alone',
+          );
+        }
+        await this.#single.inbox.release(receipt);
+        isReleased = true;
+        // The batch's span shows the error.
+        throw error;
       });
 
     try {
@@ -181,19 +188,8 @@ export class BatchRun<Em extends EntityManager> {
       const consumed = await (telemetry?.batch?.(consumer, traces(), transact) ?? transact());
       members.forEach(({ index }) => (this.#results[index] = { ...consumed }));
     } catch (error) {
-      if (split === undefined) throw error;
-      if (signal?.aborted) return;
-
-      logger.warn(
-        { event: 'batch_split', consumer, size: members.length, error: loggableError(split.error) },
-        'the transaction of a batch failed; each of its messages is handled alone',
-      );
+      if (!isReleased) throw error;
     }
-  }
-
-  /** Counts no failure. The token protects the receipts that were taken over, or committed despite an error. */
-  async #release(members: Members<Em>, { receiptFor }: AcquiredBatch): Promise<void> {
-    await this.#single.inbox.postpone(receiptFor(deliveriesOf(members)), this.#dependencies.clock.now());
   }
 
   async #handleAlone(member: Member<Em>): Promise<BatchConsumed> {
@@ -220,6 +216,8 @@ export class BatchRun<Em extends EntityManager> {
 
   /** Waits for a lone member, but only for `splitAfter`: one that hangs holds up nothing but its key. */
   async #awaitTurnEnd({ index, key, batching }: Member<Em>, finished: Promise<unknown>): Promise<void> {
+    // On SQLite, the next member could only wait for the connection, and time out.
+    if (this.#dependencies.dialect.hasOneWriter) await finished;
     await new Promise<void>(resolve => {
       const cancelTimer = this.#dependencies.setTimer((batching ?? defaults).splitAfterMs, resolve);
       void finished.then(cancelTimer).then(resolve);

@@ -24,6 +24,7 @@ import {
   probeInbox,
   readReceipts,
   reclaimReceipt,
+  releaseBatch,
   renewReceipt,
   rowCountOf,
   takeOverReceipt,
@@ -149,10 +150,12 @@ export class Inbox {
 
   /** Releases the message without counting a failure. Returns false if the lease was lost. */
   postpone(receipt: Receipt, nextAttemptAt: Micros): Promise<boolean> {
-    return this.#transition(
-      postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()),
-      rowCountOf(receipt),
-    );
+    return this.#transition(postponeReceipt(this.#session.tables, receipt, nextAttemptAt, this.#clock.now()));
+  }
+
+  /** Makes the messages of a batch due at once, without counting a failure. */
+  async release(receipt: Receipt): Promise<void> {
+    await this.#session.write(releaseBatch(this.#session.tables, receipt, this.#clock.now()));
   }
 
   async markDiscarded(delivery: Delivery): Promise<void> {

@@ -222,6 +222,14 @@ forEachDriver(driver => {
     expect((await late).map(({ status }) => status)).toEqual(Array(6).fill('rejected'));
     await expectEffectsOf('abc');
     expect(await failureCounts()).toBe('000');
+    expect(world.logged).toMatchObject([{ error: { message: expect.stringMatching(/^The batch .* 10000 ms/) } }]);
+  });
+
+  test('a batch that outlasts its lease counts no failure', async () => {
+    const results = await consume('abc', ids => ids.length > 1 && world.time.advance(60_000), { splitAfter: '1h' });
+
+    expect(outcomesOf(results)).toBe('processed processed processed');
+    expect([await failureCounts(), events()]).toEqual(['000', ['batch_split']]);
   });
 
   test.each<[unknown, unknown, object, string]>([
@@ -246,8 +254,19 @@ forEachDriver(driver => {
     await expect(world.unitOfWork.execute(() => consume('ab'))).rejects.toMatchObject({ code: 'AMBIENT_TRANSACTION' });
   });
 
-  // The tests below need a second connection.
-  if (driver === 'sqlite') return;
+  if (driver === 'sqlite') {
+    test('a call waits for a slow message that holds the only connection', async () => {
+      const slowly: Then = (_ids, unit) => {
+        world.time.advance(45_000);
+        return unit.em.count(Payment);
+      };
+
+      expect(outcomesOf(await consume('ab', slowly, { size: 1, key: () => 'same' }))).toBe('processed processed');
+    });
+
+    // The tests below need a second connection.
+    return;
+  }
 
   test('a message that waits for a row lock holds up only its key', async () => {
     await em().insert(new Payment('z'));

@@ -218,12 +218,21 @@ export function failReceipt(
  * until `nextAttemptAt`.
  */
 export function postponeReceipt(t: Tables, receipt: Receipt, nextAttemptAt: Micros, now: Micros): Command {
-  return updateLeasedReceipt(t, receipt, now, {
-    state: sql`'failed'`,
-    token: sqlNull,
-    lease_until: sqlNull,
-    next_attempt_at: nextAttemptAt,
-  });
+  return updateLeasedReceipt(t, receipt, now, postponedUntil(nextAttemptAt));
+}
+
+/**
+ * Releases the messages of a batch, even if their lease has expired: each would otherwise count a crash for the time that
+ * they took together. The token protects those that were taken over, or committed despite an error.
+ */
+export function releaseBatch(t: Tables, receipt: Receipt, now: Micros): Command {
+  const where = sql`token = ${receipt.token} and state = 'processing'`;
+
+  return updateReceipt(t, receipt, { set: postponedUntil(now), where, isOnlyCounted: true });
+}
+
+function postponedUntil(nextAttemptAt: Micros): Assignments<TableRows['inbox']> {
+  return { state: sql`'failed'`, token: sqlNull, lease_until: sqlNull, next_attempt_at: nextAttemptAt };
 }
 
 /**
