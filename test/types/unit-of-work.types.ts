@@ -1,5 +1,14 @@
 // The arguments and results of a unit of work. Compiled by both type checks, never run.
-import type { Consumed, Message, StageResult, Unit } from '../../src/index.ts';
+import {
+  defineMessage,
+  messageBatchHandler,
+  routeMessages,
+  type BatchConsumed,
+  type Consumed,
+  type Message,
+  type StageResult,
+  type Unit,
+} from '../../src/index.ts';
 import { makeJobs, sendInvoice, type PgEntityManager } from './hosts.ts';
 import { expectType } from './same-type.ts';
 
@@ -41,6 +50,48 @@ export async function consuming(delivery: Delivery, signal: AbortSignal): Promis
     // @ts-expect-error nothing to come back to
     void consumed.retryAt;
   }
+}
+
+export async function consumingBatches(records: ReadonlyArray<Message & Delivery & { tenant: number }>): Promise<void> {
+  const { unitOfWork } = makeJobs().pg;
+  const results = await unitOfWork.consumeBatch(
+    records,
+    'billing',
+    async (unit, messages) => {
+      await unit.em.execute('select 1');
+      expectType<number>()(messages[0]!.tenant);
+    },
+    { groupBy: ({ tenant }) => tenant, key: ({ tenant }) => String(tenant) },
+  );
+  expectType<BatchConsumed[]>()(results);
+  results.forEach(({ reply }, index) => records[index]![reply]());
+
+  // @ts-expect-error the callback gets an array
+  await unitOfWork.consumeBatch(records, 'billing', async (_unit: unknown, _message: Message) => {});
+  // @ts-expect-error `groupBy` is synchronous
+  await unitOfWork.consumeBatch(records, 'billing', () => {}, { groupBy: async () => '' });
+}
+
+export async function batchHandlers(): Promise<void> {
+  const { unitOfWork } = makeJobs().pg;
+  const paid = defineMessage<{ cents: number }>()({ name: 'paid', key: null });
+  const onPaid = messageBatchHandler(paid, { groupBy: ({ payload }) => payload.cents }, (_unit, messages) => {
+    expectType<number>()(messages[0]!.payload.cents);
+  });
+  const otherwise = messageBatchHandler({}, (_unit, messages) => void expectType<Message[]>()(messages));
+
+  await unitOfWork.consume(message, 'billing', onPaid);
+  await unitOfWork.consumeBatch([message], 'billing', routeMessages([onPaid], { otherwise }), { key: ({ id }) => id });
+  await unitOfWork.consumeBatch(
+    [message],
+    'billing',
+    messageBatchHandler(paid, {}, async unit => void (await unit.em.execute('select 1'))),
+  );
+
+  // @ts-expect-error a handler has its own size
+  await unitOfWork.consumeBatch([message], 'billing', onPaid, { size: 10 });
+  // @ts-expect-error a router selects by definition
+  routeMessages([otherwise]);
 }
 
 /** A switch over the outcomes is closed. */

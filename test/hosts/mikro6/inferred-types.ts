@@ -4,6 +4,7 @@ import {
   defineJob,
   defineMessage,
   defineWorkflow,
+  messageBatchHandler,
   messageHandler,
   routeMessages,
   type AnyDefinition,
@@ -49,3 +50,6 @@ export const shipped = defineMessage<null>()({ name: 'shipped', key: null, subsc
 export const copiedShipped = { ...shipped };
 export const onShipped = messageHandler(shipped, () => {});
 export const router = routeMessages([onShipped]);
+export const batchHandlers = [messageBatchHandler(shipped, {}, () => {}), messageBatchHandler({}, () => {})] as const;
+export const { consumeBatch } = jobs.unitOfWork;
+export const unacked = async () => (await consumeBatch([], 'billing', router)).filter(each => each.reply !== 'ack');
