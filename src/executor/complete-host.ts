@@ -97,7 +97,6 @@ export function completeEnvironment<Em>(
     hasUnflushed: em => given.hasUnflushed?.(em) ?? false,
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
     runLazily,
-    cancelsStatements: given.cancelsStatements ?? false,
     tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),
     isSameTenant: (first, second) => given.isSameTenant?.(first, second) ?? true,
     runAs: (tenant, work, abandoned) => given.runAs?.(tenant, work, abandoned) ?? runLazily(work, abandoned),

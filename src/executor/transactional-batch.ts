@@ -12,7 +12,7 @@ type BatchResults<R> = [void] extends [R] ? unknown : readonly R[] | Promise<rea
 
 /**
  * Creates a handler that runs several due jobs in one transaction, which also completes them, as `job.transactional()`
- * does for one. A batch takes one slot of the executor's `concurrency`. Unrelated to `job.batch()`.
+ * does for one. A batch takes one slot of the executor's `concurrency`. Unrelated to `job.stageBatch()`.
  *
  * **`work` must have no effects outside its transaction.** If that fails, it is rolled back, no failure is counted, and
  * `work` is called again for each job alone, even with `maxAttempts: 1`. Only first attempts of one definition, queue

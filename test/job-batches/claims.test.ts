@@ -175,6 +175,28 @@ forEachStore(app => {
     expect(await app.jobs.logs('1')).toMatchObject([{ message: '1' }]);
   });
 
+  test('the members of job.stageBatch() share a transaction, and their parent follows', async () => {
+    const parent = defineJob<object>()({ name: 'parent', steps: ['stage', 'all'] });
+    const { sizes, run } = recorder();
+    const handlers = [
+      app.jobs.handler(book, run),
+      app.jobs.handler(parent, async job => {
+        await job.transactionalStep('stage', em =>
+          job.stageBatch(
+            em,
+            'all',
+            numbers(5).map(n => book.create({ n })),
+          ),
+        );
+        await job.waitForBatch('all', { timeout: '1h' });
+      }),
+    ];
+    await app.jobs.submit(parent.create({}));
+
+    expect(await testJobs(app.jobs).drain({ handlers })).toMatchObject({ succeeded: 6 });
+    expect(sizes).toEqual([5]);
+  });
+
   test('an expired job leaves its batch, and the slot is freed', async () => {
     const expiring = defineJob<{ n: number }>()({ name: 'expiring', expiresAfter: '1m' });
     const { sizes, run } = recorder({ size: 3 });

@@ -206,6 +206,22 @@ forEachShop((shop, driver) => {
     expect([effects, await shop.effects()]).toEqual([[1, 2, 3, 4, 5], []]);
   });
 
+  test("drain() splits a batch that hangs in a test's transaction", async () => {
+    const handlers = [
+      shop.jobs.handler(
+        book,
+        withCulprit(batch => batch.length > 1 && forever(), { splitAfter: 500 }),
+      ),
+    ];
+    await shop.submit(3);
+    const em = shop.world.orm.em.fork();
+    await em.begin();
+
+    await testJobs(shop.jobs).drain({ em: em as EntityManager, handlers });
+
+    expect(await shop.effects(em).finally(() => em.rollback())).toEqual([0, 1, 2]);
+  });
+
   // The remaining tests write beside an open transaction, which holds SQLite's only connection.
   if (driver === 'sqlite') return;
 
@@ -251,7 +267,7 @@ forEachShop((shop, driver) => {
     await holder.nativeUpdate(Note, 'locked', { text: '-2' });
     await shop.submit(3);
     const run = transactionalBatch({ splitAfter: 300 }, async (em: EntityManager, batch: Batch) => {
-      // With fixed ids, the jobs wait for the abandoned transaction's rollback.
+      // With fixed ids, jobs that start before the rollback would deadlock in InnoDB.
       await em.insertMany(
         Note,
         batch.map(({ id }) => ({ id, text: id })),

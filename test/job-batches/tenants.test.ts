@@ -3,6 +3,7 @@ import { RequestContext } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { transactionalBatch, type JobMiddleware } from '../../src/index.ts';
+import { latch, turns } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { book, forEachShop, numbers, type Batch } from './support.ts';
 
@@ -50,6 +51,16 @@ forEachShop(shop => {
     ['a request context', (job, next) => RequestContext.create(shop.world.orm.em, next, { schema: tenantOf(job) })],
   ])('tenants that are selected in %s stay apart despite groupBy', async (_, middleware) => {
     expect(await batchesWith(middleware, { groupBy: () => '' }, em => em.schema)).toEqual(['t0: 0,2', 't1: 1,3']);
+  });
+
+  test('a batch gathers the jobs of asynchronous middleware, but not one that hangs there', async () => {
+    const committed = latch();
+    const middleware: JobMiddleware<EntityManager> = async ({ id }, next) => {
+      await (id === '3' ? committed.opened : turns(2 * Number(id)));
+      return next().finally(() => committed.open());
+    };
+
+    expect(await batchesWith(middleware, { groupBy: () => '' }, () => 'all')).toEqual(['all: 0,1,2', 'all: 3']);
   });
 
   test('a job whose wrapper has changed its payload or left entities runs alone, with those changes', async () => {

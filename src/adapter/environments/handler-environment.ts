@@ -118,10 +118,6 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return this.#runOnForks(this.#em, this.#context, work, abandoned);
   }
 
-  get cancelsStatements(): boolean {
-    return !this.#dialect.hasOneWriter;
-  }
-
   /** The tenant is a copy of each ORM's current EntityManager, or undefined for one that the handler hasn't used. */
   tenantOf(lazy: LazyEm<Em>): Tenant | null {
     const used = [this.#em, ...this.#context].map(origin => (lazy as AttemptForks<Em>).usedFor(origin));
@@ -139,7 +135,10 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
 
   runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T> {
     const [em, ...context] = [this.#em, ...this.#context].map((origin, at) => (tenant[at] ?? origin) as Em);
-    return this.#runOnForks(em!, context, work, abandoned);
+    const untilRolledBack = (forks: AttemptForks<Em>) =>
+      work(forks).finally(() => (abandoned.aborted ? forks.statements?.rolledBack() : undefined));
+
+    return this.#runOnForks(em!, context, lazy => untilRolledBack(lazy as AttemptForks<Em>), abandoned);
   }
 
   #runOnForks<T>(
@@ -155,6 +154,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     }
 
     const statements = new AbandonableStatements(this.#em, abandoned);
+    forks.statements = statements;
     forks.handlerEnded = () => statements.handlerEnded();
 
     return statements.run(run);
@@ -235,6 +235,7 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
 }
 
 class AttemptForks<Em extends EntityManager> extends HandlerForks<Em> {
+  statements?: AbandonableStatements;
   #mayFork = true;
 
   override get(name: string): EntityManager | undefined {

@@ -1,5 +1,6 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 import { isKnexTransaction, isTarnPool, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyTransaction } from '../drivers/kysely.ts';
 import { knexClientOf } from '../drivers/mikro-orm.ts';
@@ -128,6 +129,7 @@ export class AbandonableStatements {
   readonly #abandoned: AbortSignal;
   readonly #clients = new Set<PooledClient>();
   #hasHandlerEnded = false;
+  #onAllReturned: (() => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(em: EntityManager, abandoned: AbortSignal) {
@@ -209,6 +211,7 @@ export class AbandonableStatements {
     if (borrower !== undefined) {
       borrowers.delete(client);
       borrower.#clients.delete(client);
+      if (borrower.#clients.size === 0) borrower.#onAllReturned?.();
     }
   }
 
@@ -223,6 +226,16 @@ export class AbandonableStatements {
    */
   handlerEnded(): void {
     this.#hasHandlerEnded = true;
+  }
+
+  /**
+   * Waits, for a limited time, until the abandoned handler's connections are back in the pool. Await it before repeating
+   * its writes: they would wait for its locks, and in InnoDB, inserts that wait for a rollback deadlock with each other.
+   */
+  async rolledBack(): Promise<void> {
+    if (this.#clients.size > 0) {
+      await settlesWithin(new Promise<void>(resolve => (this.#onAllReturned = resolve)), cancelTimeoutMs);
+    }
   }
 
   #borrow(client: PooledClient): void {

@@ -48,12 +48,10 @@ export type Tenant = readonly unknown[];
 
 /** What a transaction that several jobs share needs from an environment. */
 export interface BatchEnvironment<Em> {
-  /** Whether an abandoned transaction keeps its locks until its running statement has been cancelled. */
-  readonly cancelsStatements: boolean;
   /** Call it in the handler's async context. @returns null if only the job's own EntityManager can complete it */
   tenantOf(lazy: LazyEm<Em>): Tenant | null;
   isSameTenant(first: Tenant, second: Tenant): boolean;
-  /** Like `runLazily`, with new EntityManagers for this tenant. */
+  /** Like `runLazily`, with new EntityManagers for this tenant. If it is abandoned, it waits for the rollback. */
   runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T>;
 }
 

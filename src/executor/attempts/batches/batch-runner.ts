@@ -154,7 +154,6 @@ export class BatchRunner<Em> {
         { event: 'batch_split', name, version, size: members.length, error },
         'a transaction that several jobs shared has failed; no failure is counted, and each job runs alone',
       );
-      await transaction.rolledBack();
 
       for (const member of members) {
         const isLeft = !transaction.mayHaveCommitted || (await this.#isUncommitted(member.run));

@@ -4,13 +4,10 @@ import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { callingAttempt } from '../../../core/job/calling-attempt.ts';
 import { completingJobs } from '../../../core/job/successors.ts';
-import { settlesWithin, unlessAborted } from '../../../core/loops/waiting.ts';
+import { unlessAborted } from '../../../core/loops/waiting.ts';
 import type { JobsTelemetry } from '../../../core/telemetry/telemetry.ts';
 import { batchedJob, resultsOf } from './batched-job.ts';
 import type { Member } from './member.ts';
-
-/** An abandoned statement is cancelled after one to two seconds. */
-const rollbackMs = 2500;
 
 export interface SharedTransactionParts<Em> {
   readonly environment: CompleteEnvironment<Em>;
@@ -25,7 +22,6 @@ export class SharedTransaction<Em> {
   readonly #parts: SharedTransactionParts<Em>;
   readonly #aborted = new AbortController();
   readonly #abandoned = new AbortController();
-  #transaction: Promise<unknown> = Promise.resolve();
 
   constructor(members: ReadonlyArray<Member<Em>>, parts: SharedTransactionParts<Em>) {
     this.#members = members;
@@ -67,14 +63,6 @@ export class SharedTransaction<Em> {
     }
   }
 
-  /** Waits until a failed transaction has freed its locks, if waiting for them could make a member time out. */
-  async rolledBack(): Promise<void> {
-    const isAtRisk = ({ run }: Member<Em>) => !run.isOver && (run.timeoutMs ?? Infinity) < 10 * rollbackMs;
-    if (this.#parts.environment.cancelsStatements && this.#members.some(isAtRisk)) {
-      await settlesWithin(this.#transaction, rollbackMs);
-    }
-  }
-
   #limitTime(): NodeJS.Timeout {
     const { splitAfterMs } = this.#members[0]!.batching;
     const ms = Math.min(splitAfterMs, ...this.#members.map(({ run }) => run.timeoutMs ?? Infinity));
@@ -100,7 +88,7 @@ export class SharedTransaction<Em> {
       (store, results) => this.#settle(store, results),
       this.#aborted.signal,
     );
-    this.#transaction = Promise.allSettled([transaction]).then(() => lazy.handlerEnded?.());
+    void Promise.allSettled([transaction]).then(() => lazy.handlerEnded?.());
 
     const results = await unlessAborted(transaction, this.#abandoned.signal);
     if (results === undefined) throw this.#abandoned.signal.reason;
