@@ -71,6 +71,16 @@ forEachDriver(driver => {
       ]);
     });
 
+    test.each(['a', 'z'])('gives no job the options of another one, whose id is "%s"', async id => {
+      const options = { queue: 'other', priority: 7, subject: 'null', metadata: { a: '"\\' }, notBefore: new Date(0) };
+
+      const results = await send(host, [aSubmission({ id, ...options }), aSubmission({ id: 'plain' })]);
+
+      expect(await Promise.all(results.map(({ job }) => host.jobs.store.get(job)))).toEqual(
+        results.map(({ job }) => job),
+      );
+    });
+
     test('that is empty returns an empty array', async () => {
       expect(await send(host, [])).toEqual([]);
     });

@@ -107,13 +107,13 @@ forEachDriver(driver => {
         ['release', ({ store }, attempts) => store.release(attempts)],
         ['recover', ({ store }, attempts) => store.recover(attempts, { requeue: 'never', reason: 'shutdown' })],
       ] satisfies Array<[string, (on: TestJobs, attempts: readonly Attempt[]) => Promise<unknown>]>)(
-        'the planner expects as many rows from the list of %s as it has',
+        'the planner expects ten rows from the list of %s, instead of a hundred',
         async (_, ask) => {
           const attempts = [await aRunningJob(on), await aRunningJob(on)];
 
           const [statement] = (await log.of(() => ask(on, attempts))).filter(isQuery);
 
-          expect((await postgresPlan(statement!)).expectedOfLists).toEqual([2]);
+          expect((await postgresPlan(statement!)).expectedOfLists).toEqual([10]);
         },
       );
 

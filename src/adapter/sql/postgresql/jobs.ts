@@ -14,7 +14,7 @@ import {
 } from '../job-row.ts';
 import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
-import { Columns, prepared, Raw, sql, type Run, type Statement } from '../statement.ts';
+import { Columns, prepared, preparedOnce, Raw, sql, type Run, type Statement } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
 import { columnsOf, type CountRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
@@ -24,28 +24,45 @@ import { hasKey, inScope, keyLimit } from './locks.ts';
 /**
  * Inserts a batch, skipping jobs whose primary key or unique key is taken.
  *
+ * - Each row is sent as its differences from the first, because the jobs of a batch share most of their values.
  * - `not exists` avoids the serialization error that `on conflict` raises under REPEATABLE READ, even for a visible
  *   row.
  * - `order by` prevents deadlocks between batches (measured: 206 to 233 deadlocks in 400 rounds without it).
- * - `limit` is a planner hint. Without it, the planner expects 100 rows and scans a table of tens of thousands of jobs
- *   for a single one.
+ * - The `nullif` is always null, but makes the planner expect one row. PostgreSQL plans each batch anew while the generic
+ *   plan looks costlier than earlier custom plans, so the estimate must follow neither the batch's size nor the table's.
  * - `offset 0` keeps the checks as index lookups per row. As anti joins they scan the table for each row once an
  *   ANALYZE has seen only this transaction's uncommitted rows.
  */
 export function insertJobs(t: Tables, rows: readonly NewJobRow[]): Statement<JobKeyRow> {
-  return prepared(sql`
+  const values = {
+    first: JSON.stringify(rows[0]),
+    differences: JSON.stringify(rows.map(row => differencesFrom(rows[0]!, row))),
+  };
+
+  return preparedOnce(t, 'insertJobs', values, ({ first, differences }) => sql`
     insert into ${t.job} (${insertedColumns})
-    select ${insertedColumns}
+    select x.*
     from (
-      select * from json_to_recordset(${JSON.stringify(rows)}::json) as x(${insertedDefinitions})
-      limit ${rows.length}
+      select job.*
+      from json_to_record(${first}::json) as first_job(${insertedDefinitions}),
+        json_populate_recordset(first_job, ${differences}::json) as job(${insertedDefinitions})
+      where nullif(job.id, job.id) is null offset 0
     ) as x
     where not exists (select 1 from ${t.job} j where j.scope_hash = x.scope_hash and j.id = x.id offset 0)
       and (x.unique_hash is null or not exists (select 1 from ${t.job} j where j.unique_hash = x.unique_hash offset 0))
     order by x.unique_hash nulls first, x.scope_hash, x.id collate "C"
     on conflict do nothing
     returning ${jobKeyColumns}
-  `);
+  `); // prettier-ignore
+}
+
+function differencesFrom<R extends object>(first: R, row: R): Partial<R> {
+  const differences: Partial<R> = {};
+  for (const column in row) {
+    if (row[column] !== first[column]) differences[column] = row[column];
+  }
+
+  return differences;
 }
 
 /**

@@ -22,9 +22,12 @@ export function hasKey(row: string, keys: string, idColumn = 'id'): Raw {
 /**
  * A LIMIT for a list of `count` keys, as a planner hint. The planner expects 100 rows from a JSON list, and a tenth of
  * that under a limit that it can't evaluate. So it expects at most ten keys, and scans only a small table for them.
+ *
+ * A plain parameter would make a custom plan for fewer keys look cheaper than the generic plan, so PostgreSQL would plan
+ * a prepared statement anew each time, which takes longer than running it.
  */
 export function keyLimit(count: number): Statement {
-  return sql`case when ${count}::int <= 10 then ${count}::int else (select ${count}::int) end`;
+  return count === 1 ? sql`1` : sql`(select ${count}::int)`;
 }
 
 /** The end of a `for update` clause: wait for rows that another transaction has locked (`wait`), or skip them (`pass`). */
