@@ -11,7 +11,16 @@ import {
   type RowKey,
   type SnapshotRow,
 } from './job-row.ts';
-import { prepared, preparedOnce, Raw, sql, type Command, type NoColumns, type Statement } from './statement.ts';
+import {
+  prepared,
+  preparedOnce,
+  Raw,
+  sql,
+  type Command,
+  type NoColumns,
+  type Statement,
+  type Value,
+} from './statement.ts';
 import { joined, unionAll } from './syntax.ts';
 import { columnsOf, type Flag, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -36,6 +45,9 @@ export function insertJob(t: Tables, row: NewJobRow): Statement<JobKeyRow> {
 /** Batches up to this size are prepared, as one statement per size. */
 const maxPreparedRows = 10;
 
+/** The SQL of those statements by size, so that a `submit()` neither builds nor hashes it. */
+const preparedInserts = new WeakMap<Tables, Readonly<Record<number, string>>>();
+
 /**
  * Inserts jobs whose ids are expected to be new. Omitting the `not exists` checks for taken keys that `insertJobs`
  * makes more than halves the planning work, and `on conflict` still skips a job that exists already. Only for the
@@ -43,6 +55,11 @@ const maxPreparedRows = 10;
  * error. If a job exists, others may be skipped too.
  */
 export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command<JobKeyRow> {
+  const known = preparedInserts.get(t)?.[rows.length];
+  if (known !== undefined) {
+    return { sql: known, params: ([] as Value[]).concat(...rows.map(insertedValues)), isPrepared: true };
+  }
+
   const insert = t.syntax.insertNew({
     table: t.job,
     columns: insertedNames,
@@ -50,8 +67,12 @@ export function insertNewJobs(t: Tables, rows: readonly NewJobRow[]): Command<Jo
     returning: ['scope_hash', 'id'],
     maySkipOthers: true,
   });
+  if (typeof insert === 'function' || rows.length > maxPreparedRows) {
+    return insert;
+  }
 
-  return rows.length <= maxPreparedRows ? prepared(insert) : insert;
+  preparedInserts.set(t, { ...preparedInserts.get(t), [rows.length]: insert.sql });
+  return prepared(insert);
 }
 
 interface FailureJobRow {
