@@ -3,11 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { Jobs } from '../../src/jobs.ts';
 import { ended, succeeded } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
+import { adapterOf } from '../support/adapter.ts';
 import { aClaim, anExecutor, aSubmission, ManualClock, sendMail } from '../support/builders.ts';
 import { dropOrm, type TestOrm } from '../support/orm.ts';
 import type { Reading } from './database.ts';
 import { databases } from './databases/index.ts';
-import { addAttempts, addJobs, analyzeDeletedRows } from './rows.ts';
+import { addAttempts, addJobs, addMessages, analyzeDeletedRows } from './rows.ts';
 
 /** PostgreSQL plans this many executions of a prepared statement before it considers the generic plan. */
 const trialPlans = 5;
@@ -30,6 +31,20 @@ for (const { database } of databases.filter(({ driver }) => driver === 'postgres
       await database.analyze(orm);
 
       await warmUp([size]);
+
+      expect(await replanned()).toEqual([]);
+    });
+
+    test.each([1, 2, 50])('the outcomes of %i outbox messages are not planned anew each time', async limit => {
+      await addMessages(orm, 'pending', history, {});
+      await database.analyze(orm);
+      const outbox = adapterOf(orm.em, clock).makeOutbox();
+
+      for (let round = 0; round <= trialPlans; round++) {
+        const { token, messages } = await outbox.claim({ isOrdered: false, limit, leaseMs: 1000 });
+        const outcomes = messages.map(({ id }) => ({ id, state: 'sent' as const, receipt: null }));
+        expect((await outbox.settle(token, outcomes)).size).toBe(limit);
+      }
 
       expect(await replanned()).toEqual([]);
     });
@@ -100,7 +115,7 @@ for (const { database } of databases.filter(({ driver }) => driver === 'postgres
       const statements = await orm.em.execute<Array<{ statement: string; custom: string | null }>>(
         `select statement, to_json(p) ->> 'custom_plans' as custom from pg_prepared_statements p`,
       );
-      expect(statements.length).toBeGreaterThanOrEqual(8);
+      expect(statements).not.toEqual([]);
 
       return statements.filter(({ custom }) => Number(custom) > trialPlans).map(({ statement }) => statement);
     }

@@ -272,6 +272,13 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await consume('good', async ({ outbox }) => outbox.add(aMessage({ id: 'answer' }), { key: 'key-1' }));
     await consume('good', async () => {});
     await consume('bad', () => Promise.reject(new Error('try again')));
+    for (const kind of ['plain', 'answered', 'split', 'plain']) {
+      const batch = Array.from({ length: 5 }, (_, index) => aMessage({ id: `${kind}-${index}` }));
+      await unitOfWork.consumeBatch(batch, 'billing', ({ outbox }, messages) => {
+        if (kind === 'answered') outbox.add(aMessage({ id: 'answers' }));
+        if (kind === 'split' && messages.length > 1) throw new Error('try alone');
+      });
+    }
     await jobs.inbox.list();
     await unitOfWork.prune({ olderThan: '1d' });
   },

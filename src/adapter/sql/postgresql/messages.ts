@@ -17,6 +17,7 @@ import { prepared, preparedOnce, Raw, sql, values, type Statement } from '../sta
 import { names } from '../syntax.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
+import { keyLimit } from './locks.ts';
 
 /**
  * The lock timeout ends with the statement's transaction. The order keeps two groups with the same messages from
@@ -125,7 +126,7 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
         id varchar, new_state varchar, new_next_send_at bigint, new_stop_code varchar, new_error text, new_receipt text,
         new_finished_at bigint, failures integer, unsent integer
       )
-      limit ${rows.length}
+      limit ${keyLimit(rows.length)}
     ) o
     where m.id = o.id and m.lock_token = o.held_token and m.state = o.held_state
     returning m.id
