@@ -15,6 +15,7 @@ const rest = [
   'test/architecture/jest-command.test.ts',
   'test/released/api.test.ts',
   'test/released/samples.test.ts',
+  'test/bench/',
   'test/cli/',
   'test/dashboard/',
   'test/dedupe/old-snapshots.test.ts',
@@ -320,6 +321,7 @@ export const isolated = [
   'test/entities/',
   // These change what a process has once: prototypes, telemetry providers, loggers, signal listeners, or the jobs under suspicion.
   'test/adapter/patches.',
+  'test/brokers/batches.',
   'test/brokers/nats.',
   'test/brokers/rabbitmq.',
   'test/brokers/routing.',

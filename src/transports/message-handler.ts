@@ -5,8 +5,11 @@ import type { Unit } from '../unit-of-work/unit.ts';
 
 /** What a broker's `consume()` needs from its `jobs` argument: `jobs.unitOfWork.consume()`. */
 export interface HandlesMessages<Em extends EntityManager> {
-  /** Without `consumeBatch()`, a `messageBatchHandler()` gets one message at a time. */
-  readonly unitOfWork: Pick<UnitOfWork<Em>, 'consume'> & Partial<Pick<UnitOfWork<Em>, 'consumeBatch'>>;
+  readonly unitOfWork: {
+    consume: UnitOfWork<Em>['consume'];
+    /** Without it, a `messageBatchHandler()` gets one message at a time. */
+    consumeBatch?: UnitOfWork<Em>['consumeBatch'];
+  };
 }
 
 /** A consumer's callback. What it writes through `unit` commits together with the message's inbox receipt. */

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Batching } from '../core/job/batching.ts';
 import type { Message } from '../core/messages/message.ts';
-import { brokerCall, inboxAccess, type BrokerCall, type InboxAccess } from './broker-call.ts';
+import { brokerCall, inboxAccess, originalConsume, type BrokerCall, type InboxAccess } from './broker-call.ts';
 import { refusalFor } from './errors.ts';
 import type { Consumed, Unit } from './unit.ts';
 import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
@@ -10,12 +10,14 @@ import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
  * The result of one try at handling a message: an outcome of `jobs.unitOfWork.consume()`, or what its error means.
  *
  * - `invalid`: the message is malformed, or its id was received with other content. No retry can succeed.
+ * - `behind_suspect`: the message may have crashed a process, and must wait for another such suspect to end.
  * - `refused`: the database refused this message's receipt (its row in the inbox table). Other messages may succeed.
  * - `unavailable`: the inbox can't be reached or written, which says nothing about the message.
  */
 export type TryResult =
   | Exclude<Consumed, { outcome: 'failed' }>
   | (Extract<Consumed, { outcome: 'failed' }> & { readonly isNewFailure: boolean })
+  | { readonly outcome: 'behind_suspect'; readonly reply: 'requeue' }
   | { readonly outcome: 'invalid'; readonly reply: 'reject'; readonly error: unknown }
   | { readonly outcome: 'refused' | 'unavailable'; readonly reply: 'requeue'; readonly error: unknown };
 
@@ -48,9 +50,7 @@ export class BrokerInbox<Em extends EntityManager> {
   /** False if a batch would bypass the application's own `consume()`, which may select a tenant or a database. */
   get canBatch(): boolean {
     const { unitOfWork } = this.#jobs;
-    const isReplaced =
-      this.#ownInbox() !== undefined &&
-      unitOfWork.consume !== (Object.getPrototypeOf(unitOfWork) as typeof unitOfWork).consume;
+    const isReplaced = originalConsume in unitOfWork && unitOfWork.consume !== unitOfWork[originalConsume];
 
     return typeof unitOfWork.consumeBatch === 'function' && !isReplaced;
   }
@@ -90,16 +90,20 @@ export class BrokerInbox<Em extends EntityManager> {
     const { consumer, stopping, concurrency } = this.#options;
     let inbox: InboxAccess | undefined;
     let isNewFailure = false;
+    let isBehindSuspect = false;
     const call: BrokerCall = {
       stopping,
       concurrency,
       onInbox: given => this.#attachInbox(message, (inbox = given)),
       onNewFailure: () => (isNewFailure = true),
+      onBehindSuspect: () => (isBehindSuspect = true),
     };
 
     try {
       const options = { trace, [brokerCall]: call };
       const consumed = await this.#jobs.unitOfWork.consume(message, consumer, work, options);
+      if (isBehindSuspect && consumed.outcome === 'busy') return { outcome: 'behind_suspect', reply: 'requeue' };
+
       // If a wrapper dropped the options, repeated failures can't be detected, so each one counts as new.
       return consumed.outcome === 'failed'
         ? { ...consumed, isNewFailure: isNewFailure || inbox === undefined }

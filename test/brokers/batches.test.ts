@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import type { EntityManager as SqlEntityManager } from '@mikro-orm/postgresql';
 import { z } from 'zod';
@@ -233,7 +233,7 @@ for (const broker of topicServers) {
       expect(log.troubles).toEqual(troubles);
     });
 
-    test.each(['wrapper', 'replacement', 'later replacement', 'proxy'])(
+    test.each(['wrapper', 'replacement', 'later replacement', 'proxy', 'patch'])(
       "batches don't bypass a %s of consume()",
       async kind => {
         const queue = await openQueue();
@@ -247,6 +247,11 @@ for (const broker of topicServers) {
 
         if (kind === 'wrapper') unitOfWork = { consume };
         if (kind === 'proxy') unitOfWork = new Proxy<typeof unitOfWork>(unitOfWork, { get });
+        if (kind === 'patch') {
+          const spy = jest.spyOn(Object.getPrototypeOf(unitOfWork) as typeof unitOfWork, 'consume');
+          spy.mockImplementation(consume);
+          cleanups.push(() => spy.mockRestore());
+        }
         if (kind === 'replacement') unitOfWork.consume = consume;
         await queue.send(messages);
         const starting = queue.consume(messageBatchHandler({}, write), {}, { unitOfWork });

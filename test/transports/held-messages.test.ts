@@ -95,6 +95,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
         { outcome: 'snoozed', reply: 'requeue', retryAt },
         { outcome: 'busy', reply: 'requeue', retryAt },
         { outcome: 'lost', reply: 'requeue' },
+        { outcome: 'behind_suspect', reply: 'requeue' },
         { outcome: 'refused', reply: 'requeue', error: 'x' },
       ];
       const setback = message.result === null ? setbacks[below(14)] : undefined;
@@ -340,6 +341,26 @@ test('a lone message starts without a delay, also beside batches that hang', asy
     expect(sizes).toHaveLength(count);
     await jest.advanceTimersByTimeAsync(30);
   }
+});
+
+test('the suspects of a crash follow each other without a pause, and rarely poll meanwhile', async () => {
+  const held = create(10);
+  let isRunning = false;
+  let tries = 0;
+  const attempt = async (): Promise<TryResult> => {
+    tries++;
+    if (isRunning) return { outcome: 'behind_suspect', reply: 'requeue' };
+    isRunning = true;
+    await after(100);
+    isRunning = false;
+    return processed;
+  };
+
+  for (let n = 0; n < 250; n++) deliver(held, { id: `m-${n}`, isRedelivery: true }, attempt);
+  await jest.advanceTimersByTimeAsync(250 * 100 + 1000);
+
+  expect(held.size).toBe(0);
+  expect(tries).toBeLessThan(250 * 8);
 });
 
 test('large messages make batches and pulls smaller', () => {

@@ -64,6 +64,11 @@ export class HeldMessages {
   readonly #all = new Set<Held>();
   readonly #byId = new Map<string, Held>();
   readonly #order = new KeyOrder<Held>();
+  /**
+   * The messages that may have crashed a process, and wait to run one at a time. A crash can leave hundreds, so only the
+   * first polls often, and it wakes the next.
+   */
+  readonly #suspects = new Set<Held>();
   #weight = 0;
   #chars = 0;
   /** The mean content length of the held messages at the last delivery. */
@@ -282,6 +287,9 @@ export class HeldMessages {
 
   #follow(held: Held, result: TryResult): void {
     const { id } = held.received.message;
+    if (result.outcome === 'behind_suspect') this.#suspects.add(held);
+    else this.#removeSuspect(held);
+
     // Its previous try couldn't reach the inbox either, but that pause has ended, so the message is the likely cause.
     const isOwnError = held.wasUnavailable === true && !this.isPaused;
     held.wasUnavailable = result.outcome === 'unavailable';
@@ -319,11 +327,25 @@ export class HeldMessages {
     if (kind === 'requeue') {
       this.#finish(held, { kind, afterMs });
     } else if (!this.#isStopping) {
-      held.timer = setTimeout(() => this.#wake(held, kind === 'wait_and_requeue'), afterMs);
+      const [firstSuspect] = this.#suspects;
+      const ms = held === firstSuspect ? shortestPollMs : afterMs;
+      held.timer = setTimeout(() => this.#wake(held, kind === 'wait_and_requeue'), ms);
+    }
+  }
+
+  #removeSuspect(held: Held): void {
+    if (!this.#suspects.delete(held)) return;
+
+    const [next] = this.#suspects;
+    if (next?.timer !== undefined) {
+      clearTimeout(next.timer);
+      next.timer = undefined;
+      this.#slots.enqueue(next, true);
     }
   }
 
   #wake(held: Held, shouldRequeue: boolean): void {
+    held.timer = undefined;
     // In an outage the redelivery would count towards the delivery limit without a try.
     if (shouldRequeue && !this.isPaused) {
       this.#finish(held, { kind: 'requeue', afterMs: 0 });
@@ -343,6 +365,7 @@ export class HeldMessages {
     const { message, key } = held.received;
     for (const handle of held.handles) handle.answer(answer);
     this.#all.delete(held);
+    this.#removeSuspect(held);
     this.#weigh(held, 0);
     if (this.#byId.get(message.id) === held) this.#byId.delete(message.id);
 
