@@ -184,7 +184,10 @@ export class BatchRun<Em extends EntityManager> {
       });
 
     try {
-      const traces = () => members.map(({ trace, baggage }) => ({ trace, baggage }));
+      // The caller's baggage applies to every member, but that of a broker consumer may come from one delivery.
+      const common = call.broker === undefined ? telemetry?.baggage?.() : undefined;
+      const traces = () =>
+        members.map(({ trace, baggage }) => ({ trace, baggage: [common, baggage].filter(Boolean).join() || null }));
       const consumed = await (telemetry?.batch?.(consumer, traces(), transact) ?? transact());
       members.forEach(({ index }) => (this.#results[index] = { ...consumed }));
     } catch (error) {

@@ -16,7 +16,7 @@ import { Log } from '../executor/support/log.ts';
 import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
-import { activeBaggage } from './support/baggage.ts';
+import { activeBaggage, inBaggage } from './support/baggage.ts';
 import { placeOf, Recording } from './support/recording.ts';
 
 type Work = (em: EntityManager, ids: string[]) => Promise<unknown> | void;
@@ -114,6 +114,16 @@ forEachDriver(driver => {
 
       expect(recording.named('process book')).toHaveLength(3);
     });
+  });
+
+  test('a batch has the baggage that its caller or middleware gives to all members', async () => {
+    const seen: unknown[] = [];
+    const record = () => void seen.push(activeBaggage());
+    const senders = [sender(1, 'user=1'), sender(2)];
+    await inBaggage({ tenant: 'a', user: '0' }, () => consume(senders, oneGroup, record));
+    await run(senders, oneGroup, record, [(job, next) => inBaggage({ tenant: 'b', job: job.id }, next)]);
+
+    expect(seen).toEqual([{ tenant: 'a' }, { tenant: 'b' }]);
   });
 
   describe('with `continueTrace`, a batch of jobs', () => {

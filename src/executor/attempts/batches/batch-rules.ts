@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { batchingOf, type JobBatching } from '../../../core/attempts/batch-handler.ts';
+import { loggableError } from '../../../core/basics/error-text.ts';
 import type { Logger } from '../../../core/basics/logger.ts';
 import type { CompleteEnvironment, Tenant } from '../../../core/contracts/executor-contract.ts';
 import type { AnyDefinition } from '../../../core/job/definition.ts';
@@ -97,7 +98,9 @@ export class BatchRules<Em> {
     try {
       return batching.groupOf(job);
     } catch (error) {
-      this.#warn(definition, 'groupBy', 'a job runs alone, because `groupBy` failed for it', { error });
+      this.#warn(definition, 'groupBy', 'a job runs alone, because `groupBy` failed for it', {
+        error: loggableError(error),
+      });
       return null;
     }
   }

@@ -1,5 +1,6 @@
 import type { JobBatching } from '../../../core/attempts/batch-handler.ts';
 import type { Clock } from '../../../core/basics/clock.ts';
+import { loggableError } from '../../../core/basics/error-text.ts';
 import { SnoozeError } from '../../../core/basics/handler-errors.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { maxBatchBytes } from '../../../core/job/batching.ts';
@@ -47,7 +48,17 @@ export class BatchRunner<Em> {
   run(job: BatchedJob<unknown>, parts: JobParts<unknown, Em>, batching: JobBatching): Promise<unknown> {
     const { run, completion } = parts;
     const { definition } = this.#parts.handlers.of(run.attempt);
-    const member: Member<Em> = { run, job, parts, definition, batching, sharedPayload: null, resume: () => {} };
+    const baggage = this.#parts.telemetry?.baggage?.() ?? null;
+    const member: Member<Em> = {
+      run,
+      job,
+      parts,
+      definition,
+      batching,
+      baggage,
+      sharedPayload: null,
+      resume: () => {},
+    };
 
     return completion.completeBy(() => {
       const slot = this.#parts.sharedSlots.of(run.attempt);
@@ -151,7 +162,7 @@ export class BatchRunner<Em> {
     } catch (error) {
       const { name, version } = members[0]!.definition;
       this.#parts.logger.warn(
-        { event: 'batch_split', name, version, size: members.length, error },
+        { event: 'batch_split', name, version, size: members.length, error: loggableError(error) },
         'a transaction that several jobs shared has failed; no failure is counted, and each job runs alone',
       );
 

@@ -11,6 +11,8 @@ export interface Member<Em> {
   readonly parts: JobParts<unknown, Em>;
   readonly definition: AnyDefinition;
   readonly batching: JobBatching;
+  /** The baggage that is active in its handler, which middleware may have changed. */
+  readonly baggage: string | null;
   /** A copy of the payload for the shared transaction, so that the job's own is unchanged after a rollback. */
   sharedPayload: unknown;
   /** Continues the waiting member in its own async context. Only the first call of each wait counts. */

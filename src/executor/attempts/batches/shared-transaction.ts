@@ -45,7 +45,7 @@ export class SharedTransaction<Em> {
     const { environment, telemetry } = this.#parts;
     const members = this.#members;
     const run = () => environment.runAs(tenant, lazy => this.#transact(lazy), this.#abandoned.signal);
-    const traces = () => members.map(({ job: { trace } }) => ({ trace, baggage: trace?.baggage ?? null }));
+    const traces = () => members.map(({ job: { trace }, baggage }) => ({ trace, baggage }));
     const timer = this.#limitTime();
 
     try {
