@@ -166,6 +166,10 @@ function callbackOf<Em>(
     if (typeof message !== 'object' || message === null) {
       throw new InvalidOptionError('message', 'be passed to a message handler: `handler(unit, message)`', message);
     }
+    if (Array.isArray(message)) {
+      const advice = 'Pass the handler to `consumeBatch()` unwrapped, and move the wrapping code into its callback.';
+      throw new InvalidOptionError('message', 'be one message', 'an array', { advice });
+    }
     await run(unit, asReceived(message));
   };
 

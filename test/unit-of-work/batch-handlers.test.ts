@@ -62,6 +62,14 @@ forEachDriver(driver => {
     expect(calls).toEqual(['paid0']);
   });
 
+  test('a wrapped handler is not given an array as its message', async () => {
+    const wrapped = (...given: Parameters<typeof router>) => router(...given);
+    const [result] = await app.jobs().unitOfWork.consumeBatch(mixed, 'billing', wrapped);
+
+    expect(result).toMatchObject({ outcome: 'failed', error: { message: expect.stringContaining('unwrapped') } });
+    expect(calls).toEqual([]);
+  });
+
   test("a call cannot replace a handler's options", async () => {
     const call = app.jobs().unitOfWork.consumeBatch(mixed, 'billing', router, { size: 2 } as object);
 
@@ -92,28 +100,28 @@ forEachDriver(driver => {
 
   type Service = (unitOfWork: Pick<Jobs['unitOfWork'], 'execute'>) => Promise<void>;
 
-  describe.each<[string, Service]>([['execute()', unitOfWork => unitOfWork.execute(app.chargeFee)]])(
-    'a service with %s that outlives a shared transaction',
-    (_, charge) => {
-      test.each<[string, (late: Promise<void>) => Promise<unknown>, number | undefined, string]>([
-        ['cannot write after another member has thrown', late => Promise.all([late, fail()]), undefined, 'x2 y2'],
-        ['cannot write after `splitAfter`', late => late, 100, 'x2 y2'],
-        ['can write after the commit', async () => {}, undefined, 'x1 y1'],
-      ])('%s', async (_, shared, splitAfter, amounts) => {
-        const { unitOfWork } = app.jobs();
-        const resumed = gate();
-        let late = Promise.resolve();
-        const work = async (_unit: unknown, { length }: Message[]) => {
-          await (length === 1 ? charge(unitOfWork) : shared((late = resumed.promise.then(() => charge(unitOfWork)))));
-        };
-        await unitOfWork.consumeBatch(mixed.slice(0, 2), 'billing', work, { splitAfter });
-        resumed.resolve();
-        await Promise.allSettled([late]);
+  describe.each<[string, Service]>([
+    ['execute()', unitOfWork => unitOfWork.execute(app.chargeFee)],
+    ['@EnsureRequestContext()', () => app.decorated('EnsureRequestContext', app.chargeFee)],
+  ])('a service with %s that outlives a shared transaction', (_, charge) => {
+    test.each<[string, (late: Promise<void>) => Promise<unknown>, number | undefined, string]>([
+      ['cannot write after another member has thrown', late => Promise.all([late, fail()]), undefined, 'x2 y2'],
+      ['cannot write after `splitAfter`', late => late, 100, 'x2 y2'],
+      ['can write after the commit', async () => {}, undefined, 'x1 y1'],
+    ])('%s', async (_, shared, splitAfter, amounts) => {
+      const { unitOfWork } = app.jobs();
+      const resumed = gate();
+      let late = Promise.resolve();
+      const work = async (_unit: unknown, { length }: Message[]) => {
+        await (length === 1 ? charge(unitOfWork) : shared((late = resumed.promise.then(() => charge(unitOfWork)))));
+      };
+      await unitOfWork.consumeBatch(mixed.slice(0, 2), 'billing', work, { splitAfter });
+      resumed.resolve();
+      await Promise.allSettled([late]);
 
-        expect(await app.amounts()).toBe(amounts);
-      });
-    },
-  );
+      expect(await app.amounts()).toBe(amounts);
+    });
+  });
 
   const ofTenants = ['x1', 'y1', 'x2', 'y2', 'x3'].map(id => aMessage({ id }));
   const alone = ofTenants.map(({ id }) => id);

@@ -9,6 +9,8 @@ export interface ContextOwner {
   readonly name: string;
   /** Undefined until it has begun. */
   readonly transaction: EntityManager | undefined;
+  /** Whether its work may run again without a counted failure, so that none of it may leave the transaction. */
+  readonly mayRepeat?: () => boolean;
 }
 
 /**
@@ -101,9 +103,9 @@ class UnitForks extends LazyForks {
 
   override get(name: string): EntityManager | undefined {
     const fork = super.get(name) ?? this.#outer?.get(name);
-    const { transaction } = this.#owner;
+    const { transaction, mayRepeat } = this.#owner;
     // Work that outlives the transaction needs a context of its own.
-    if (name !== transaction?.name || !hasOpenTransaction(transaction)) {
+    if (name !== transaction?.name || !(hasOpenTransaction(transaction) || mayRepeat?.())) {
       return fork;
     }
 

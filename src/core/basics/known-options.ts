@@ -135,7 +135,7 @@ const ofRetention: Advice = [
 
 const ofExecutors: Advice = [
   ['concurrency localConcurrency teamSize teamConcurrency', 'Use `concurrency`, or `queues: { mail: 20 }` for one per queue.'],
-  ['batchSize perJobResults', 'A handler gets one job at a time. Use `concurrency` to run more at once, or see docs/bulk-calls.md in the package.'],
+  ['batchSize perJobResults', 'Use `transactionalBatch()` for several jobs in one transaction. For bulk requests, see docs/bulk-calls.md in the package.'],
   ['groupConcurrency localGroupConcurrency', groupConcurrency],
   ['group', "Use the definition's `limit: { key, concurrency, rate }`."],
   ['ignoreGroups', 'Use `jobs.limits.pause(key)`, which applies to all executors.'],

@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { checkedInteger } from './option-checks.ts';
 
-/** Which messages or jobs (the members) share one transaction. Unrelated to `job.batch()`, which tracks separate jobs. */
+/** Which messages or jobs (the members) share one transaction. Unrelated to `job.stageBatch()`, which tracks separate jobs. */
 export interface BatchingOptions<Member> {
   /** The most members of one transaction, 1 to 1,000. A batch takes what is ready, and doesn't wait to fill. @default 50 */
   readonly size?: number;
