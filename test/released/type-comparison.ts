@@ -103,7 +103,9 @@ export class TypeComparison {
       return this.#checker.isTypeAssignableTo(from, to) ? [] : [this.#another(old, today, where)];
     }
     if (this.#isList(old) && this.#isList(today)) return this.#ofLists(old, today, way, where);
-    if (isForeign(old)) return this.#ofForeign(old, today, way, where);
+    // A `Pick` that was written out has the same members under another symbol.
+    const isWrittenOut = old.aliasSymbol?.name === 'Pick' && old.symbol !== today.symbol;
+    if (isForeign(old) && !isWrittenOut) return this.#ofForeign(old, today, way, where);
     if (isInstance(old) && (way === 'gives' || this.#rules.isInternal(old.symbol))) return [];
 
     return [
