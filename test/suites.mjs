@@ -4,6 +4,7 @@
 /** What waits more than it computes, or proves what rarely breaks. */
 const rest = [
   'test/processes/', // kills processes, and waits for leases to end
+  'test/job-batches/',
   'test/outages/',
   'test/matrix/sample.test.ts',
   'test/plans/',
@@ -93,6 +94,7 @@ const onPostgresql = [
   'test/executor/crash-isolation.',
   'test/executor/problems.',
   'test/hostile/thrown.',
+  'test/job-batches/kills.',
   'test/processes/poison.',
   'test/processes/relays.',
   'test/processes/traces.',
@@ -121,6 +123,7 @@ const ofMikroOrm = [
   'test/entities/',
   'test/executor/',
   'test/hostile/',
+  'test/job-batches/',
   'test/migrations/',
   'test/opentelemetry/',
   'test/outages/',
@@ -152,6 +155,7 @@ const ofMajor = [
   'test/entities/',
   'test/executor/{aborted-transactions,expiry,hung-handlers,logs,starting,transactional}.test.ts',
   'test/hostile/payloads.test.ts',
+  'test/job-batches/{failures,tenants}.test.ts',
   'test/limits/{concurrency,stored-keys}.test.ts',
   'test/migrations/!(live-upgrade).test.ts',
   'test/outages/{connection-budget,crashed-server,executor,full-disk,one-connection,pool-backlog,rotated-password}.test.ts',
@@ -211,6 +215,7 @@ const onMysql = {
     mysql: [
       'test/conformance/mikro-orm.test.ts',
       'test/mysql/',
+      'test/job-batches/failures.test.ts',
       'test/combinations/',
       'test/adapter/driver-scenario.test.ts',
       'test/adapter/staging/parallel-savepoints.test.ts',
