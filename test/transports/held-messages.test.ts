@@ -310,8 +310,8 @@ function createBatching() {
   const handler = { size: 50 };
   const sizes: number[] = [];
   const attempt = ({ length }: readonly unknown[] = [null]) => (sizes.push(length), never());
-  const add = (count: number, { content = '', isNearLimit = false } = {}) => {
-    const batch = { handler, group: '', bytes: content.length, attempt };
+  const add = (count: number, { content = '', group = '', isNearLimit = false } = {}) => {
+    const batch = { handler, group, bytes: content.length, attempt };
     for (let index = 0; index < count; index++) {
       deliver(held, { id: `m-${held.size}`, content, isNearLimit, batch }, attempt);
     }
@@ -332,15 +332,29 @@ test('a burst that arrives in small reads fills batches although slots are free'
   expect(sizes).toEqual([5, 5, 50, 50, 5]);
 });
 
-test('a lone message starts without a delay, also beside batches that hang', async () => {
+test.each([0, 100])('a trickle of messages starts without a delay, beside %d in batches that hang', async count => {
   const { sizes, add } = createBatching();
+  add(count);
+  sizes.length = 0;
 
-  for (let count = 1; count <= 5; count++) {
+  for (let started = 1; started <= 5; started++) {
     add(1);
     await jest.advanceTimersByTimeAsync(0);
-    expect(sizes).toHaveLength(count);
-    await jest.advanceTimersByTimeAsync(30);
+    expect(sizes).toHaveLength(started);
+    await jest.advanceTimersByTimeAsync(2);
   }
+});
+
+test("a deferred batch doesn't delay another group's lone message, and starts soon after it stops growing", async () => {
+  const { sizes, add } = createBatching();
+
+  add(110);
+  add(1, { group: 'other' });
+  await jest.advanceTimersByTimeAsync(0);
+  expect(sizes).toEqual([50, 50, 1]);
+
+  await jest.advanceTimersByTimeAsync(10);
+  expect(sizes).toEqual([50, 50, 1, 10]);
 });
 
 test('the suspects of a crash follow each other without a pause, and rarely poll meanwhile', async () => {

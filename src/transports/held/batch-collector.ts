@@ -16,15 +16,14 @@ export interface Batch<Member> extends BatchMembership {
 
 /** While fewer batches than this run or wait for a slot, one that isn't full is ready at once. */
 const eagerBatches = 2;
-/** Otherwise it is deferred for this long at most, plus 1 ms for each message that is ahead of it. */
-const baseDeferralMs = 10;
-const longestDeferralMs = 250;
+/** Otherwise each member after the first defers it by 1 ms, up to this limit. */
+const longestDeferralMs = 50;
 
 /**
  * Collects a consumer's ready messages into batches. A batch accepts members until it is full or starts.
  *
  * A backlog arrives in many small reads from the socket, and each would take a free slot as a tiny batch. A busy
- * consumer therefore briefly defers a batch that isn't full, as Nagle's algorithm does with small packets.
+ * consumer therefore defers a batch for as long as it grows quickly. A lone message is never deferred.
  */
 export class BatchCollector<Member> {
   readonly #onReady: (batch: Batch<Member>) => void;
@@ -33,10 +32,8 @@ export class BatchCollector<Member> {
   readonly #open = new Map<object, Map<string, Batch<Member>>>();
   /** The batches that haven't been passed to `onReady`, oldest first. */
   readonly #deferred = new Set<Batch<Member>>();
-  readonly #active = new Set<Batch<Member>>();
+  #active = 0;
   #members = 0;
-  /** When a batch last became ready or ended. Batches that are slow or hang defer no others. */
-  #progressAt = -Infinity;
   #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -52,7 +49,7 @@ export class BatchCollector<Member> {
 
   /** How many batches run or wait for a slot. */
   get active(): number {
-    return this.#active.size;
+    return this.#active;
   }
 
   /** The number of members in all batches that haven't ended. */
@@ -76,9 +73,8 @@ export class BatchCollector<Member> {
   }
 
   end(batch: Batch<Member>): void {
-    this.#active.delete(batch);
+    this.#active--;
     this.#members -= batch.members.length;
-    this.#progressAt = performance.now();
     this.#scheduleRelease();
   }
 
@@ -111,25 +107,21 @@ export class BatchCollector<Member> {
   #releaseDue(): void {
     this.#immediate = undefined;
     clearTimeout(this.#timer);
-    let ahead = [...this.#active].reduce((sum, { members }) => sum + members.length, 0);
+    const now = performance.now();
+    let nextMs = Infinity;
 
     for (const batch of this.#deferred) {
-      const deferralMs = Math.min(baseDeferralMs + ahead, longestDeferralMs);
-      const dueMs = Math.min(batch.createdAt, this.#progressAt) + deferralMs - performance.now();
-      if (this.#active.size >= eagerBatches && dueMs > 0) {
-        this.#timer = setTimeout(() => this.#scheduleRelease(), Math.ceil(dueMs));
-        break;
-      }
-      this.#release(batch);
-      ahead += batch.members.length;
+      const dueMs = batch.createdAt + Math.min(batch.members.length - 1, longestDeferralMs) - now;
+      if (this.#active < eagerBatches || dueMs <= 0) this.#release(batch);
+      else nextMs = Math.min(nextMs, dueMs);
     }
+    if (this.#deferred.size > 0) this.#timer = setTimeout(() => this.#scheduleRelease(), Math.ceil(nextMs));
     this.#onChange();
   }
 
   #release(batch: Batch<Member>): void {
     if (this.#deferred.delete(batch)) {
-      this.#active.add(batch);
-      this.#progressAt = performance.now();
+      this.#active++;
       this.#onReady(batch);
     }
   }
