@@ -1,7 +1,7 @@
 import type { Options } from '@mikro-orm/postgresql';
 import type { EntityManager, EntitySchema } from '@mikro-orm/core';
 import type { Socket } from 'node:net';
-import type { Jobs, Logger, Transport } from '../../src/index.ts';
+import type { Jobs, Logger, Transport, UnitOfWorkOptions } from '../../src/index.ts';
 import type { NatsOptions } from '../../src/transports/nats/index.ts';
 import type { HandleMessage, RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import type { TestOrm } from '../support/orm.ts';
@@ -18,10 +18,13 @@ export interface Role {
   readonly isSampled?: boolean;
   /** The application's entities in the worker process. */
   readonly entities?: readonly EntitySchema[];
+  readonly unitOfWork?: UnitOfWorkOptions;
   /** How many items it takes at once with default options: its concurrency, batch size or prefetch. */
   readonly capacity: number;
   /** How many callbacks run at once. @default capacity */
   readonly concurrency?: number;
+  /** How many new items must finish after the fault. @default 2 */
+  readonly itemsAfterFault?: number;
   /** The longest that a healthy process may take to pick up an item, in seconds. */
   readonly latency: number;
   /** The write that completes an item. Faults strike right after this statement, and refuse it. */
@@ -36,8 +39,12 @@ export interface Role {
   readonly signs?: Signs;
   /** The documented time for which work may be stuck before the views report it, in seconds. @default 0 */
   readonly alarmDelay?: number;
+  /** How much longer than other roles it may take to recover its items, in seconds. @default 0 */
+  readonly recoveryDelay?: number;
   /** The documented limit of `stop()` in an outage, in seconds. @default an executor's */
   readonly stopLimit?: number;
+  /** How many connections it may open outside the pool, to cancel abandoned statements. @default 0 */
+  readonly cancelConnections?: number;
   /** Why a fault doesn't apply, by the fault's name. */
   readonly exemptions?: Readonly<Record<string, string>>;
   /** Why a fault isn't run on this database; null if it is. */
@@ -105,7 +112,7 @@ export interface App {
   /** The proxy's port, and the name of the cell's queue. Only for roles with a broker. */
   readonly receiver: { readonly port: number; readonly name: string };
   /** Tells the test that a callback was called. The record survives a kill. */
-  readonly recordStart: (id: string, attempt: number) => void;
+  readonly recordStart: (id: string, attempt: number, batchSize?: number) => void;
   /** Blocks the process if the test waits for the role to be in the middle of its work. */
   readonly checkpoint: () => void;
   /** Resolves when the test ends the fault, and ignores signals. */

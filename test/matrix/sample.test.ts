@@ -27,6 +27,10 @@ if (drivers.includes('postgresql')) {
     expect(await runMatrix(['^late jobs on postgresql'])).toMatch(/^2 passed, 0 failed/m);
   }, 300_000);
 
+  test('jobs that share a transaction take effect once when the reply to its COMMIT is lost', async () => {
+    expect(await runMatrix(['executor with batches on postgresql: lost COMMIT'])).toMatch(/^1 passed, 0 failed/m);
+  }, 300_000);
+
   test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);

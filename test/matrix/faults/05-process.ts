@@ -89,12 +89,14 @@ export const faults: Fault[] = [
       await cell.addBacklog();
       await (await cell.spawnUntilWrite()).kill();
       await cell.add(3);
+      const lifetime = lease / 3;
+      const maxRuns = 5 + (cell.role.recoveryDelay ?? 0) / lifetime;
 
       for (let run = 0; (await cell.itemsIn('pending')).length > 0; run++) {
-        check('Progress', run < 5 ? [] : [`items are still pending after ${run} processes`]);
+        check('Progress', run < maxRuns ? [] : [`items are still pending after ${run} processes`]);
         await cell.pass(5 * lease);
         const worker = await cell.spawn();
-        await cell.pass(lease / 3);
+        await cell.pass(lifetime);
         await expectStop(cell, worker);
       }
       await cell.spawn();

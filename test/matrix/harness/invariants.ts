@@ -1,4 +1,4 @@
-import type { Fault, Signs } from '../contracts.ts';
+import type { Fault, Role, Signs } from '../contracts.ts';
 import { lease, type Cell } from './cell.ts';
 import type { View } from './operator.ts';
 import type { Worker } from './worker.ts';
@@ -79,8 +79,8 @@ export async function expectStop(cell: Cell, worker: Worker): Promise<void> {
 
 /** What every cell checks after its fault has ended. */
 export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
-  await cell.add(2);
-  await expectProgress(cell, [...(await cell.role.states(cell)).keys()]);
+  await cell.add(cell.role.itemsAfterFault ?? 2);
+  await expectProgress(cell, [...(await cell.role.states(cell)).keys()], cell.role.recoveryDelay);
 
   if ((await cell.itemsIn('failed', 'interrupted')).length > 0) {
     // Failed jobs wait for an operator; they don't make the process unhealthy.
@@ -96,7 +96,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   );
   check(
     'Bounds',
-    cell.workers.flatMap(worker => excesses(worker)),
+    cell.workers.flatMap(worker => excesses(worker, cell.role)),
   );
 }
 
@@ -138,13 +138,15 @@ function floods({ log, bornAt }: Worker, now: number): string[] {
   ];
 }
 
-function excesses({ usage, starts }: Worker): string[] {
+function excesses({ usage, starts }: Worker, { cancelConnections = 0 }: Role): string[] {
   const { peakConnections, peakBrokerConnections, peakFailuresPerMinute } = usage;
   // Each start of a callback may fail a statement of its own; `maxAttempts` bounds those.
   const isStorm = peakFailuresPerMinute > maxFailuresPerMinute + starts.length;
 
   return [
-    ...(peakConnections > maxConnections ? [`${peakConnections} connections were open at once`] : []),
+    ...(peakConnections > maxConnections + cancelConnections
+      ? [`${peakConnections} connections were open at once`]
+      : []),
     ...(peakBrokerConnections > maxBrokerConnections
       ? [`${peakBrokerConnections} connections to the broker were open at once`]
       : []),

@@ -65,7 +65,9 @@ export async function runCell({ fault, ...column }: TableCell): Promise<void> {
   try {
     await cell.connect();
     await cell.operator.orm.migrator.up();
-    await cell.sql('create table effect (item varchar(64) not null, attempt integer not null)');
+    await cell.sql(
+      'create table effect (item varchar(64) not null, attempt integer not null, batch_size integer, tenant integer)',
+    );
     await cell.sql(createTrailTable);
     await fault.run(cell);
     await expectRecovery(cell, fault);

@@ -4,6 +4,7 @@ import type { TestOrm } from '../../support/orm.ts';
 import { nats, rabbitmqClassic, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, Database, Fault, Flaw, Incoming, ItemState, Queue, QueueBroker, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
+import { withoutSplitStarts } from '../harness/batches.ts';
 import { failBesideWrites } from '../harness/failing-branch.ts';
 import {
   acknowledgedCommits,
@@ -17,7 +18,7 @@ import {
 } from '../harness/messaging.ts';
 import { role as executor } from './executor.ts';
 
-interface Content {
+export interface Content {
   readonly flaw: Flaw | null;
   readonly seconds: number;
   readonly padding: string;
@@ -41,7 +42,7 @@ const edits = [
  */
 export const roles = [rabbitmqClassic, rabbitmqQuorum, nats].map(consumerOf);
 
-function consumerOf(broker: QueueBroker): Role {
+export function consumerOf(broker: QueueBroker): Role {
   return {
     name: `consumer of ${broker.name}`,
     capacity: 20,
@@ -183,7 +184,7 @@ async function states(cell: Cell): Promise<Map<string, ItemState>> {
 async function audit(cell: Cell): Promise<string[]> {
   const effects = await cell.sql<{ item: string }>('select item from effect');
   const stateOf = await states(cell);
-  const starts = cell.starts.map(({ id }) => id);
+  const starts = withoutSplitStarts(cell.starts).map(({ id }) => id);
 
   const violations = [...cell.items.keys()].flatMap(id => {
     const count = effects.filter(({ item }) => item === id).length;

@@ -3,6 +3,7 @@ import type { RunningJob } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
 import type { App, Flaw, ItemState, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
+import { withoutSplitStarts } from '../harness/batches.ts';
 import { failBesideWrites } from '../harness/failing-branch.ts';
 
 export interface Payload {
@@ -62,7 +63,7 @@ export const role: Role = {
     );
     const attempts = await cell.sql<AttemptRow>('select job_id, ordinal, state, log from durable_job_attempt');
     const effects = await cell.sql<{ item: string; attempt: number }>('select item, attempt from effect');
-    const starts = cell.starts.filter(start => !cell.forgottenStarts.has(start));
+    const starts = withoutSplitStarts(cell.starts.filter(start => !cell.forgottenStarts.has(start)));
 
     return jobs.flatMap(job => {
       const violations = violationsOf(job, {

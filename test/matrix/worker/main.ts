@@ -38,7 +38,7 @@ database.watch({
 
 const orm = await database.open(setup.address, { entities: [...library.jobEntities, ...(role.entities ?? [])] });
 const logger = { info: () => {}, warn: log, error: log };
-const jobs = new library.Jobs({ orm, logger });
+const jobs = new library.Jobs({ orm, logger, unitOfWork: role.unitOfWork });
 let endHangs = () => {};
 const hangs = new Promise<void>(resolve => (endHangs = resolve));
 const service = await role.create({
@@ -47,7 +47,7 @@ const service = await role.create({
   logger,
   receiver: setup.receiver,
   hasExtraStep: setup.hasExtraStep,
-  recordStart: (id, attempt) => report({ type: 'callback', id, attempt }),
+  recordStart: (id, attempt, batchSize = 1) => report({ type: 'callback', id, attempt, batchSize }),
   checkpoint,
   hang: () => hangs,
 });

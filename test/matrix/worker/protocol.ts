@@ -65,6 +65,8 @@ export interface Usage {
 export interface Start {
   readonly id: string;
   readonly attempt: number;
+  /** How many items the callback was called with. */
+  readonly batchSize: number;
 }
 
 /** A warning or an error. */
