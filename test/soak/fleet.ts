@@ -12,6 +12,7 @@ const thawedMs = 10_000;
 /** No fault of the soak explains these log events. */
 const forbiddenEvents = [
   'attempt_undecided',
+  'batch_limited',
   'jobs_set_aside',
   'clock_contradicted',
   'message_stopped',
@@ -43,9 +44,9 @@ export class Fleet {
   }
 
   /** Sends a request to a random process, as a load balancer does. */
-  serve(): void {
+  sendToAny(command: Command): void {
     const ready = this.#workers.filter(({ state }) => state === 'ready');
-    ready[Math.floor(Math.random() * ready.length)]?.send('serve');
+    ready[Math.floor(Math.random() * ready.length)]?.send(command);
   }
 
   sendToFirst(command: Command): void {

@@ -26,6 +26,8 @@ import type { Release } from './worker-process.ts';
 const drainMs = 300_000;
 /** Twice the retention of the inbox, which is the last table to level off. */
 const longRunMinutes = 16;
+const requestMs = 1000 / (options.rate * options.processes);
+const requestsPerBurst = 10;
 
 const { driver } = options;
 const broker = options.broker === 'none' ? null : await RestartableBroker.start(options.broker);
@@ -35,7 +37,7 @@ const orm = await createOrm(driver, jobEntities, { file: true, createSchema: fal
 const em = orm.em.fork();
 const fleet = new Fleet(options.seed);
 const monitor = new Monitor(em, fleet);
-const load = setInterval(() => fleet.serve(), 1000 / (options.rate * options.processes));
+const load = setInterval(() => fleet.sendToAny('serve'), requestMs);
 const operator = setInterval(() => fleet.sendToFirst('operate'), 10_000);
 
 try {
@@ -103,11 +105,23 @@ async function soak(): Promise<number> {
     fleet.disturb(options.kills, options.freeze, over),
     options['restart-database'] ? server?.restartUntil(over.signal) : null,
     options['restart-broker'] ? broker?.restartUntil(over.signal) : null,
+    burstUntil(over.signal),
     sampleUntil(over.signal),
   ]).finally(() => over.abort());
   await monitor.sample();
 
   return (performance.now() - began) / 60_000;
+}
+
+/** Begins after the upgrade, because the consumers of an earlier release can't handle these messages. */
+async function burstUntil(over: AbortSignal): Promise<void> {
+  while (!over.aborted) {
+    fleet.sendToAny('burst');
+    await pause((requestsPerBurst * requestMs) / 2, over);
+    fleet.sendToAny('poll');
+    fleet.sendToAny('poll');
+    await pause((requestsPerBurst * requestMs) / 2, over);
+  }
 }
 
 async function sampleUntil(over: AbortSignal): Promise<void> {
@@ -132,6 +146,7 @@ async function drain(): Promise<void> {
   // The tables are read one by one, so a single clean pass can miss work that moves between them.
   for (let cleanPasses = 0; cleanPasses < 2 && performance.now() < deadline;) {
     fleet.sendToFirst('unschedule');
+    fleet.sendToFirst('poll');
     await delay(3000);
     cleanPasses = (await leftovers(em)).length === 0 ? cleanPasses + 1 : 0;
   }

@@ -45,6 +45,13 @@ export function book(em: Em, ...effect: Effect): Promise<void> {
   return record(em, 'booked', effect);
 }
 
+/** The table and `where` clause that select the expected effects of a kind that haven't happened. */
+export function unbooked(kind: string): string {
+  return `ledger e where kind = '${kind}' and type = 'expected' and not exists (
+    select 1 from ledger b where b.subject = e.subject and b.kind = e.kind and b.type = 'booked'
+  )`;
+}
+
 /** @param rows a table, with an optional `where` clause */
 export async function count(em: Em, rows: string): Promise<number> {
   const [row] = await em.execute<Array<{ total: number | string }>>(`select count(*) as total from ${rows}`);

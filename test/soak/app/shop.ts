@@ -20,7 +20,7 @@ export interface Features {
   readonly operate: () => Promise<void>;
 }
 
-export const definitionCount = 200;
+export const definitionCount = 202;
 export const requeue = { onInterrupt: 'requeue' } as const;
 export const cronSeconds = 2;
 export const tenantLimit = { concurrency: 2, max: 4, perMs: 2000 };

@@ -5,13 +5,15 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { jobEntities, Jobs, type JobsEvent, type LogFields } from '../../../src/index.ts';
+import type { EntityManager } from '@mikro-orm/core';
+import { jobEntities, Jobs, type JobsEvent, type LogFields, type Message, type Unit } from '../../../src/index.ts';
 import { brokerAt } from '../../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { trailSchema } from '../../support/trail.entity.ts';
 import { baseFeatures, ship } from './base-features.ts';
 import { book, type Em } from './ledger.ts';
 import { LiveJobs } from './live-jobs.ts';
+import { hasSharedTransactions, sharedTransactions } from './shared-transactions.ts';
 import { chance, type Features, type Shop } from './shop.ts';
 import { hasWorkflows, workflows } from './workflows.ts';
 
@@ -23,7 +25,7 @@ export interface WorkerSettings {
   readonly hasNewFeatures: boolean;
 }
 
-export type Command = 'serve' | 'operate' | 'unschedule' | 'measure';
+export type Command = 'serve' | 'burst' | 'poll' | 'operate' | 'unschedule' | 'measure';
 
 export type Report =
   | { readonly type: 'ready' | 'ended' }
@@ -52,23 +54,18 @@ async function main(): Promise<void> {
   const features = [baseFeatures(shop)];
   if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
+  const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
 
   const executor = jobs.executor({
-    handlers: features.flatMap(({ handlers }) => handlers),
+    handlers: [...features, shared].flatMap(part => part?.handlers ?? []),
     retention: { succeeded: retention, cancelled: retention, audit: retention },
   });
   const relay = broker && jobs.relay({ transport: broker.transport, retention });
   await retry(() => executor.start());
   for (const { schedule } of features) await retry(schedule);
   await retry(async () => relay?.start());
-  const consumer = await retry(async () =>
-    broker?.consume(jobs as never, async (unit, { content: order }) => {
-      await book(unit.em as Em, 'message', order);
-      await unit.stage(ship.create({ order }));
-      if (chance(0.05)) throw new Error('a planned failure');
-    }),
-  );
-  const stopCommands = acceptCommands(shop, features);
+  const consumer = await retry(async () => broker?.consume(jobs as never, shared?.route(handleOrder) ?? handleOrder));
+  const stopCommands = acceptCommands(shop, features, shared);
   report({ type: 'ready' });
 
   await terminated;
@@ -77,12 +74,24 @@ async function main(): Promise<void> {
   await closeOrm(orm);
 }
 
-function acceptCommands({ jobs }: Shop, features: readonly Features[]): () => Promise<unknown> {
+async function handleOrder(unit: Unit<EntityManager>, { content: order }: Message): Promise<void> {
+  await book(unit.em as Em, 'message', order);
+  await unit.stage(ship.create({ order }));
+  if (chance(0.05)) throw new Error('a planned failure');
+}
+
+function acceptCommands(
+  { jobs }: Shop,
+  features: readonly Features[],
+  shared: ReturnType<typeof sharedTransactions> | null,
+): () => Promise<unknown> {
   const pending = new Set<Promise<unknown>>();
   const commands: Record<Command, () => Promise<unknown>> = {
     serve: async () => {
       for (const { serve } of features) await serve(randomUUID());
     },
+    burst: async () => shared?.burst(randomUUID()),
+    poll: async () => shared?.poll(),
     operate: async () => {
       for (const { operate } of features) await operate();
     },

@@ -8,6 +8,7 @@ import { effectProblems } from './effects.ts';
 import { featureCounts } from './features.ts';
 import { growthProblems, quartersOf } from './growth.ts';
 import { leftovers } from './leftovers.ts';
+import { keyOrderProblems, sharedTransactionCounts, sharingProblems } from './shared-transactions.ts';
 import { trailProblems } from './trails.ts';
 
 export interface Run {
@@ -23,6 +24,7 @@ export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) 
   const journal = await readJournal(sql => em.execute(sql));
   const storedCharges = await count(em, `durable_job where name = 'charge'`);
   const features = featureCounts({ ledger, journal, storedCharges, hasBroker });
+  const sharedTransactions = sharedTransactionCounts(ledger, hasBroker);
   const quarters = quartersOf(samples);
   const definitions = fleet.startedDefinitions.size;
 
@@ -32,13 +34,23 @@ export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) 
     ...effectProblems(ledger),
     ...trailProblems(ledger, await em.execute<Trail[]>('select * from trail')),
     ...violationsIn(journal, id => rulesOf(id)),
+    ...keyOrderProblems(ledger),
+    ...sharingProblems(sharedTransactions),
   ];
   if (isLong) {
     problems.push(...growthProblems(quarters, fleet.counts.starts));
     problems.push(...Object.keys(features).flatMap(name => (features[name]! > 0 ? [] : [`never happened: ${name}`])));
+    if (!fleet.events['batch_split: Error: a planned failure']) problems.push('no failing member split a batch');
     // Only the consumer stages `ship`.
     if (definitions < definitionCount - (hasBroker ? 0 : 1)) problems.push(`only ${definitions} definitions ran`);
   }
 
-  return { effects: ledger.filter(({ type }) => type === 'booked').length, definitions, features, quarters, problems };
+  return {
+    effects: ledger.filter(({ type }) => type === 'booked').length,
+    definitions,
+    features,
+    sharedTransactions,
+    quarters,
+    problems,
+  };
 }

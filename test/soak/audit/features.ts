@@ -33,6 +33,8 @@ export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evi
     'compensated sagas': total('booked', 'checkout.refunded'),
     signals: total('booked', 'signal'),
     batches: total('booked', 'pack'),
+    'batched jobs': total('observed', 'batched.job'),
+    'batched messages': total('observed', 'batched.polled'),
     dependencies: total('booked', 'receipt'),
     cron: total('booked', 'tick'),
     intervals: total('booked', 'pulse'),

@@ -1,4 +1,4 @@
-import { count, type Em } from '../app/ledger.ts';
+import { count, unbooked, type Em } from '../app/ledger.ts';
 
 const withoutJob = (table: string) =>
   `${table} t where not exists (select 1 from durable_job j where j.scope_hash = t.scope_hash and j.id = t.job_id)`;
@@ -8,9 +8,9 @@ const forbiddenRows = {
   'attempts are still running': `durable_job_attempt where state = 'running'`,
   'messages are not sent': `durable_outbox_message where state <> 'sent'`,
   'received messages are not processed': `durable_inbox_message where state <> 'processed'`,
-  'messages have not arrived': `ledger e where kind = 'message' and type = 'expected' and not exists (
-    select 1 from ledger b where b.subject = e.subject and b.kind = 'message' and b.type = 'booked'
-  )`,
+  'messages have not arrived': unbooked('message'),
+  'typed messages have not arrived': unbooked('batched.relayed'),
+  'polled messages are not handled': unbooked('batched.polled'),
   'schedules are not removed': 'durable_recurring_job',
   'jobs are stored despite `keep`': `durable_job where keep = 'nothing' and state = 'succeeded' and attempt_count = 1`,
   'attempts have no job': withoutJob('durable_job_attempt'),
