@@ -294,6 +294,7 @@ export function storeInTransaction(
 
   return new MikroOrmJobStore({
     ...inside,
+    afterCommit: callback => commits.afterCommit(transaction, callback),
     deferUntilCommit: left => commits.addPostCommitWork(transaction, inside.session.tables, left),
   });
 }

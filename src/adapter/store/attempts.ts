@@ -77,7 +77,19 @@ export class AttemptWriter {
     return attempts.map(attempt => attemptStatus(attempt, statusOf(attempt)));
   }
 
-  async settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+  settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+    const { held, afterCommit } = this.#deps;
+    if (afterCommit === undefined || settlements.length === 1) {
+      return this.#settle(settlements);
+    }
+
+    // If a shared transaction is rolled back, its attempts still succeed alone, and need their `keep` and limit keys.
+    const restore = held.save(settlements);
+    afterCommit(() => held.remove(settlements));
+    return this.#settle(settlements).finally(restore);
+  }
+
+  async #settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
     try {
       const settled = await this.#settleSuccesses(settlements);
       if (settled.length < settlements.length) {

@@ -84,6 +84,12 @@ export class HeldAttempts {
     }
   }
 
+  /** Returns a function that undoes a later `remove()` of these attempts. */
+  save(attempts: readonly AttemptRef[]): () => void {
+    const saved = attempts.flatMap(({ token }) => this.#byToken.get(token) ?? []);
+    return () => saved.forEach(held => this.#byToken.set(held.attempt.token, held));
+  }
+
   doubt(attempts: readonly AttemptRef[]): void {
     for (const { token } of attempts) {
       const held = this.#byToken.get(token);

@@ -44,6 +44,8 @@ export interface StoreDeps extends TransitionDeps {
   readonly creationClock: CreationClock;
   /** The attempts that executors of this process are running. */
   readonly held: HeldAttempts;
+  /** Set if `session` is in a transaction that other code commits. `callback` must not throw. */
+  readonly afterCommit?: (callback: () => void) => void;
 }
 
 /**
