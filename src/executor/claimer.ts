@@ -9,7 +9,7 @@ import type { EventStream } from '../core/events/event-stream.ts';
 import type { Problems } from '../core/events/problems.ts';
 import { AbandonedHandlers } from './attempts/stuck-handlers.ts';
 import type { HandlerList } from './attempts/handler-list.ts';
-import { batchableOf, claimToFill } from './attempts/batches/batch-claims.ts';
+import { batchableOf, claimToFill, fittingSize } from './attempts/batches/batch-claims.ts';
 import { CrashIsolation } from './claims/crash-isolation.ts';
 import type { LateJobs } from './claims/late-jobs.ts';
 import { QueueSlots } from './claims/slots.ts';
@@ -20,7 +20,7 @@ interface ClaimerParts<Em> {
   readonly store: Pick<JobStore, 'claim' | 'release'>;
   readonly handlers: HandlerList<Em>;
   readonly options: Pick<ResolvedExecutorOptions, 'queues' | 'concurrency' | 'queueConcurrency'>;
-  readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld'>;
+  readonly lease: Pick<LeaseKeeper, 'executorId' | 'isHeld' | 'isLost'>;
   readonly late: Pick<LateJobs, 'mayHaveBacklog' | 'expirePage'>;
   /** Whether the executor has attempts whose outcomes aren't stored yet. */
   readonly isBusy: () => boolean;
@@ -81,26 +81,32 @@ export class Claimer<Em> {
 
   /** Like `claim`, but `limit` counts slots, each of which may get a whole batch. */
   async claimBatches(limit: number, lanes: DueLanes): Promise<BatchedAnswer | null> {
+    const { lease, batchSizeOf } = this.#parts;
     const answer = await this.claim(limit, lanes);
     if (answer === null) {
       return null;
     }
 
+    const { executorId } = lease;
     const attempts = [...answer.attempts];
     const batches: Attempt[][] = [];
-    for (const claimed of batchableOf(attempts, this.#parts.batchSizeOf)) {
+    const spare: Attempt[] = [];
+    for (const claimed of batchableOf(attempts, batchSizeOf)) {
       const first = claimed[0]!;
-      const size = this.#parts.batchSizeOf(first);
+      const size = fittingSize(claimed, batchSizeOf(first));
       const mayHaveMore = answer.attempts.length === limit || this.queueSlots?.wasFilled(first.queue);
       const more = mayHaveMore ? await this.#fill(claimed, size) : [];
+      // An outage can delay that claim until another executor has recovered the jobs of the first.
+      if (lease.isLost || lease.executorId !== executorId) return this.#giveUp(answer.attempts);
       attempts.push(...more);
 
       const unplaced = [...claimed, ...more];
       for (const attempt of claimed) {
         if (unplaced.length > 0) batches.push(unplaced.splice(0, size));
-        else this.queueSlots?.freed(attempt);
+        else spare.push(attempt);
       }
     }
+    spare.forEach(attempt => this.queueSlots?.freed(attempt));
 
     return { ...answer, attempts, batches };
   }
@@ -116,6 +122,15 @@ export class Claimer<Em> {
       this.#parts.onFillFailed(error);
       return [];
     });
+  }
+
+  /** Leaves claimed attempts to recovery. */
+  #giveUp(attempts: readonly Attempt[]): null {
+    for (const attempt of attempts) {
+      this.queueSlots?.freed(attempt);
+      this.isolation.ended(attempt);
+    }
+    return null;
   }
 
   #request(limit: number, lanes: DueLanes): ClaimRequest & ExhaustiveRequest {

@@ -156,6 +156,17 @@ forEachStore(app => {
     expect(sizes.sort((a, b) => b - a)).toEqual([4, 2]);
   });
 
+  test('a slot claims no more large payloads than fit into its batch', async () => {
+    const started: number[] = [];
+    let count = 0;
+    const { run } = recorder({ groupBy: () => (count++, '') }, () => started.push(count));
+    await app.jobs.submit(numbers(6).map(n => book.create({ n, text: 'é'.repeat(450_000) } as never)));
+
+    await app.executor([app.jobs.handler(book, run)], { concurrency: 1 }).runUntilIdle();
+
+    expect(started).toEqual([4, 6]);
+  });
+
   test('each job gets its own result, log and progress, and only one with an invalid result fails', async () => {
     const priced = defineJob<{ n: number }, unknown>()({ name: 'priced', result: true });
     const run = transactionalBatch<{ n: number }, unknown, object>({ size: 3 }, (_, batch) => {

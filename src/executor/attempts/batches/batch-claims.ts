@@ -2,6 +2,7 @@ import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { NotifiedLane } from '../../../core/contracts/claims.ts';
 import type { ClaimRequest, JobStore } from '../../../core/contracts/job-store.ts';
 import type { FillRequest, NotifiedClaimAnswer } from '../../../core/contracts/store.ts';
+import { maxBatchBytes } from '../../../core/job/batching.ts';
 
 /** Bounds a claim's latency. A batch of a larger `size` is still filled. */
 const maxFilled = 500;
@@ -15,6 +16,12 @@ export function batchableOf(attempts: readonly Attempt[], sizeOf: (attempt: Atte
   }
 
   return [...groups.values()];
+}
+
+/** How many jobs with payloads like these fit into a batch. Any more would only wait in memory. */
+export function fittingSize(claimed: readonly Attempt[], size: number): number {
+  const bytes = claimed.reduce((sum, { payload }) => sum + Buffer.byteLength(payload), 0);
+  return Math.max(1, Math.min(size, Math.floor((maxBatchBytes * claimed.length) / bytes)));
 }
 
 /**
