@@ -130,6 +130,25 @@ forEachShop((shop, driver) => {
     expect(await shop.states(3)).toEqual(['interrupted 1 0', 'queued 1 0', 'queued 1 0']);
   });
 
+  test.each([
+    ['1m', succeeded],
+    [0, 'queued 1 0'],
+  ] as const)('with a drainTimeout of %s, a batch that waits for its turn ends as %s', async (drainTimeout, state) => {
+    const [begun, done] = [latch(), latch()];
+    await shop.submit(4);
+    const groupBy = ({ payload }: Batch[number]) => payload.n % 2;
+    const run = withCulprit(() => (begun.open(), done.opened), { groupBy });
+    const executor = shop.executor(run, { concurrency: 1, drainTimeout });
+    await executor.start();
+    await begun.opened;
+
+    const stopped = executor.stop();
+    if (drainTimeout !== 0) done.open();
+    await stopped;
+
+    expect(await shop.states(4)).toEqual(numbers(4).map(() => state));
+  });
+
   test('the jobs of a filling claim whose response is lost are released', async () => {
     let isLost = false;
     await shop.submit(5);
@@ -150,6 +169,49 @@ forEachShop((shop, driver) => {
 
     expect(shop.sizes).toEqual([1, 4]);
     expect(await shop.states(5)).toEqual(numbers(5).map(() => succeeded));
+  });
+
+  test('no job begins whose lease was lost during the filling claim', async () => {
+    const mail = defineJob<object>()({ name: 'mail', onInterrupt: 'requeue', maxAttempts: 3 });
+    const attempts: number[] = [];
+    await shop.submit(1);
+    await shop.jobs.submit(mail.create({}, { id: 'mail' }));
+    const executor = shop.world.executor(
+      [
+        shop.jobs.handler(book, transactionalBatch({}, shop.write)),
+        shop.jobs.handler(mail, job => void attempts.push(job.attempt)),
+      ],
+      { queues: { default: 2 }, lease: '30s', renewEvery: 50, progressInterval: 50 },
+      {
+        async claim(call, { limit, executorId }) {
+          if (limit <= 2) return call();
+          const { store } = shop.jobs;
+          await store.retire(executorId);
+          await store.recover(await store.running({ limit: 2 }), { requeue: 'declared', reason: 'lease_lapsed' });
+          await until(() => shop.world.log.of('lease_lost').length > 0);
+          throw new Error('connection lost');
+        },
+      },
+    );
+
+    await executor.start();
+    await until(async () => (await shop.world.job('mail')).state === 'succeeded');
+
+    expect([attempts, shop.sizes]).toEqual([[2], []]);
+  });
+
+  test.each(['settlement', 'commit'])('`keep` applies after a split at the %s', async when => {
+    await shop.submit(3, () => ({ keep: 'nothing' }));
+    const run = withCulprit(async ({ length }, em) => {
+      if (length === 1) return;
+      if (when === 'settlement') await shop.jobs.in(em).cancel('1');
+      else em.getEventManager().registerSubscriber({ beforeTransactionCommit: () => Promise.reject(new Error('no')) });
+    });
+
+    await shop.executor(run).runUntilIdle();
+
+    expect(shop.sizes).toEqual([3, 1, 1, 1]);
+    expect(await Promise.all(numbers(3).map(n => shop.jobs.get(`${n}`)))).toEqual([null, null, null]);
   });
 
   test('a job that cancels its own subject succeeds', async () => {

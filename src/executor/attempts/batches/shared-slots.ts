@@ -1,6 +1,6 @@
 import type { Attempt } from '../../../core/contracts/attempt.ts';
 
-/** One unit of an executor's concurrency, held by the jobs that were claimed as a batch until the last has ended. */
+/** One unit of an executor's concurrency, held by the jobs of a batch until the last has ended or moved. */
 export interface SharedSlot {
   holders: number;
   /** The holders that haven't reached their handler yet, because of middleware. */
@@ -27,6 +27,19 @@ export class SharedSlots {
     this.#count++;
 
     return slot;
+  }
+
+  /** @returns whether its previous slot is free now */
+  move(attempt: Attempt, slot: SharedSlot): boolean {
+    if (this.of(attempt) === slot) {
+      return false;
+    }
+
+    const isFree = this.leave(attempt);
+    this.#byAttempt.set(attempt, slot);
+    slot.holders++;
+
+    return isFree;
   }
 
   /** @returns whether the attempt's slot, shared or not, is free now */

@@ -24,6 +24,8 @@ export interface TurnsParts {
   readonly sharedSlots: SharedSlots;
   /** Takes a slot of the executor and the queue, if one is free. Absent in `drain()`, which has only one. */
   readonly takeSlot?: (queue: string) => boolean;
+  /** Gives back a slot whose last job has moved to another. */
+  readonly freeSlot?: (queue: string) => void;
   readonly environment: { readonly hasOneConnection: boolean };
   readonly stopping?: AbortSignal | undefined;
 }
@@ -64,7 +66,8 @@ export class Turns {
       if (turn.members.length === 0 || this.#tryStart(turn)) {
         clearTimeout(timer ?? undefined);
         this.#waiting.delete(turn);
-      } else if (this.#parts.stopping?.aborted) {
+      } else if (this.#parts.stopping?.aborted && turn.members.length === 1) {
+        // A lone job that starts late could be interrupted, whereas a shared transaction can still be postponed then.
         turn.postpone();
       }
     }
@@ -87,6 +90,8 @@ export class Turns {
   }
 
   #gathered(turn: Turn): void {
+    // Middleware may admit one job at a time, and each would then wait for the rest.
+    turn.members.forEach(({ run }) => this.#parts.sharedSlots.of(run.attempt)?.arriving.clear());
     this.#waiting.set(turn, null);
     this.dispatch();
   }
@@ -100,6 +105,7 @@ export class Turns {
 
     let hasEnded = false;
     this.#busy.add(slot);
+    if ('holders' in slot) this.#moveInto(slot, turn);
     turn.start(() => {
       if (hasEnded) return;
       hasEnded = true;
@@ -117,11 +123,17 @@ export class Turns {
     }
 
     const { attempt } = members[0]!.run;
-    // The last holder of a slot keeps it: the turn that uses it is about to end.
-    if ((sharedSlots.of(attempt)?.holders ?? 1) === 1 || !takeSlot?.(attempt.queue)) {
-      return null;
+    return sharedSlots.of(attempt) !== undefined && takeSlot?.(attempt.queue) ? sharedSlots.add([]) : null;
+  }
+
+  /** A tenant's jobs may have been claimed for all slots, and its batch must not hold more than one. */
+  #moveInto(slot: SharedSlot, { members }: Turn): void {
+    const { sharedSlots, freeSlot, environment } = this.#parts;
+    // No waiting turn could use a free slot, so it would only claim more jobs.
+    if (environment.hasOneConnection) return;
+
+    for (const { run } of members) {
+      if (sharedSlots.move(run.attempt, slot)) freeSlot?.(run.attempt.queue);
     }
-    sharedSlots.leave(attempt);
-    return sharedSlots.add([attempt], []);
   }
 }
