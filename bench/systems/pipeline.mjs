@@ -21,7 +21,8 @@ export async function open(shape) {
   const stream = natsUrl && (await (await import('../messaging/brokers.mjs')).openStream(natsUrl));
   const allEffects = () => effects.until(sent);
   const withJobs = work => during(system.startJobs(), work);
-  const withJobsAndConsumer = work => withJobs(() => during(system.subscribe(stream.address), work));
+  const withConsumer = work => during(system.subscribe(stream.address), work);
+  const withJobsAndConsumer = work => withJobs(() => withConsumer(work));
   const publish = count => inParallel(Math.min(count, 100), newIds(count), id => stream.publish(orderPaid(id)));
   let sent = 0;
 
@@ -36,10 +37,12 @@ export async function open(shape) {
     // The clock starts after the executor and the consumer have, because an application starts them only once.
     runJobs: ({ profileFile }) => withJobs(() => timed(sent - effects.value(), allEffects, profileFile)),
 
-    async drainBroker({ count, profileFile }) {
-      await publish(count);
-      return withJobsAndConsumer(() => timed(count, allEffects, profileFile));
-    },
+    // The executor starts first, so that the maintenance that follows its start overlaps the untimed publishing.
+    drainBroker: ({ count, profileFile }) =>
+      withJobs(async () => {
+        await publish(count);
+        return withConsumer(() => timed(count, allEffects, profileFile));
+      }),
 
     publishSingly: ({ count, gapMs }) =>
       withJobsAndConsumer(async () => {
