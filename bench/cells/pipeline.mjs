@@ -31,6 +31,18 @@ export const pipelineCells = {
     turns: [consumeAndRun, drainBroker, publishSingly],
   },
 
+  'lone-message': {
+    title: 'A lone message with batch handlers',
+    description:
+      'Both processes handle only lone messages, 11 per turn, so they have the same table sizes and the same warm-up. In the pipeline, the one with batches has eight times the rows, and has rarely run a single message.',
+    ...paired,
+    shape: { ...shape, needsNats: true },
+    variants: [ours, inBatches('ours', 50)],
+    warmUp: rig => rig.run('publishSingly', { count: 500, gapMs: 1 }),
+    seconds: 30,
+    turns: [publishSingly],
+  },
+
   'batch-sizes': {
     title: 'Batches of 10 and 200',
     description: 'The same phases, with 400 messages per turn in batches of 10, and 2,000 in batches of 200.',
