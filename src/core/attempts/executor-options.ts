@@ -11,6 +11,7 @@ import { finishedStates, type FinishedState } from '../job/states.ts';
 export interface ExecutorOptions {
   /**
    * How many handlers run at once, 1 to 10,000. Each may use a database connection; the executor itself uses two more.
+   * A batch of `transactionalBatch()` counts as one.
    * @default 10, or the pool's maximum minus two if that is less
    */
   readonly concurrency?: number;
