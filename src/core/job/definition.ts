@@ -66,6 +66,15 @@ export type Returned<D, Otherwise> = {
   result: D extends JobDefinitionWithResult<infer _Input, infer _Output, infer R, unknown> ? R : never;
   none: Otherwise;
 }[D extends { readonly result: ResultOption } ? 'result' : 'none'];
+/**
+ * The type that a definition's batch method returns. In the NestJS declarations, it would make the shared chunk export
+ * `Returned` and `ResultOption`, and TypeScript could no longer inline those in users' declarations.
+ */
+export type ReturnedByBatch<D, Results = ReadonlyArray<Returned<D, never>>> = D extends {
+  readonly result: ResultOption;
+}
+  ? Results | Promise<Results>
+  : unknown;
 /** The type of a definition's stored result, as `wait`, `get` and `job.resultOf` return it. */
 export type JobResult<D> = D extends HasResult<infer O> ? O : never;
 
