@@ -11,7 +11,7 @@ const { values } = parseArgs({
     database: { type: 'string', default: 'postgresql' },
     sqlite: { type: 'boolean', default: false },
     broker: { type: 'string', default: 'nats' },
-    from: { type: 'string', default: '1.1.0' },
+    from: { type: 'string', default: '1.2.0' },
     upgrade: { type: 'boolean', default: true },
     freeze: { type: 'boolean', default: true },
     'restart-database': { type: 'boolean', default: true },
@@ -27,6 +27,7 @@ const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolea
   '0.2.0': { commit: 'f61a027', hasNewFeatures: false },
   '1.0.0': { commit: 'eacb75c7', hasNewFeatures: true },
   '1.1.0': { commit: '3cec6dca', hasNewFeatures: true },
+  '1.2.0': { commit: '113ca467', hasNewFeatures: true },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);
