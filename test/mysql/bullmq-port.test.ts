@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { EntitySchema, LockMode, type EntityManager, type EventArgs } from '@mikro-orm/core';
 import { defineJob, jobEntities, Jobs, type DedupeOptions, type Submission } from '../../src/index.ts';
-import { countLockWaits, untilBlocked } from '../support/lock-waits.ts';
+import { untilBlocked } from '../support/lock-waits.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { forEachServer, forkOf } from './staging-world.ts';
@@ -221,14 +221,14 @@ forEachServer(server => {
     freezeTimeouts();
     await stageRank(holder);
     const waiting = Promise.all(others.map(em => stageRank(em).finally(() => em.commit())));
-    await untilBlocked(orm);
-    expect(await countLockWaits(orm)).toBe(1);
+    const blockedAtFirst = await untilBlocked(orm);
 
     jest.advanceTimersByTime(1000);
     await untilBlocked(orm, 2);
     await holder.commit();
 
     expect(await waiting).toMatchObject([{ created: false }, { created: false }]);
+    expect(blockedAtFirst).toBe(1);
   });
 
   test("a shared failure job reads the stack of the original's last attempt", async () => {

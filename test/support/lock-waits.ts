@@ -2,9 +2,15 @@ import { databaseOf } from '../../src/entities/database-of.ts';
 import type { TestOrm } from './orm.ts';
 import { until } from './until.ts';
 
-/** Resolves when the given number of sessions wait for a lock in this database. Not for SQLite. */
-export function untilBlocked(orm: TestOrm, sessions = 1): Promise<void> {
-  return until(async () => (await countLockWaits(orm)) >= sessions);
+/**
+ * Resolves when at least the given number of sessions wait for a lock in this database. Not for SQLite.
+ * @returns how many it saw. Assert on this number, because InnoDB's next report can omit a session that is still blocked.
+ */
+export async function untilBlocked(orm: TestOrm, sessions = 1): Promise<number> {
+  let waiting = 0;
+  await until(async () => (waiting = await countLockWaits(orm)) >= sessions);
+
+  return waiting;
 }
 
 export async function countLockWaits(orm: TestOrm): Promise<number> {

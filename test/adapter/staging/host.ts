@@ -100,7 +100,7 @@ export async function idsIn(orm: TestOrm, table: string): Promise<string[]> {
   return rows.map(({ id }) => id);
 }
 
-export function untilBlocked({ orm }: Pick<Host, 'orm'>, sessions = 1): Promise<void> {
+export function untilBlocked({ orm }: Pick<Host, 'orm'>, sessions = 1): Promise<number> {
   return untilSessionsWait(orm, sessions);
 }
 
