@@ -323,7 +323,8 @@ forEachDriver(driver => {
     });
 
     test('a hung read delays neither return() nor the error of other watches', async () => {
-      const { jobs, orm } = await openJobs(on, { pool: { min: 0, max: 1 } });
+      const { orm } = await openJobs(on, { pool: { min: 0, max: 1 } });
+      const jobs = new Jobs({ orm, clock: on.clock, logger: log });
       time = new ManualPoll(jobs);
       const { id } = await aDueJob(on);
       const [leaving, staying] = [await begun(id, undefined, jobs), await begun(id, undefined, jobs)];
@@ -336,6 +337,7 @@ forEachDriver(driver => {
       await time.pass(31_000, { readsHang: true });
 
       expect([await left, await failed]).toEqual([done, expect.stringContaining('did not answer')]);
+      expect(log.troubles).toContain('watch_failed');
       await holder.rollback();
       await jobs.get(id);
       await closeOrm(orm);

@@ -2,8 +2,9 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
 import { messageMatcher } from '../../src/core/input/message-search.ts';
 import type { DashboardOptions } from '../../src/dashboard/index.ts';
-import { defineJob, defineMessage, PermanentError, type Message, type OutboxOptions } from '../../src/index.ts';
+import { defineJob, defineMessage, Jobs, PermanentError, type Message, type OutboxOptions } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
+import { Log } from '../executor/support/log.ts';
 import { addMessages, addReceipts } from '../plans/rows.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -46,8 +47,10 @@ forEachDriver(driver => {
   const execute = (statement: string) => on.orm.em.fork().execute(statement);
   const add = (message: Message, options?: OutboxOptions) =>
     on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, message, options));
-  const fail = (message: Message, error: Error) =>
-    on.jobs.unitOfWork.consume(message, 'billing', () => Promise.reject(error)).catch(() => {});
+  const fail = (message: Message, error: Error) => {
+    const { unitOfWork } = new Jobs({ orm: on.orm, clock: on.clock, logger: new Log() });
+    return unitOfWork.consume(message, 'billing', () => Promise.reject(error)).catch(() => {});
+  };
   const read = async (query: Record<string, string>, access = everything, options: Partial<DashboardOptions> = {}) => {
     return textOf((await new Visitor(on, options).get(query, access)).text);
   };

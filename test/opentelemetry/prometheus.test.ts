@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { metrics } from '@opentelemetry/api';
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
@@ -32,13 +32,14 @@ forEachDriver(driver => {
     server = http.createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
 
-    const names = { metrics, PrometheusExporter: LocalExporter, MeterProvider, openTelemetry, Jobs, orm };
+    const names = { metrics, PrometheusExporter: LocalExporter, MeterProvider, openTelemetry, Jobs, orm, console };
     const samples = samplesOf(page).map(({ code }) => code);
     jobs = await runSample(samples.join('\n'), names, 'jobs');
   });
   afterEach(async () => {
     await scrape(); // A stopped executor is reported one last time, which would reach the next test.
     metrics.disable();
+    jest.restoreAllMocks();
     server.close();
     await dropOrm(orm);
   });
@@ -70,11 +71,13 @@ forEachDriver(driver => {
     await submit(3);
     expect(await gauge('jobs_demand')).toBe(3);
 
+    const logged = jest.spyOn(console, 'error').mockImplementation(() => {});
     await orm.em.execute('alter table durable_job rename to hidden_job');
     const whileFailing = await gauge('jobs_demand');
     await orm.em.execute('alter table hidden_job rename to durable_job');
 
     expect([whileFailing, await gauge('jobs_demand')]).toEqual([-1, 3]);
+    expect(logged).toHaveBeenCalledWith(expect.objectContaining({ code: 'SCHEMA_MISSING' }));
   });
 
   test('a delayed job in a queue without an executor causes jobs_unserved', async () => {
@@ -110,6 +113,7 @@ forEachDriver(driver => {
   });
 
   test('every metric, label and label value in the alert rules and the KEDA query is exported', async () => {
+    jest.spyOn(console, 'error').mockImplementation(() => {}); // the sample has the default logger
     await submit(1);
     const executor = jobs.executor({ handlers: [jobs.handler(charge, () => Promise.reject(new Error('declined')))] });
     await executor.runUntilIdle();

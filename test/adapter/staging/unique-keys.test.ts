@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import type { StageResult } from '../../../src/core/job/snapshot.ts';
+import { Log } from '../../executor/support/log.ts';
 import { aSubmission, buildReport } from '../../support/builders.ts';
 import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { jobIds, sentDuring, untilBlocked, useHost, type Host } from './host.ts';
@@ -17,7 +18,7 @@ const keyed = (id: string, uniqueKey = 'key-1', more = {}) => aSubmission({ id, 
 const told = (results: readonly StageResult[]) => results.map(({ job, matched }) => `${job.id} ${matched}`);
 
 forEachDriver(driver => {
-  const host = useHost(driver);
+  const host = useHost(driver, { jobsOptions: { logger: new Log() } });
 
   describe.each(ways)('by $title', ({ send }) => {
     test('a key held by an active job returns that job, whatever else was requested', async () => {
