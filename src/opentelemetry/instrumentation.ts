@@ -17,7 +17,7 @@ import { Attempts, beginProcessing, endProcessing, inStepSpan, type ProcessingRe
 import { inBatchSpan, type BatchMembers } from './batches.ts';
 import { currentBaggage, currentTrace, linksTo, untraced, withBaggage } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
-import { errorSummary, withSpan } from './spans.ts';
+import { endSpan, errorSummary, withSpan } from './spans.ts';
 import { addGaugeSource, ExecutorLimits, LoadReader, ProblemReader, type GaugeSource, type Load } from './gauges.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
 import { instruments } from './instruments.ts';
@@ -68,6 +68,8 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #load: LoadReader;
   readonly #problems: ProblemReader;
   readonly #hasBaggage: boolean;
+  /** Messages that were counted in a batch, and that their broker consumer is about to try alone. */
+  readonly #splitMessages = new WeakSet<object>();
   #isMessaging = false;
   readonly #listeners: { readonly [Name in EventName]?: (event: JobsEvent<Name>) => void } = {
     executor_started: ({ executorId, concurrency = 0 }) => {
@@ -200,13 +202,15 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     const startedAt = performance.now();
     const processing = { destination: consumer, trace, attributes: { [attributes.messageId]: message.id } };
     const span = beginProcessing(processing, active);
-    guardSdkCall(() =>
-      instruments().consumedMessages.add(1, {
-        [attributes.system]: system,
-        [attributes.operationName]: 'process',
-        [attributes.destination]: consumer,
-      }),
-    );
+    if (!this.#splitMessages.delete(message)) {
+      guardSdkCall(() =>
+        instruments().consumedMessages.add(1, {
+          [attributes.system]: system,
+          [attributes.operationName]: 'process',
+          [attributes.destination]: consumer,
+        }),
+      );
+    }
     const end = (result: Omit<ProcessingResult, 'durationMs'>) => {
       endProcessing(span, consumer, { ...result, durationMs: performance.now() - startedAt });
     };
@@ -214,7 +218,12 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     try {
       const consumed: T & { readonly error?: unknown } = await withSpan(span, active, next);
       const { outcome, error } = consumed;
-      end({ outcome, problem: error === undefined ? null : { type: outcome, summary: errorSummary(error) } });
+      if (outcome === 'split') {
+        this.#splitMessages.add(message);
+        endSpan(span, null, { [attributes.outcome]: outcome });
+      } else {
+        end({ outcome, problem: error === undefined ? null : { type: outcome, summary: errorSummary(error) } });
+      }
       return consumed;
     } catch (error) {
       end({ outcome: 'not_handled', problem: { type: 'not_handled', summary: errorSummary(error) } });

@@ -89,16 +89,20 @@ export class BatchRun<Em extends EntityManager> {
   }
 
   /** Starts each member's span. The returned function of a member runs its last step in that span, and ends it. */
-  #beginTracing(members: Members<Em>): Map<Member<Em>, (finish: Finish) => Promise<BatchConsumed>> {
+  #beginTracing(members: Members<Em>): Map<Member<Em>, (finish: Finish) => Promise<unknown>> {
     const { telemetry } = this.#dependencies;
-    const traced = new Map<Member<Em>, (finish: Finish) => Promise<BatchConsumed>>();
+    const traced = new Map<Member<Em>, (finish: Finish) => Promise<unknown>>();
     if (telemetry === undefined) return traced;
 
     for (const member of members) {
       const { message, consumer, trace, baggage } = member;
       let resume!: (finish: Finish) => void;
       const resumed = new Promise<Finish>(resolve => (resume = resolve));
-      const result = telemetry.receive({ message, consumer, trace, baggage }, async () => (await resumed)());
+      const result = telemetry.receive({ message, consumer, trace, baggage }, async () => {
+        const consumed = await (await resumed)();
+        // A broker consumer passes this member to `consume()` next, which reports the outcome of its delivery.
+        return this.#request.broker && consumed.outcome === 'busy' ? { outcome: 'split' } : consumed;
+      });
       // A hook's early rejection is reported when the member finishes.
       void Promise.allSettled([result]);
       traced.set(member, finish => {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { SpanKind, SpanStatusCode } from '@opentelemetry/api';
+import { resolveBatching } from '../../src/core/job/batching.ts';
 import {
   defineJob,
   jobEntities,
@@ -12,6 +13,7 @@ import {
   type TraceContext,
 } from '../../src/index.ts';
 import { openTelemetry, type OpenTelemetryOptions } from '../../src/opentelemetry/index.ts';
+import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
 import { Log } from '../executor/support/log.ts';
 import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
 import { eventually } from '../processes/support/wait.ts';
@@ -24,6 +26,7 @@ type Work = (em: EntityManager, ids: string[]) => Promise<unknown> | void;
 const book = defineJob<object>()({ name: 'book', maxAttempts: 1 });
 const followUp = defineJob<object>()({ name: 'follow-up' });
 const messageCount = 'messaging.batch.message_count';
+const outcome = 'messaging.mikro_orm_jobs.outcome';
 const oneGroup = { groupBy: () => '' };
 
 let orm: TestOrm;
@@ -124,6 +127,28 @@ forEachDriver(driver => {
     await run(senders, oneGroup, record, [(job, next) => inBaggage({ tenant: 'b', job: job.id }, next)]);
 
     expect(seen).toEqual([{ tenant: 'a' }, { tenant: 'b' }]);
+  });
+
+  test('a broker consumer counts a member once after a split, and again for a later try', async () => {
+    const inbox = new BrokerInbox(jobs, {
+      consumer: 'book',
+      stopping: new AbortController().signal,
+      concurrency: null,
+    });
+    const [good, bad] = [messageWith('0'), messageWith('1')];
+    const fail = () => Promise.reject(new RangeError('no such account'));
+
+    await inbox.attemptBatch([{ message: good }, { message: bad }], resolveBatching({}), fail);
+    await inbox.attempt(good, async () => {});
+    await inbox.attempt(bad, fail);
+    await inbox.attempt(good, fail);
+
+    const metrics = await recording.metrics();
+    expect(metrics['messaging.client.consumed.messages']).toMatchObject([{ value: 3 }]);
+    expect(metrics['messaging.process.duration']).toMatchObject(
+      ['processed', 'failed', 'already_processed'].map(each => ({ attributes: { [outcome]: each }, value: 1 })),
+    );
+    expect(recording.spans.filter(({ attributes }) => attributes[outcome] === 'split')).toHaveLength(2);
   });
 
   describe('with `continueTrace`, a batch of jobs', () => {
