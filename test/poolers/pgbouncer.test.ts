@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { EntityManager } from '@mikro-orm/postgresql';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
 import { limitOf } from '../../src/core/job/limit.ts';
-import { defineJob, jobEntities, Jobs, type JobsOptions } from '../../src/index.ts';
+import { defineJob, jobEntities, Jobs, transactionalBatch, type JobsOptions } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, openOrm, postgresUrl, type TestOrm } from '../support/orm.ts';
 import { describeWith } from '../support/describe-with.ts';
@@ -125,6 +126,34 @@ if (drivers.includes('postgresql')) {
 
       expect(await jobs.recurring.replaceAll({})).toEqual(['commit']);
     });
+
+    test.each(['messages', 'jobs'])(
+      'a failing member of a batch of %s leaves the others one effect each',
+      async kind => {
+        const log = new Log();
+        const jobs = new Jobs({ orm, logger: log, notifications: false });
+        const ids = ['a', 'bad', 'c'];
+        await orm.em.fork().execute(`create table booked_${kind} (id text check (id <> 'bad'))`);
+        const write = async (em: EntityManager, batch: ReadonlyArray<{ readonly id: string }>) => {
+          for (const { id } of batch) await em.execute(`insert into booked_${kind} values (?)`, [id]);
+        };
+
+        if (kind === 'messages') {
+          const messages = ids.map(id => ({ id, name: 'sold', version: '1', content: '{}' }));
+          await jobs.unitOfWork.consumeBatch(messages, 'ledger', ({ em }, batch) => write(em, batch));
+        } else {
+          const book = defineJob<object>()({ name: 'book', maxAttempts: 1 });
+          await jobs.submit(ids.map(id => book.create({}, { id })));
+          await jobs.executor({ handlers: [jobs.handler(book, transactionalBatch({}, write))] }).runUntilIdle();
+        }
+
+        expect(log.of('batch_split')).toMatchObject([{ size: 3 }]);
+        expect(await orm.em.fork().execute(`select id from booked_${kind} order by id`)).toEqual([
+          { id: 'a' },
+          { id: 'c' },
+        ]);
+      },
+    );
 
     test('a connection string that bypasses the pooler makes jobs start immediately', async () => {
       const url = new URL(postgresUrl());
