@@ -27,8 +27,8 @@ export interface JobsOutbox extends OutboxControl {
 }
 
 // An alias, because an application's declarations can inline it, but can't name an interface that isn't exported.
-/** The type of `jobs.outbox`. It extends `JobsOutbox`, so that test doubles of that type needn't have this method. */
-export type FlushingOutbox = JobsOutbox & {
+/** The part of `jobs.outbox` that test doubles of `JobsOutbox` needn't have. */
+export type FlushingOutbox = {
   /**
    * Replaces `em.flush()`: writes the pending changes of `em` and adds messages as `add()` does, all or nothing. It
    * follows the rules of `stageAndFlush()`: outside a transaction, everything has committed when the promise resolves.
@@ -50,7 +50,7 @@ export function outboxOf(
   adapter: Pick<MikroOrmAdapter<EntityManager>, 'inTransactionOf' | 'addMessages' | 'stageAndFlush'>,
   traced: Traced,
   telemetry: JobsTelemetry | undefined,
-): FlushingOutbox {
+): JobsOutbox & FlushingOutbox {
   const add = (em: EntityManager, prepare: () => Publication[]) => {
     return adapter.inTransactionOf(em, async () => {
       const publications = prepare();
@@ -64,7 +64,7 @@ export function outboxOf(
     });
   };
 
-  return Object.freeze<FlushingOutbox>({
+  return Object.freeze<JobsOutbox & FlushingOutbox>({
     ...control,
     add: (em, message, options) => add(em, () => [publicationOf(message, options, traced)]),
     addAndFlush: (em, messages, options) => {

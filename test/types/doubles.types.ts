@@ -150,6 +150,8 @@ export const jobsOutbox: JobsOutbox = {
   resend: mock,
   discard: mock,
 };
+export const wholeUnitOfWork: Jobs['unitOfWork'] = { ...unitOfWork, prune: async () => 0 };
+export const messaging: Pick<Jobs, 'outbox' | 'unitOfWork'> = { outbox: jobsOutbox, unitOfWork: wholeUnitOfWork };
 
 export const transport: Transport = { async publish() {} };
 export const consumer: RunningConsumer = { async stop() {} };

@@ -51,5 +51,6 @@ export const copiedShipped = { ...shipped };
 export const onShipped = messageHandler(shipped, () => {});
 export const router = routeMessages([onShipped]);
 export const batchHandlers = [messageBatchHandler(shipped, {}, () => {}), messageBatchHandler({}, () => {})] as const;
+export const unitOfWork = () => jobs.unitOfWork;
 export const { consumeBatch } = jobs.unitOfWork;
 export const unacked = async () => (await consumeBatch([], 'billing', router)).filter(each => each.reply !== 'ack');
