@@ -1,10 +1,11 @@
 import { expect, test } from '@jest/globals';
-import { RequestContext } from '@mikro-orm/core';
+import { EntitySchema, RequestContext } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { transactionalBatch, type JobMiddleware } from '../../src/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
+import { createOrm, dropOrm } from '../support/orm.ts';
 import { book, forEachShop, numbers, type Batch } from './support.ts';
 
 const tenantOf = ({ id }: { id: string }) => `t${Number(id) % 2}`;
@@ -51,6 +52,27 @@ forEachShop(shop => {
     ['a request context', (job, next) => RequestContext.create(shop.world.orm.em, next, { schema: tenantOf(job) })],
   ])('tenants that are selected in %s stay apart despite groupBy', async (_, middleware) => {
     expect(await batchesWith(middleware, { groupBy: () => '' }, em => em.schema)).toEqual(['t0: 0,2', 't1: 1,3']);
+  });
+
+  test('a batch keeps the ORM and tenant of a request context that middleware has created', async () => {
+    const open = () => {
+      const entry = new EntitySchema<{ id: string }>({
+        name: 'Entry',
+        properties: { id: { type: 'string', primary: true } },
+      });
+      return createOrm('sqlite', [entry], { contextName: 'audit' });
+    };
+    const orms = [await open(), await open()];
+    // Jobs 0 and 2 are alike. Job 1 differs from them only in its schema, and job 3 only in its ORM.
+    const middleware: JobMiddleware<EntityManager> = ({ id }, next) =>
+      RequestContext.create(orms[id === '3' ? 1 : 0]!.em, next, { schema: id === '1' ? 't1' : 't0' });
+    const schema = () => RequestContext.getEntityManager('audit')?.schema;
+
+    try {
+      expect(await batchesWith(middleware, { groupBy: () => '' }, schema)).toEqual(['t0: 0,2', 't0: 3', 't1: 1']);
+    } finally {
+      await Promise.all(orms.map(dropOrm));
+    }
   });
 
   test('a batch gathers the jobs of asynchronous middleware, but not one that hangs there', async () => {

@@ -1,4 +1,4 @@
-import type { EntityManager } from '@mikro-orm/core';
+import { RequestContext, TransactionContext, type EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { BatchEnvironment, Tenant } from '../../core/contracts/executor-contract.ts';
@@ -118,9 +118,13 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     return this.#runOnForks(this.#em, this.#context, work, abandoned);
   }
 
-  /** The tenant is a copy of each ORM's current EntityManager, or undefined for one that the handler hasn't used. */
+  /**
+   * The tenant is a copy of each ORM's current EntityManager, or undefined for one that the handler hasn't used. The ORMs
+   * that only middleware has put into the context come last.
+   */
   tenantOf(lazy: LazyEm<Em>): Tenant | null {
-    const used = [this.#em, ...this.#context].map(origin => (lazy as AttemptForks<Em>).usedFor(origin));
+    const origins = [this.#em, ...this.#context];
+    const used = [...origins.map(origin => (lazy as AttemptForks<Em>).usedFor(origin)), ...othersInContext(origins)];
     if (used.some(em => em !== undefined && (em.isInTransaction() || hasUnflushed(em)))) {
       return null;
     }
@@ -130,11 +134,13 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   }
 
   isSameTenant(first: Tenant, second: Tenant): boolean {
-    return first.every((em, at) => (em && second[at] ? haveSameTenant(em as Em, second[at] as Em) : em === second[at]));
+    const isSame = (a?: Em, b?: Em) => (a && b ? a.getDriver() === b.getDriver() && haveSameTenant(a, b) : a === b);
+    return first.length === second.length && first.every((em, at) => isSame(em as Em, second[at] as Em));
   }
 
   runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T> {
     const [em, ...context] = [this.#em, ...this.#context].map((origin, at) => (tenant[at] ?? origin) as Em);
+    context.push(...(tenant.slice(1 + context.length) as Em[]));
     const untilRolledBack = (forks: AttemptForks<Em>) =>
       work(forks).finally(() => (abandoned.aborted ? forks.statements?.rolledBack() : undefined));
 
@@ -232,6 +238,15 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
       }
     }
   }
+}
+
+/** The calling code's EntityManagers of other ORMs than these. */
+function othersInContext(origins: readonly EntityManager[]): EntityManager[] {
+  const inRequest = RequestContext.currentRequestContext()?.map.values() ?? [];
+
+  return [TransactionContext.currentTransactionContext()?.em, ...inRequest].flatMap(em =>
+    em === undefined || origins.some(({ name }) => name === em.name) ? [] : callerOf(em),
+  );
 }
 
 class AttemptForks<Em extends EntityManager> extends HandlerForks<Em> {
