@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { KeyReader, keyReason, type KeyReason } from '../control/limits/key-reader.ts';
 import { batchingOf } from '../core/attempts/batch-handler.ts';
 import type { RegisteredHandler } from '../core/attempts/handler.ts';
+import { checkedMiddleware, type JobMiddleware } from '../core/attempts/middleware.ts';
 import { microsOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError, JobsError } from '../core/basics/errors.ts';
 import { keyText } from '../core/basics/job-key.ts';
@@ -29,6 +30,11 @@ import { runAttempts } from './run-attempt.ts';
 export interface DrainOptions<Em> {
   /** The handlers to run, as for an executor. Jobs of other definitions stay queued. */
   readonly handlers: ReadonlyArray<RegisteredHandler<never>>;
+  /**
+   * Wraps every handler, as in an executor. With `em`, a batch handler then gets one job per call.
+   * @default none, even if `JobsModule` has middleware
+   */
+  readonly middleware?: ReadonlyArray<JobMiddleware<Em>>;
   /**
    * Runs everything inside the open transaction of this EntityManager, so that a rollback undoes the handlers' writes,
    * their follow-up jobs and the state changes. Without it, `drain()` runs committed jobs and commits.
@@ -57,6 +63,7 @@ export interface DrainOptions<Em> {
 export class Drain<Em> {
   readonly #bench: TestBench<Em>;
   readonly #handlers: HandlerList<unknown>;
+  readonly #middleware: ReadonlyArray<JobMiddleware<unknown>>;
   readonly #em: Em | undefined;
   readonly #limit: number;
   readonly #throwErrors: boolean;
@@ -69,9 +76,10 @@ export class Drain<Em> {
   readonly #errors: DrainError[] = [];
 
   constructor(bench: TestBench<Em>, options: DrainOptions<Em>) {
-    checkKnown(options, ['handlers', 'em', 'limit', 'throwErrors', 'replay']);
+    checkKnown(options, ['handlers', 'middleware', 'em', 'limit', 'throwErrors', 'replay']);
     this.#bench = bench;
     this.#handlers = new HandlerList<unknown>(options.handlers);
+    this.#middleware = checkedMiddleware(options.middleware ?? []);
     this.#em = options.em;
     this.#limit = checkedLimit(options.limit ?? 1000);
     this.#throwErrors = options.throwErrors ?? false;
@@ -131,7 +139,7 @@ export class Drain<Em> {
       const key = keyText(attempt);
       const replay = this.#replays ? (this.#suspended.get(key) ?? new Replay()) : undefined;
       const batch = [attempt, ...(await this.#fill(stores.store(), attempt))];
-      const ends = await runAttempts(batch, this.#handlers, this.#bench, stores, replay);
+      const ends = await runAttempts(batch, this.#handlers, this.#bench, stores, replay, this.#middleware);
       if (replay?.endAttempt() && ends[0]!.ending === 'snoozed') {
         this.#suspended.set(key, replay);
         continue;
@@ -165,7 +173,9 @@ export class Drain<Em> {
   }
 
   #fill(store: JobStore, first: Attempt): Promise<Attempt[]> {
-    const size = first.attempt === 1 ? (batchingOf(this.#handlers.of(first))?.size ?? 1) : 1;
+    // Middleware needs `job.em`, which in a test's transaction is a savepoint, and savepoints can't overlap.
+    const mayShare = this.#em === undefined || this.#middleware.length === 0;
+    const size = mayShare && first.attempt === 1 ? (batchingOf(this.#handlers.of(first))?.size ?? 1) : 1;
     const executor = { executorId: this.#executorId, definitions: this.#handlers.definitions };
 
     return claimToFill(store, executor, [first], Math.min(size, this.#limit - this.#endings.length));

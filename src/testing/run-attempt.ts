@@ -2,6 +2,7 @@ import type { Attempt, Settlement } from '../core/contracts/attempt.ts';
 import { expirySettlementFor } from '../core/contracts/expiry.ts';
 import { EventStream } from '../core/events/event-stream.ts';
 import { defaultAbortGraceMs } from '../core/attempts/executor-options.ts';
+import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import type { Outcome } from '../core/attempts/settlement.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import type { TestBench, TestStores } from '../core/contracts/test-bench.ts';
@@ -27,6 +28,7 @@ export async function runAttempts(
   bench: Pick<TestBench<never>, 'clock' | 'logger' | 'hear' | 'stage'>,
   stores: TestStores,
   replay?: Replay,
+  middleware: ReadonlyArray<JobMiddleware<unknown>> = [],
 ): Promise<AttemptEnd[]> {
   const decided = new Map<Attempt, readonly [Settlement, Outcome]>();
   for (const attempt of attempts) {
@@ -43,7 +45,7 @@ export async function runAttempts(
   const runner = new AttemptRunner({
     store: completeStore(stores.store()),
     handlers,
-    middleware: [],
+    middleware,
     events: new EventStream(logger),
     environment: isBatch && environment.isInTransaction ? withSavepointPerCallback(environment) : environment,
     sharedSlots,
