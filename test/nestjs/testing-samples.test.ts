@@ -1,16 +1,16 @@
 import { expect, jest, test } from '@jest/globals';
-import { MikroORM } from '@mikro-orm/core';
+import { MikroORM, RequestContext } from '@mikro-orm/core';
 import { Inject, Injectable, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { z } from 'zod';
-import { defineMessage, Jobs, type JobOf, type Message } from '../../src/index.ts';
+import { defineMessage, Jobs, PermanentError, type JobOf, type Message } from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, handlersOf, JobsModule, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { eventually } from '../processes/support/wait.ts';
-import { decorate, openShop, ormModule, receipt } from './shop.ts';
+import { charge, decorate, openShop, ormModule, receipt } from './shop.ts';
 
 const page = 'docs/nestjs.md';
 const shop = openShop();
@@ -51,7 +51,7 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
   };
   const [before, tests, after] = [callbacks(), callbacks(), callbacks()];
 
-  await runSample(`${sampleWith(page, 'overrideProvider')}\n${sampleWith(page, 'module.get(Payments)')}`, {
+  await runSample(`${sampleWith(page, 'overrideProvider')}\n${sampleWith(page, 'app.get(Payments)')}`, {
     Test,
     MikroORM,
     Jobs,
@@ -77,17 +77,7 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
 });
 
 test("the tenant sample of docs/nestjs.md selects a message's tenant and that of its job", async () => {
-  const storage = new AsyncLocalStorage();
-  const seen: unknown[] = [];
-  const record = () => seen.push([storage.getStore(), shop.orm.em.getFilterParams('tenant')]);
-  let options!: JobsModuleOptions;
-  const forRootAsync = (given: { useFactory(storage: object): object }) => (options = given.useFactory(storage));
-  await runSample(sampleWith(page, 'asTenant'), {
-    JobsModule: { forRootAsync },
-    AsyncLocalStorage,
-    broker: undefined,
-    tenantOf: ({ content }: Message) => content,
-  });
+  const { options, seen, record } = await tenantSample();
   const app = await shop.start([OrderService, { provide: ReceiptService, useValue: { send: record } }], options);
 
   const message = { id: 'of-acme', name: 'order.paid', version: '1', content: 'acme' };
@@ -99,6 +89,59 @@ test("the tenant sample of docs/nestjs.md selects a message's tenant and that of
 
   expect(seen).toEqual(['acme', 'globex'].map(tenant => [{ tenant }, { tenant }]));
 });
+
+test('the tenant test of docs/nestjs.md runs both subscribers as the tenant, and fails without a scope', async () => {
+  const { Tenants, tenants, options, seen, record } = await tenantSample();
+  const placed = defineMessage<{ orderId: string }>()({ name: 'placed', local: true, subscribers: [charge, receipt] });
+  let scope: string | undefined = 'acme';
+  class Orders {
+    async place(orderId: string): Promise<void> {
+      record();
+      await app.get(Jobs).outbox.addAndFlush(shop.orm.em, placed.create({ orderId }, { scope }));
+    }
+
+    charge(): void {
+      record();
+    }
+  }
+  decorate(Orders, 'charge', HandleJob(charge));
+  const receipts = { provide: ReceiptService, useValue: { send: record } };
+  const providers = [Orders, OrderService, receipts, { provide: Tenants, useValue: tenants }];
+  const app = await shop.compile({ providers }, options);
+  const tests = callbacks();
+  const imports = { Tenants, Orders, MikroORM, RequestContext, Jobs, testJobs, handlersOf, expect };
+  await runSample(sampleWith(page, 'app.get(Tenants)'), { ...imports, app, test: tests.add });
+
+  await tests.all[0]!();
+  expect(seen).toEqual(['acme', 'acme', 'acme'].map(tenant => [{ tenant }, { tenant }]));
+
+  scope = undefined;
+  await expect(tests.all[0]!()).rejects.toThrow('The tenant is missing.');
+});
+
+test('the test setup of docs/nestjs.md redeclares no variable of CommonJS', () => {
+  expect(sampleWith(page, 'overrideProvider')).not.toMatch(/^(let|const) (module|exports|require)\b/m);
+});
+
+/** The guide's provider and module options, and a function that records the current tenant. */
+async function tenantSample() {
+  let factory!: (tenants: object) => JobsModuleOptions;
+  const scope = {
+    JobsModule: { forRootAsync: (given: { useFactory: typeof factory }) => (factory = given.useFactory) },
+    Injectable,
+    AsyncLocalStorage,
+    PermanentError,
+    broker: undefined,
+    tenantOf: ({ content }: Message) => content,
+  };
+  const sample = sampleWith(page, 'class Tenants');
+  const Tenants = await runSample<Type<{ storage: AsyncLocalStorage<unknown> }>>(sample, scope, 'Tenants');
+  const tenants = new Tenants();
+  const seen: unknown[] = [];
+  const record = () => seen.push([tenants.storage.getStore(), shop.orm.em.getFilterParams('tenant')]);
+
+  return { Tenants, tenants, options: factory(tenants), seen, record };
+}
 
 /** Collects the callbacks that a sample passes to `test()` or a hook. */
 function callbacks() {
