@@ -19,7 +19,7 @@ import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
-import { checkedFilter, checkUndefined } from './jobs/job-filter.ts';
+import { checkedFilter, checkUnsetConditions } from './jobs/job-filter.ts';
 import { backlogBeyondKeys } from './limits/key-facts.ts';
 import { checkedList, type MessagePageOptions } from './messages.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
@@ -137,7 +137,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('admin.cancelAll()', async stores => {
-        checkUndefined(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
+        checkUnsetConditions(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
         return cancelAll(stores, filter, options);
       });
     },

@@ -1,6 +1,6 @@
 import { cancelAll, purgeFinished, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { familyOf, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
-import { checkedFilter, filterFieldsInScope, checkUndefined } from './jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope, checkUnsetConditions } from './jobs/job-filter.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { asOption, checkedId } from '../core/job/option-checks.ts';
@@ -166,7 +166,7 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock, p
     cancelAll: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('cancelAll()', async stores => {
         const scoped = inScope(filter);
-        checkUndefined(stores.logger, 'cancelAll()', filter);
+        checkUnsetConditions(stores.logger, 'cancelAll()', filter);
         return cancelAll(stores, scoped, options);
       });
     },
@@ -174,7 +174,7 @@ export function controlOf(scope: string, withStores: WithStores, clock: Clock, p
       return withStores('purge()', async stores => {
         const { scope } = control;
         const scoped = inScope(filter);
-        checkUndefined(stores.logger, 'purge()', filter);
+        checkUnsetConditions(stores.logger, 'purge()', filter);
         return purgeFinished(stores, scoped, options, done => ({ event: 'jobs_purged', scope, ...done }));
       });
     },

@@ -19,7 +19,7 @@ import {
   type BulkOptions,
 } from './jobs/bulk.ts';
 import type { ChildrenOption } from './jobs/job-control.ts';
-import { checkedFilter, filterFieldsInScope, isListOf, checkUndefined } from './jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope, isListOf, checkUnsetConditions } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-lists.ts';
 import { isWithChildren } from './jobs/requeue.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
@@ -100,7 +100,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
       const found = filterOf(filter, scope);
       if (mutatingCalls.includes(operation)) {
-        checkUndefined(logger, `deadLetters.${operation}()`, filter);
+        checkUnsetConditions(logger, `deadLetters.${operation}()`, filter);
       }
       if (filter.group === undefined) {
         return work(found, { jobs, events, lister: jobs, auditFilter: () => found });

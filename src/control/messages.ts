@@ -24,7 +24,7 @@ import { outboxStates, stopCodes, type Message } from '../core/messages/message.
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import type { PageOptions } from './jobs/job-lists.ts';
-import { checkUndefined, maxTextLength } from './jobs/job-filter.ts';
+import { checkUnsetConditions, maxTextLength } from './jobs/job-filter.ts';
 
 /** One page of outgoing messages. */
 export interface OutboxPage {
@@ -73,7 +73,7 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
 
     return withOutbox(operation, async ({ outbox, jobs, events, logger }) => {
       const found = checkedFilter(filter, knownOfChanges);
-      checkUndefined(logger, operation, filter);
+      checkUnsetConditions(logger, operation, filter);
       const { limit, preview, actor = null, onProgress } = checkedBulk(options);
       const { matched, affected: open } = await outbox.changeable(found, to);
       if (preview) {

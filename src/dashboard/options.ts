@@ -27,8 +27,8 @@ export interface DashboardOptions {
   readonly links?: (job: JobDetails) => readonly DashboardLink[];
   /**
    * Which values of payloads and results are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token`
-   * or `card`, `'all'` hides them whole, and `'none'` hides nothing. A function is called for each value, with a
-   * path such as `/card/number`. The password of a URL is hidden with every setting but `'none'`.
+   * or `card`, `'all'` hides them whole, and `'none'` hides nothing. A function replaces `'secrets'`, and is called for
+   * each value with a path such as `/card/number`. The password of a URL is hidden with every setting but `'none'`.
    *
    * @default 'secrets'
    */

@@ -119,7 +119,7 @@ export function undefinedKeysOf(filter: object): string[] {
  *
  * @throws InvalidOptionError for `subject`, where a call meant for one entity would change the jobs of all
  */
-export function checkUndefined(logger: Logger, operation: string, filter: object): void {
+export function checkUnsetConditions(logger: Logger, operation: string, filter: object): void {
   const keys = undefinedKeysOf(filter);
   if (keys.includes('subject')) {
     throw new InvalidOptionError('subject', 'have a value or be omitted', undefined);

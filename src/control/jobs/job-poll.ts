@@ -98,7 +98,8 @@ export class JobPoll {
       return undefined;
     }
 
-    // A hung read keeps its connection, so the timeout allows only three of them before the watches fail.
+    // A read that times out still holds its connection. Each gets a third of the retry period, so that at most three
+    // connections are held by the time the watches fail.
     const ms = Math.max(Math.ceil(this.jobs.retryForMs / 3), shortestReadTimeoutMs);
     const ended = new AbortController();
     const late = this.timers.delay(ms, ended.signal).then(() => {

@@ -1,6 +1,6 @@
 import type { Micros } from '../basics/clock.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import { expiryError, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
+import { expiryMessage, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
 import type { Attempt, Settlement } from './attempt.ts';
 
 /** A store that supports `expiresAfter`. Its `settle` also accepts an `ExpirySettlement`. */
@@ -35,7 +35,7 @@ export function expirySettlementFor(claimed: Attempt, expiry: Expiry | undefined
     return null;
   }
 
-  const failure = { outcome: 'failed', failureReason: expiryReason, error: expiryError(expiry) } as const;
+  const failure = { outcome: 'failed', failureReason: expiryReason, error: expiryMessage(expiry) } as const;
   return { scope, id, attempt, token, progress: null, ...failure, isExpiry: true };
 }
 

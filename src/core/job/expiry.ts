@@ -59,6 +59,6 @@ export function isTooLate(
 }
 
 /** The stored error of an expired job. It omits the job's own times, so that a definition's dead letters form one group. */
-export function expiryError({ afterMs }: Expiry): string {
+export function expiryMessage({ afterMs }: Expiry): string {
   return `${expiryPrefix} the job didn't start within ${afterMs / 1000} s of its due time (expiresAfter).`;
 }

@@ -10,7 +10,7 @@ import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
 import { resultIn } from '../attempts/settlement.ts';
 import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
-import { expiryError, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
+import { expiryMessage, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
 import { fromStoredKey } from '../job/limit.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
@@ -109,7 +109,7 @@ export function expire(job: JobRecord, expiry: Expiry, now: Micros): Transition<
     job,
     now,
     { job: noProgress },
-    { result: 'failed', job: expired(expiryError(expiry), now) },
+    { result: 'failed', job: expired(expiryMessage(expiry), now) },
   );
 }
 
