@@ -6,9 +6,11 @@ import { distFolder, siteUrl } from './locations.mjs';
 
 /** What users of BullMQ and other queues call a page's topic. The search finds the page by these terms too. */
 const keywords = {
-  'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate'],
+  'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate', 'queue length', 'count waiting'],
+  'batch-processing': ['batch processing', 'batch size', 'process messages at once', 'batching'],
   batches: ['wait for all jobs', 'map reduce'],
-  'bulk-calls': ['batchSize', 'getBatch', 'batch processing', 'bulk endpoint'],
+  'bulk-calls': ['batchSize', 'getBatch', 'bulk endpoint'],
+  brokers: ['AMQP', 'ack', 'nack', 'prefetch'],
   concurrency: ['pause queue', 'setGlobalConcurrency', 'parallelism'],
   'crash-recovery': ['stalled', 'worker crash', 'lockDuration', 'stalledInterval', 'maxStalledCount'],
   'cron-jobs': [
@@ -27,26 +29,30 @@ const keywords = {
   deployment: ['Docker', 'container'],
   encryption: ['encrypt', 'encryption', 'key rotation', 'sensitive data'],
   events: ['QueueEvents', 'OnWorkerEvent', 'listeners', 'logger', 'pino'],
-  fairness: ['groups', 'round robin'],
+  fairness: ['groups', 'round robin', 'noisy neighbor', 'starvation'],
   'graceful-shutdown': ['worker.close', 'SIGTERM'],
   handlers: ['worker', 'processor'],
-  'job-dependencies': ['flows', 'FlowProducer', 'parent', 'children'],
+  inbox: ['idempotent consumer', 'redelivery'],
+  'job-dependencies': ['flows', 'FlowProducer', 'parent', 'children', 'chain', 'after another finishes'],
   'job-logs': ['job.log', 'getJobLogs', 'keepLogs'],
   jobs: ['queue.add', 'addBulk', 'producer', 'priority', 'prioritized', 'defaultJobOptions'],
   messages: ['domain events', 'pub sub', 'EventEmitter', 'OnEvent', 'event bus'],
   monitoring: ['metrics', 'health check'],
+  'multi-tenancy': ['tenant', 'multitenant', 'SaaS', 'RLS'],
   nestjs: ['BullModule', 'InjectQueue', 'WorkerHost', 'registerQueue'],
   'ordered-jobs': ['in order', 'sequential'],
   outbox: ['publish events'],
   progress: ['updateProgress'],
   prometheus: ['exportPrometheusMetrics', 'KEDA', 'autoscaling', 'HPA', 'alerts', 'Grafana'],
-  'rate-limiting': ['limiter', 'rate limit', 'throttle'],
+  'rate-limiting': ['limiter', 'rate limit', 'throttle', 'per user', 'mutex'],
   results: ['returnvalue', 'waitUntilFinished', 'getChildrenValues'],
-  retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup', 'growing'],
+  retention: ['removeOnComplete', 'removeOnFail', 'auto-removal', 'clean', 'cleanup', 'growing', 'delete old'],
   retries: ['attempts', 'backoff', 'UnrecoverableError', 'moveToDelayed'],
+  scaling: ['performance', 'throughput', 'speed up'],
   tables: ['tables', 'migrations', 'setup', 'installation'],
   'tcp-keepalive': ['keepAlive', 'keep-alive', 'ETIMEDOUT', 'network partition'],
-  testing: ['Jest', 'Vitest'],
+  testing: ['Jest', 'Vitest', 'test', 'e2e', 'stub'],
+  timeouts: ['job.remove', 'abort'],
   troubleshooting: ['stuck', 'twice', 'executed two times', 'never starts'],
   'worker-threads': ['sandboxed processors', 'useWorkerThreads', 'worker_threads', 'CPU intensive'],
 };
@@ -62,6 +68,7 @@ const firstResults = {
 
 /** Questions that must find their page among the first three results. They are only checked. */
 const questions = {
+  'batch-processing': ['one item in the batch fails'],
   'connection-pools': ['supabase', 'how many connections does it need'],
   'cron-jobs': ['run a job every 5 minutes'],
   deduplication: ['prevent duplicate jobs'],
@@ -70,7 +77,14 @@ const questions = {
   sagas: ['undo a step'],
   signals: ['wait for approval'],
   tables: ['create the tables', 'add to an existing project'],
-  troubleshooting: ['why is my job not running', 'the job ran twice', 'job runs twice', 'job stuck after deploy'],
+  timeouts: ['remove a job from the queue'],
+  troubleshooting: [
+    'database is locked',
+    'why is my job not running',
+    'the job ran twice',
+    'job runs twice',
+    'job stuck after deploy',
+  ],
 };
 
 /** VitePress sends these functions to the browser as source text. Only `extractField`, which never runs there, may use this module. */
@@ -82,7 +96,8 @@ export const miniSearch = {
     processTerm: term => {
       const word = term.toLowerCase();
       const stopWords =
-        'a an the to of in on for from with if i my it is are was do does can how why what when where use';
+        'a an the to of in on for from with if i my it is are was do does can how why what when where use ' +
+        'and or at by as be that this there me we should t s';
       if (stopWords.split(' ').includes(word)) return null;
 
       // Removes endings, so that "retrying" finds "retries". The stem stays a prefix, which the results highlight.
@@ -91,7 +106,8 @@ export const miniSearch = {
   },
   searchOptions: {
     combineWith: 'OR',
-    prefix: true,
+    // A short word begins too many others, so it is a prefix only while it is being typed.
+    prefix: (term, index, terms) => term.length > 3 || index === terms.length - 1,
     boostTerm: term => (term === 'job' ? 0.1 : 1),
     fuzzy: term => (term.length > 4 ? 1 : false),
     boost: { keywords: 15, title: 5, text: 2, titles: 1 },
