@@ -231,7 +231,8 @@ function confirmed(pooled: PooledChannel, publication: Publication): Promise<voi
 function unroutable({ fields: { exchange, routingKey } }: Message): Error {
   return new Error(
     `No queue is bound to the exchange "${exchange}" for the routing key "${routingKey}". Declare the queue or its ` +
-      'binding. If the message needs no subscriber, return `mandatory: false` from the `write` option.',
+      'binding. If no queue has to receive such messages, return `mandatory: false` from the `write` option, or ' +
+      'define them with `local: true`.',
   );
 }
 
