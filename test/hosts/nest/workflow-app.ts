@@ -22,7 +22,7 @@ export type Way = (typeof ways)[number];
 export interface Program {
   /** What each step, page and final transaction does. It gets `a` six times, and `b` and `c` once. */
   readonly write?: (bank: Bank, name: string) => Promise<unknown>;
-  /** `drain()` has no middleware, so there the handler calls this itself. */
+  /** In a drain, the handler calls this itself. */
   readonly middleware?: <T>(job: { readonly em: EntityManager }, next: () => Promise<T>) => Promise<T>;
   /** Runs in the handler, around all steps. */
   readonly around?: (bank: Bank, steps: () => Promise<void>) => Promise<void>;
