@@ -144,6 +144,7 @@ export declare const warehouse: { reserve(orderId: string): Promise<void>; relea
 export declare const place: JobDefinition<{ orderId: string }, { orderId: string }>;
 export declare const handlePlace: RegisteredHandler<EntityManager>;
 export declare const refundCharge: (chargeId: string) => Promise<void>;
+export declare const tenantOf: (message: Message) => string;
 export declare class SoldOutError extends Error {}
 export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
 export declare const tracer: {
