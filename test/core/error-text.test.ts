@@ -132,7 +132,7 @@ describe('any thrown value is converted to text', () => {
     ['a proxy of a function whose traps throw', new Proxy(refuse, throwingTraps), /^not an error: \[Function/],
     ['a proxy of an error whose traps throw', new Proxy(new Error('hidden'), throwingTraps), /^not an error: Error: hidden/],
     ['a revoked proxy', revoked, 'not an error: <Revoked Proxy>'],
-    ['an object that cannot be printed', { get [Symbol.toStringTag]() { return refuse(); } }, `not an error: of type object, it can't be shown`],
+    ['a value that cannot be printed', Object.defineProperty(() => {}, 'name', { get: refuse }), `not an error: of type function, it can't be shown`],
     ['an object with an inspection of its own', { [inspect.custom]: refuse }, /^not an error: \{/],
     ['a frozen error', Object.freeze(new Error('frozen')), /^Error: frozen\n/],
     ['an error with a BigInt', Object.assign(new Error('big'), { amount: 10n }), /^Error: big\n/],
