@@ -53,6 +53,7 @@ export const thrownThings: ReadonlyArray<readonly [title: string, make: () => un
   ['an object that is thenable', () => ({ message: 'declined', then: 5 }), 'Error: declined'],
   ['an object that holds itself', () => { const o: Record<string, unknown> = { status: 500 }; o.o = o; return o; }, 'status: 500'],
   ['an object with a toStringTag that throws', () => ({ get [Symbol.toStringTag]() { return refuse(); } }), 'not an error: '],
+  ['a function whose name throws', () => Object.defineProperty(() => {}, 'name', { get: refuse }), 'not an error: of type function'],
   ['an object with a toString that throws', () => ({ toString: refuse, valueOf: refuse, [Symbol.toPrimitive]: refuse, toJSON: refuse }), 'not an error: '],
   ['an object of 100,000 members', () => Object.fromEntries(Array.from({ length: 100_000 }, (_, i) => [`m${i}`, i])), 'not an error: '],
   ['a proxy whose traps throw', () => new Proxy({}, traps), 'not an error: {}'],
