@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { EntityManager, EntitySchema, RequestContext } from '@mikro-orm/core';
+import { EventEmitter, once } from 'node:events';
 import { filtersOf, observeSelections } from '../../src/adapter/patches/tenant-selections.ts';
-import { defineJob, defineWorkflow, Jobs, type JobMiddleware, type JobOf } from '../../src/index.ts';
+import { defineJob, defineWorkflow, Jobs, RetryAfterError, type JobMiddleware, type JobOf } from '../../src/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { createOrm, dropOrm, mikroOrmMajor, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
@@ -149,6 +150,82 @@ forEachDatabase(world => {
     );
     // The branch that selected last has its own tenant.
     expect(result).toMatchObject({ ...refused, fees: [0, 1] });
+  });
+
+  describe('a shared plain step whose tenant was replaced', () => {
+    const mark = (em: Em) => em.nativeUpdate(Note, {}, { text: '+' });
+    /** Only the branch of `x` has work to do, so a change to a row of `y` is a leak. */
+    const asX = (job: Job, work: () => unknown, select = byParams) =>
+      branches(job, id => (select(job.em, id), id === 'x' && work()));
+
+    test.each<[string, (job: Job) => Promise<unknown>]>([
+      ['its callback uses job.em', job => asX(job, () => job.step('fee', () => mark(job.em)))],
+      [
+        'its branch has forked job.em too late',
+        job =>
+          asX(job, async () => {
+            await Promise.resolve();
+            const em = job.em.fork();
+            await job.step('fee', () => mark(em));
+          }),
+      ],
+      [
+        'its callback forks an EntityManager that resolves to job.em',
+        job => {
+          const injected = world.orm.em.fork({ useContext: true });
+          return asX(job, () => job.step('fee', () => mark(injected.fork())));
+        },
+      ],
+      [
+        'its callback hands the query to a worker outside the branch',
+        job => {
+          const queue = new EventEmitter();
+          const worker = once(queue, 'task').then(() => mark(job.em));
+          return asX(job, () => job.step('fee', () => (queue.emit('task'), worker)));
+        },
+      ],
+      [
+        'its callback uses a fork that the other branch has replaced',
+        job => {
+          let em: Em;
+          const select: Select = (own, id) => (byParams(own, id), void (em = own.fork()));
+          return asX(job, () => job.step('fee', () => mark(em)), select);
+        },
+      ],
+      ['its branch uses job.em afterwards', job => asX(job, () => empty(job, 1).then(() => mark(job.em)))],
+      ['the handler uses job.em afterwards', job => asX(job, () => empty(job, 1)).then(() => mark(job.em))],
+    ])("doesn't reach another tenant's rows if %s", async (_, handler) => {
+      expect(await run(handler, shared)).toMatchObject({ ...refused, fees: [0, 0] });
+    });
+
+    test("isn't stored, so a retry can't continue its branch as another tenant", async () => {
+      let attempts = 0;
+      const work = async (job: Job) => {
+        await empty(job, 1);
+        if (++attempts === 1) throw new RetryAfterError(0);
+        await mark(job.em);
+      };
+
+      expect(await run(job => asX(job, () => work(job)), shared)).toMatchObject({ ...refused, fees: [0, 0] });
+      expect(await world.history('j')).toEqual([]);
+    });
+
+    test("is refused even if it doesn't use job.em, and the error names the fix", async () => {
+      expect(await run(job => asX(job, () => empty(job, 1)), shared)).toMatchObject({
+        state: 'failed',
+        error: expect.stringContaining('`job.em.fork()`'),
+      });
+    });
+  });
+
+  test('each branch with shared steps may select its tenant on a fork', async () => {
+    const branch = (job: Job, id: string) => {
+      const em = job.em.fork();
+      byParams(em, id);
+      return job.step(`fee:${id}`, () => charge(em).then(() => em.flush()));
+    };
+
+    expect(await run(job => branches(job, id => branch(job, id)), shared)).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test('one branch may visit several tenants, and select one for later branches', async () => {

@@ -70,6 +70,9 @@ export class BranchTenants {
    * Refuses a plain step whose tenant was replaced, because it has no fork that could get its branch's. Other branches
    * can still change its tenant while it runs.
    *
+   * Refusing only at a use of the EntityManager would come too late. A `useContext` fork can copy the tenant without
+   * calling it, and a retry skips a stored step, so the rest of the branch would run unchecked.
+   *
    * @returns the callback to run in place of `work`
    */
   beforeSharedStep<T>(step: string, work: () => Promise<T>): typeof work {
@@ -124,7 +127,7 @@ export class BranchTenants {
     const message =
       `The step "${listedName(step)}" can't begin, because another branch of \`job.parallel()\` has replaced the ` +
       `${setting} that this branch had set on their shared EntityManager. Set it only inside each step; ` +
-      'with `defineJob({ steps })`, inside each transactional step.';
+      'with `defineJob({ steps })`, inside each transactional step or on a `job.em.fork()` per branch.';
     throw this.#parts.attempt.fail(permanentStepError(step, message));
   }
 
