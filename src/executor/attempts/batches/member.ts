@@ -15,6 +15,4 @@ export interface Member<Em> {
   readonly baggage: string | null;
   /** A copy of the payload for the shared transaction, so that the job's own is unchanged after a rollback. */
   sharedPayload: unknown;
-  /** Continues the waiting member in its own async context. Only the first call of each wait counts. */
-  resume(next: () => unknown): void;
 }

@@ -5,20 +5,22 @@ import type { SharedSlot, SharedSlots } from './shared-slots.ts';
 /** How long a batch waits for jobs that were claimed with it and are still in their middleware. */
 const gatherMs = 100;
 
-interface Waiter {
-  readonly run: RunningAttempt;
-}
-
 /** One call of a batch handler's callback. Members may join and leave until it starts. */
-export interface Turn<Member extends Waiter = Waiter> {
-  readonly members: Member[];
+export interface Turn {
+  readonly members: ReadonlyArray<{ readonly run: RunningAttempt }>;
   /** Whether more members could join. */
   hasRoom: boolean;
-  /** @param end gives the slot to the next turn. It may be called again */
-  start(end: () => void): void;
-  /** Returns the members to the job queue. */
-  postpone(): void;
 }
+
+interface TurnActions<T> {
+  /** The turn has a slot, and keeps it until `end()`. */
+  start(turn: T): void;
+  /** Returns the turn's members to the job queue. */
+  postpone(turn: T): void;
+}
+
+/** An attempt stands for its own slot. */
+type Slot = SharedSlot | RunningAttempt;
 
 export interface TurnsParts {
   readonly sharedSlots: SharedSlots;
@@ -34,20 +36,24 @@ export interface TurnsParts {
  * Starts the callbacks of batch handlers, one at a time in each slot. After a split, or with several tenants, a slot has
  * more than one turn. Those that wait get free slots before new jobs do.
  */
-export class Turns {
+export class Turns<T extends Turn> {
   readonly #parts: TurnsParts;
+  readonly #actions: TurnActions<T>;
+  /** A turn passes through `#added`, `#waiting` and `#running`. */
+  readonly #added: T[] = [];
   /** In order of arrival, each with its timer while it gathers members. */
-  readonly #waiting = new Map<Turn, NodeJS.Timeout | null>();
-  /** An attempt stands for its own slot. */
-  readonly #busy = new Set<SharedSlot | RunningAttempt>();
-  #added: Turn[] = [];
+  readonly #waiting = new Map<T, NodeJS.Timeout | null>();
+  readonly #running = new Map<T, Slot>();
+  /** The slots of the running turns. */
+  readonly #busy = new Set<Slot>();
 
-  constructor(parts: TurnsParts) {
+  constructor(parts: TurnsParts, actions: TurnActions<T>) {
     this.#parts = parts;
+    this.#actions = actions;
   }
 
   /** Queues the turn in the next iteration of the event loop, when the other jobs of its claim have begun. */
-  add(turn: Turn): void {
+  add(turn: T): void {
     if (this.#added.push(turn) > 1) return;
 
     void nextTurn().then(() => {
@@ -68,9 +74,19 @@ export class Turns {
         this.#waiting.delete(turn);
       } else if (this.#parts.stopping?.aborted && turn.members.length === 1) {
         // A lone job that starts late could be interrupted, whereas a shared transaction can still be postponed then.
-        turn.postpone();
+        this.#actions.postpone(turn);
       }
     }
+  }
+
+  /** Gives the turn's slot to the next one. A repeated call has no effect. */
+  end(turn: T): void {
+    const slot = this.#running.get(turn);
+    if (slot === undefined) return;
+
+    this.#running.delete(turn);
+    this.#busy.delete(slot);
+    this.dispatch();
   }
 
   /** Lets other executors have the jobs that wait for the slot of a member that seems to hang. */
@@ -81,7 +97,7 @@ export class Turns {
     if (takeSlot === undefined || environment.hasOneConnection) return;
 
     for (const turn of this.#waiting.keys()) {
-      if (turn.members.some(({ run }) => sharedSlots.of(run.attempt) === slot)) turn.postpone();
+      if (turn.members.some(({ run }) => sharedSlots.of(run.attempt) === slot)) this.#actions.postpone(turn);
     }
   }
 
@@ -89,33 +105,28 @@ export class Turns {
     return hasRoom && members.some(({ run }) => this.#parts.sharedSlots.of(run.attempt)?.arriving.size);
   }
 
-  #gathered(turn: Turn): void {
+  #gathered(turn: T): void {
     // Middleware may admit one job at a time, and each would then wait for the rest.
     turn.members.forEach(({ run }) => this.#parts.sharedSlots.of(run.attempt)?.arriving.clear());
     this.#waiting.set(turn, null);
     this.dispatch();
   }
 
-  #tryStart(turn: Turn): boolean {
+  #tryStart(turn: T): boolean {
     // A second transaction would spend its timeout waiting for the connection.
     const slot = this.#busy.size > 0 && this.#parts.environment.hasOneConnection ? null : this.#slotFor(turn);
     if (slot === null) {
       return false;
     }
 
-    let hasEnded = false;
+    this.#running.set(turn, slot);
     this.#busy.add(slot);
     if ('holders' in slot) this.#moveInto(slot, turn);
-    turn.start(() => {
-      if (hasEnded) return;
-      hasEnded = true;
-      this.#busy.delete(slot);
-      this.dispatch();
-    });
+    this.#actions.start(turn);
     return true;
   }
 
-  #slotFor({ members }: Turn): SharedSlot | RunningAttempt | null {
+  #slotFor({ members }: Turn): Slot | null {
     const { sharedSlots, takeSlot } = this.#parts;
     for (const { run } of members) {
       const slot = sharedSlots.of(run.attempt) ?? run;
