@@ -10,12 +10,13 @@ import { resolveRabbitmqOptions } from '../../src/transports/rabbitmq/options.ts
 import { Log } from '../executor/support/log.ts';
 import { aMessage } from '../relay/world.ts';
 import { spawnNode } from '../support/child.ts';
-import { describeWith } from '../support/describe-with.ts';
+import { describeWith, testIf } from '../support/describe-with.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
-import { RabbitmqServer } from './support/rabbitmq-server.ts';
+import { ordersConsumerTags, RabbitmqServer } from './support/rabbitmq-server.ts';
 
 const programs = RabbitmqServer.find();
+const ordersTags = programs !== null && RabbitmqServer.isAtLeast(programs, ordersConsumerTags);
 const singleActive = { 'x-single-active-consumer': true };
 
 /** Ids such as `b:7`, whose key is the part before the colon. */
@@ -84,6 +85,17 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       await holder.close();
     }
   };
+  /** Lets another process receive all messages up to `last`, and kills it. */
+  const holdAndKill = async (options: Partial<RabbitmqConsumerOptions>, beforeKill?: () => Promise<unknown>) => {
+    const args = [server.url, JSON.stringify([{ queue, ...options }])];
+    const child = spawnNode('test/brokers/programs/snoozing-consumer.ts', args);
+    try {
+      await child.line(`holds ${queue}.`);
+      await beforeKill?.();
+    } finally {
+      await child.kill();
+    }
+  };
   const state = () => channel.checkQueue(queue);
   const problems = () => messagingProblemsOf(jobs).current.map(({ code }) => code);
   const snooze = () => {
@@ -122,6 +134,8 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
   });
 
   describe.each(['classic', 'quorum'])('of a %s queue', type => {
+    const testWithSeveralTags = testIf(type === 'classic' || ordersTags);
+
     test('handles each key in order across retries, behind more failing messages than its prefetch', async () => {
       await declare(type);
       const ids = keyed(150);
@@ -163,7 +177,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(problems()).toEqual([]);
     });
 
-    test('leaves its waiting messages in order at a graceful restart', async () => {
+    testWithSeveralTags('leaves its waiting messages in order at a graceful restart', async () => {
       await declare(type);
       const ids = keyed(400);
       await publish([...ids, 'last']);
@@ -176,30 +190,43 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
-    test('leaves its waiting messages in order when it is killed, also to a standby', async () => {
+    testWithSeveralTags('leaves its waiting messages in order when it is killed', async () => {
+      await declare(type);
       const ids = [...keyed(400), 'last'];
-      const plain = await declare(type);
       await publish(ids);
-      const single = await declare(type, singleActive);
-      await publish(ids);
-      const options = [
-        { queue: plain, concurrency: 2 },
-        { queue: single, prefetch: 1000 },
-      ];
-      const child = spawnNode('test/brokers/programs/snoozing-consumer.ts', [server.url, JSON.stringify(options)]);
-      try {
-        await Promise.all([plain, single].map(name => child.line(`holds ${name}.`)));
-        await consume(undefined, { queue: single, prefetch: 1000 });
-      } finally {
-        await child.kill();
-      }
-      await until(() => handled.length === ids.length);
-      expect(byKey(handled.splice(0))).toEqual(byKey(ids));
-
-      queue = plain;
+      await holdAndKill({ concurrency: 2 });
       await until(async () => (await state()).consumerCount === 0);
       await consume();
       await until(() => handled.length === ids.length);
+
+      expect(byKey(handled)).toEqual(byKey(ids));
+    });
+
+    test('hands its waiting messages to a standby in order when it is killed', async () => {
+      await declare(type, singleActive);
+      const ids = [...keyed(400), 'last'];
+      await publish(ids);
+      await holdAndKill({ prefetch: 1000 }, () => consume(undefined, { prefetch: 1000 }));
+      await until(() => handled.length === ids.length);
+
+      expect(byKey(handled)).toEqual(byKey(ids));
+    });
+
+    test('hands its waiting messages from standby to standby in order at graceful stops', async () => {
+      await declare(type, singleActive);
+      const ids = keyed(400);
+      let received = 0;
+      const key = (delivery: ConsumeMessage) => (received++, keyOf(parse(delivery).id));
+      const first = await consume(snooze, { consumer: 'first', prefetch: 1000, key });
+      const second = await consume(snooze, { consumer: 'second', prefetch: 1000, key });
+      await consume(undefined, { prefetch: 1000 });
+      await publish(ids.slice(0, 200));
+      await until(() => received === 200);
+      await Promise.all([first.stop(), publish(ids.slice(200, 300))]);
+      await until(() => received >= 500);
+      await Promise.all([second.stop(), publish(ids.slice(300))]);
+      await until(() => handled.length === ids.length);
+
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
@@ -260,6 +287,22 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await until(() => handled.length === 2);
 
     expect(handled).toEqual(['a:0', 'a:1']);
+  });
+
+  // Without a limit, which is the default before RabbitMQ 4.0, the queue puts a requeued message behind its backlog.
+  test('hands a key to a standby in order after the hold limit, if the quorum queue has a delivery limit', async () => {
+    await declare('quorum', { ...singleActive, 'x-delivery-limit': 20 });
+    const ids = keyed(4, 'a');
+    await publish(ids);
+    let deliveries = 0;
+    const key = () => (deliveries++, 'a');
+    const first = await consume(snooze, { consumer: 'first', prefetch: 2, holdLimitMs: 600, key });
+    await consume();
+    await until(() => deliveries >= 4);
+    await first.stop();
+    await until(() => handled.length === ids.length);
+
+    expect(handled).toEqual(ids);
   });
 
   test('fetches no more than `prefetch` while no message waits, and does not report a backlog as a problem', async () => {

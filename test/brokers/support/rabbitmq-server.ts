@@ -1,4 +1,4 @@
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -14,6 +14,12 @@ interface NodeSettings {
   /** Lines of `rabbitmq.conf`. */
   readonly config: readonly string[];
 }
+
+/**
+ * From this version on, a quorum queue returns the messages of a closed channel in the order in which its consumer tags
+ * were opened. A consumer has several tags when more messages wait than its `prefetch`, unless it is a single active one.
+ */
+export const ordersConsumerTags = '4.1.1';
 
 /** A RabbitMQ on a free port, with its data in a temporary folder. */
 export class RabbitmqServer {
@@ -68,6 +74,19 @@ export class RabbitmqServer {
 
     // Debian's script in `/usr/sbin` switches to the user `rabbitmq`, who can't read the temporary folder.
     return folder === '/usr/sbin' && fs.existsSync(debian) ? debian : folder;
+  }
+
+  /** Whether the programs have this version or a later one. It needs no running server, and takes about a second. */
+  static isAtLeast(programs: string, version: string): boolean {
+    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-rabbitmq-'));
+    // `rabbitmqctl` writes an Erlang cookie into `HOME`.
+    const env = { ...process.env, PATH: [programs, process.env.PATH].join(path.delimiter), HOME: folder };
+    try {
+      const installed = execFileSync('rabbitmqctl', ['version'], { env, cwd: folder, encoding: 'utf8' });
+      return installed.trim().localeCompare(version, 'en', { numeric: true }) >= 0;
+    } finally {
+      fs.rmSync(folder, { recursive: true });
+    }
   }
 
   /** @param config lines of `rabbitmq.conf` */
