@@ -202,7 +202,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
-    test('hands its waiting messages to a standby in order when it is killed', async () => {
+    test('leaves its waiting messages in order when it is killed, also to a standby', async () => {
       await declare(type, singleActive);
       const ids = [...keyed(400), 'last'];
       await publish(ids);
