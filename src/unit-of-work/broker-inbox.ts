@@ -142,6 +142,19 @@ export class BrokerInbox<Em extends EntityManager> {
     }
   }
 
+  /**
+   * Counts the messages that any process has tried and not finished, in the inbox that served the first. Null: the
+   * inbox is unreachable.
+   */
+  async countStarted(messages: readonly Message[]): Promise<number | null> {
+    const inbox = this.#inboxes.get(messages[0]!) ?? this.#ownInbox();
+    try {
+      return (await inbox?.countStarted(messages, this.#options.consumer)) ?? 0;
+    } catch {
+      return null;
+    }
+  }
+
   async #attachInbox(message: Message, inbox: InboxAccess): Promise<void> {
     this.#inboxes.set(message, inbox);
     if (this.#unmarked.has(message)) {

@@ -162,6 +162,14 @@ export class Inbox {
     await this.#transition(markDiscarded(this.#session.tables, delivery, this.#clock.now()));
   }
 
+  /** Counts the messages that were tried and are unfinished. */
+  async countStarted(consumer: string, messageIds: readonly string[]): Promise<number> {
+    if (messageIds.length === 0) return 0;
+
+    const { read, tables } = this.#session;
+    return (await read(readReceipts(tables, consumer, messageIds))).filter(isStarted).length;
+  }
+
   async probe(): Promise<void> {
     await this.#session.write(probeInbox(this.#session.tables));
   }
@@ -229,6 +237,11 @@ function receiptOf(
 ): Receipt {
   const lastError = row.last_error ?? null;
   return { messageId, consumer, ...lease, failureCount: Number(row.failure_count), lastError };
+}
+
+/** A replay resets the failure count and keeps the error. Such a message starts over. */
+function isStarted({ state, failure_count: failures, lastError }: ReceiptRow): boolean {
+  return state === 'processing' || (state === 'failed' && (Number(failures) > 0 || lastError === null));
 }
 
 function answerFor(stored: ReceiptRow, delivery: Delivery, now: Micros): Acquired | Suspect {

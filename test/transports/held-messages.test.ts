@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { MessagingProblems } from '../../src/core/events/problems.ts';
+import type { Message } from '../../src/core/messages/message.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
 import { fetchWindowFor } from '../../src/transports/held/fetch-window.ts';
 import { HeldMessages, type Batchable } from '../../src/transports/held/held-messages.ts';
@@ -27,10 +28,20 @@ beforeEach(() => {
 });
 afterEach(() => void jest.useRealTimers());
 
-function create(concurrency: number, probe: () => Promise<boolean> = async () => true, batchSize = 1): HeldMessages {
+function create(
+  concurrency: number,
+  probe: () => Promise<boolean> = async () => true,
+  batchSize = 1,
+  countStarted: (messages: readonly Message[]) => Promise<number | null> = async () => 0,
+): HeldMessages {
   const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, problems.reporter());
   const window = fetchWindowFor(concurrency, batchSize);
-  return new HeldMessages({ concurrency, window, status, inbox: { probe, markDiscarded: async () => true } });
+  return new HeldMessages({
+    concurrency,
+    window,
+    status,
+    inbox: { probe, markDiscarded: async () => true, countStarted },
+  });
 }
 
 function deliver(
@@ -43,6 +54,7 @@ function deliver(
     canDelay = false,
     batch = undefined as Batchable | undefined,
     isNearLimit = false,
+    order = {} as Pick<DeliveryHandle, 'position' | 'arrival'>,
   },
   attempt: () => Promise<TryResult>,
   onAnswer: (answer: Answer) => void = () => {},
@@ -53,6 +65,7 @@ function deliver(
     canDelay,
     isNearLimit,
     isLast: false,
+    ...order,
     answer(answer: Answer) {
       if (!handle.isOpen) return;
       handle.isOpen = false;
@@ -79,13 +92,21 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       result: null as 'ack' | 'reject' | null,
       isSettled: false,
       isRunning: false,
+      isTried: false,
+      returns: 0,
     }));
     const violations: string[] = [];
     let isDown = false;
     let isStopping = false;
     const probe = async () => !isDown;
     let running = 0;
-    let held = create(concurrency, probe, handler.size);
+    let firstDeliveries = 0;
+    const countStarted = async (some: readonly Message[]) => {
+      await after(below(100));
+      const isStarted = ({ id, isTried, result }: Simulated) => isTried && !result && some.some(each => each.id === id);
+      return isDown ? null : messages.filter(isStarted).length;
+    };
+    let held = create(concurrency, probe, handler.size, countStarted);
 
     type Simulated = (typeof messages)[number];
     const outcomeOf = (message: Simulated): TryResult => {
@@ -111,7 +132,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       }
       if (message.isRunning) violations.push(`${message.id} ran twice at once`);
       if (isStopping) violations.push(`${message.id} started during a stop`);
-      message.isRunning = true;
+      message.isRunning = message.isTried = true;
     };
     const run = async (members: readonly Simulated[]) => {
       members.forEach(start);
@@ -134,7 +155,10 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
           message.isSettled = kind !== 'requeue';
           if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
         };
-        message.handle = deliver(held, { ...message, canDelay, batch }, () => attempt(message), onAnswer);
+        const arrival = { returns: message.returns++, firstDeliveries };
+        const order = canDelay ? { position: messages.indexOf(message) } : { arrival };
+        if (!message.isRedelivery) firstDeliveries++;
+        message.handle = deliver(held, { ...message, canDelay, batch, order }, () => attempt(message), onAnswer);
         message.isRedelivery = true;
       }
     };
@@ -160,7 +184,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       if (event === 11) {
         await stop();
         disconnect();
-        held = create(concurrency, probe, handler.size);
+        held = create(concurrency, probe, handler.size, countStarted);
       }
     }
 
@@ -169,6 +193,58 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
     expect(held.size).toBe(0);
   },
 );
+
+test.each(Array.from({ length: 40 }, (_, seed) => seed))(
+  'messages that need their predecessors finish one at a time, in whatever order they are returned (seed %d)',
+  async seed => {
+    const random = randomNumbers(seed);
+    const below = (limit: number) => Math.floor(random() * limit);
+    const hasPositions = seed % 2 === 0;
+    const count = 2 + below(6);
+    const arrivals = Array.from({ length: count }, (_, step) => ({ step, rank: random() })).sort(
+      (a, b) => a.rank - b.rank,
+    );
+    let [finished, running, peak] = [0, 0, 0];
+    // Each message was tried by another consumer.
+    const held = create(
+      4,
+      undefined,
+      1,
+      async ({ length }) => (await after(below(50)), below(5) === 0 ? null : length),
+    );
+
+    for (const { step } of arrivals) {
+      const attempt = async (): Promise<TryResult> => {
+        peak = Math.max(peak, ++running);
+        await after(10 + below(50));
+        running--;
+        if (step > finished)
+          return { outcome: 'snoozed', reply: 'requeue', retryAt: new Date(Date.now() + below(2) * 500) };
+        finished++;
+        return processed;
+      };
+      const order = hasPositions ? { position: step } : { arrival: { returns: 1, firstDeliveries: 0 } };
+      deliver(held, { id: `m-${step}`, key: 'a', isRedelivery: true, order }, attempt);
+      await jest.advanceTimersByTimeAsync(below(100));
+    }
+    await jest.advanceTimersByTimeAsync(20_000);
+
+    expect({ finished, peak, size: held.size }).toEqual({ finished: count, peak: 1, size: 0 });
+  },
+);
+
+test('a first delivery waits for all earlier messages of its key, also while those take turns', async () => {
+  const held = create(4);
+  const started = new Set<string>();
+  for (const [index, id] of ['first', 'returned', 'new'].entries()) {
+    const isRedelivery = id === 'returned';
+    const order = { arrival: { returns: Number(isRedelivery), firstDeliveries: Math.min(index, 1) } };
+    deliver(held, { id, key: 'a', isRedelivery, order }, async () => (started.add(id), failed(1000)));
+  }
+  await jest.advanceTimersByTimeAsync(10_000);
+
+  expect([...started]).toEqual(['first', 'returned']);
+});
 
 test('slow retries leave half of the slots to new messages', () => {
   const held = create(4);

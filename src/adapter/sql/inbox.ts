@@ -101,7 +101,7 @@ export function insertBatchReceipts(t: Tables, receipts: readonly NewReceiptRow[
   return t.syntax.insertNew({ table: t.inbox, columns: namesOf(receipts[0]!), rows, returning: ['message_id'] });
 }
 
-export type ReceiptRow = TableRow<'inbox', 'message_id' | 'name' | 'version' | 'state'> & {
+export type ReceiptRow = TableRow<'inbox', 'message_id' | 'name' | 'version' | 'state' | 'failure_count'> & {
   readonly contentHash: string;
   readonly lastError: string | null;
   readonly busyUntil: Numeric | null;
@@ -109,7 +109,7 @@ export type ReceiptRow = TableRow<'inbox', 'message_id' | 'name' | 'version' | '
 
 export function readReceipts({ inbox }: Tables, consumer: string, messageIds: readonly string[]) {
   return sql<ReceiptRow>`
-    select message_id, name, version, content_hash as "contentHash", state, last_error as "lastError",
+    select message_id, name, version, content_hash as "contentHash", state, failure_count, last_error as "lastError",
       coalesce(lease_until, next_attempt_at) as "busyUntil"
     from ${inbox}
     where consumer = ${consumer} ${oneOf(sql`message_id`, messageIds)}

@@ -7,6 +7,7 @@ import type { Answer, DeliveryHandle, FetchWindow } from '../source.ts';
 import { BatchCollector, type Batch, type BatchMembership } from './batch-collector.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 import { InboxOutage } from './inbox-outage.ts';
+import { KeyOrder } from './key-order.ts';
 
 export interface Received {
   readonly message: Message;
@@ -27,7 +28,7 @@ interface HeldMessagesParts {
   readonly concurrency: number;
   readonly window: FetchWindow;
   readonly status: ConsumerStatus;
-  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded'>;
+  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded' | 'countStarted'>;
 }
 
 interface Held {
@@ -35,7 +36,6 @@ interface Held {
   handles: DeliveryHandle[];
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight: number;
-  waitsForKey: boolean;
   /** Set when the broker may discard the message. Resolves after the write that lists it in `jobs.inbox`. */
   flagged: Promise<unknown> | null;
   /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
@@ -63,7 +63,7 @@ export class HeldMessages {
   /** In order of arrival. */
   readonly #all = new Set<Held>();
   readonly #byId = new Map<string, Held>();
-  readonly #order = new KeyOrder<Held>();
+  readonly #order: KeyOrder<Held>;
   /**
    * The messages that may have crashed a process, and wait to run one at a time. A crash can leave hundreds, so only the
    * first polls often, and it wakes the next.
@@ -89,6 +89,11 @@ export class HeldMessages {
       batch => this.#slots.enqueue(batch, false),
       () => this.#advance(),
     );
+    this.#order = new KeyOrder({
+      start: (held, isRetry) => (isRetry ? this.#slots.enqueue(held, true) : this.#admit(held)),
+      countStarted: async messages => (this.#isStopping ? null : inbox.countStarted(messages)),
+      onChange: () => this.#advance(),
+    });
     this.#stall = new ConsumerStallWatch(status);
     this.#outage = new InboxOutage(
       status,
@@ -168,9 +173,8 @@ export class HeldMessages {
     this.#meanChars = this.#chars / this.#weight;
 
     if (needsFlag(handle)) void this.#flag(held);
-    if (handle.isNearLimit && held.waitsForKey && !this.#isStopping) {
+    if (handle.isNearLimit && !this.#isStopping && this.#order.abandon(held)) {
       this.#status.orderAbandoned(received.message.id);
-      this.#admit(held);
     }
     this.#advance();
   }
@@ -202,25 +206,22 @@ export class HeldMessages {
   }
 
   #hold(received: Received, handle: DeliveryHandle): Held {
-    const { message, key } = received;
-    const held: Held = { received, handles: [handle], weight: 0, waitsForKey: true, flagged: null, polls: null, timer: undefined }; // prettier-ignore
+    const { message } = received;
+    const held: Held = { received, handles: [handle], weight: 0, flagged: null, polls: null, timer: undefined };
     this.#all.add(held);
     this.#weigh(held, 1);
     if (!this.#byId.has(message.id)) this.#byId.set(message.id, held);
-    if (this.#order.add(key, held)) this.#admit(held);
+    this.#order.add(held);
 
     return held;
   }
 
   #admit(held: Held): void {
-    if (held.waitsForKey) {
-      held.waitsForKey = false;
-      // Redeliveries join batches too: most were only prefetched, and the inbox leaves out those that have failed.
-      const { batch } = held.received;
-      // A message near its delivery limit can't afford another one's crash, and may overtake an earlier one of its key.
-      if (batch === undefined || held.handles.some(needsFlag)) this.#enqueueAlone(held);
-      else this.#batches.add(held, batch);
-    }
+    // Redeliveries join batches too: most were only prefetched, and the inbox leaves out those that have failed.
+    const { batch } = held.received;
+    // A message near its delivery limit can't afford another one's crash, and may overtake an earlier one of its key.
+    if (batch === undefined || held.handles.some(needsFlag)) this.#enqueueAlone(held);
+    else this.#batches.add(held, batch);
   }
 
   #enqueueAlone(held: Held): void {
@@ -330,6 +331,7 @@ export class HeldMessages {
       const [firstSuspect] = this.#suspects;
       const ms = held === firstSuspect ? shortestPollMs : afterMs;
       held.timer = setTimeout(() => this.#wake(held, kind === 'wait_and_requeue'), ms);
+      this.#order.postpone(held);
     }
   }
 
@@ -340,7 +342,7 @@ export class HeldMessages {
     if (next?.timer !== undefined) {
       clearTimeout(next.timer);
       next.timer = undefined;
-      this.#slots.enqueue(next, true);
+      this.#order.resume(next);
     }
   }
 
@@ -350,7 +352,7 @@ export class HeldMessages {
     if (shouldRequeue && !this.isPaused) {
       this.#finish(held, { kind: 'requeue', afterMs: 0 });
     } else {
-      this.#slots.enqueue(held, true);
+      this.#order.resume(held);
     }
     this.#advance();
   }
@@ -362,15 +364,13 @@ export class HeldMessages {
   }
 
   #finish(held: Held, answer: Answer): void {
-    const { message, key } = held.received;
+    const { message } = held.received;
     for (const handle of held.handles) handle.answer(answer);
     this.#all.delete(held);
     this.#removeSuspect(held);
     this.#weigh(held, 0);
     if (this.#byId.get(message.id) === held) this.#byId.delete(message.id);
-
-    const next = this.#order.delete(key, held);
-    if (next !== undefined) this.#admit(next);
+    this.#order.delete(held);
   }
 
   #weigh(held: Held, weight: number): void {
@@ -392,35 +392,6 @@ function needsFlag({ isNearLimit, isLast, isRedelivery }: DeliveryHandle): boole
 
 function isOnLastDelivery({ handles }: Held): boolean {
   return handles.some(({ isLast }) => isLast);
-}
-
-/** The items of each key in order of arrival. An item whose key is null waits for no other. */
-class KeyOrder<Item> {
-  readonly #byKey = new Map<string, Set<Item>>();
-
-  /** Returns whether the item is the first of its key. */
-  add(key: string | null, item: Item): boolean {
-    if (key === null) {
-      return true;
-    }
-
-    const items = this.#byKey.get(key) ?? new Set<Item>();
-    this.#byKey.set(key, items.add(item));
-    return items.size === 1;
-  }
-
-  /** Returns the item that is now the first of the key. */
-  delete(key: string | null, item: Item): Item | undefined {
-    if (key === null) {
-      return undefined;
-    }
-
-    const items = this.#byKey.get(key)!;
-    items.delete(item);
-    const [first] = items;
-    if (first === undefined) this.#byKey.delete(key);
-    return first;
-  }
 }
 
 /**

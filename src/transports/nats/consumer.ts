@@ -122,6 +122,7 @@ class JetStreamDeliveries implements Deliveries {
         return unanswered.has(message);
       },
       isRedelivery: message.redelivered,
+      position: message.seq,
       canDelay: true,
       // A message that is reported as in progress is never redelivered, so holding it doesn't count towards
       // `max_deliver`.

@@ -159,6 +159,7 @@ class Subscriptions {
   #current: Subscription | null = null;
   #replacing: Promise<void> | null = null;
   #count = 0;
+  #firstDeliveries = 0;
 
   constructor(parts: SubscriptionsParts) {
     this.#parts = parts;
@@ -278,6 +279,7 @@ class Subscriptions {
         return open.has(delivery);
       },
       isRedelivery: fields.redelivered,
+      arrival: { returns: Math.max(redeliveries, Number(fields.redelivered)), firstDeliveries: this.#firstDeliveries },
       canDelay: false,
       isNearLimit: redeliveries >= nearLimit,
       isLast: false,
@@ -286,6 +288,8 @@ class Subscriptions {
         if (open.delete(delivery)) this.#answer(delivery, subscription, kind);
       },
     };
+    // A message with a priority can overtake redeliveries without a competing consumer.
+    if (!fields.redelivered && !properties.priority) this.#firstDeliveries++;
     const release = () => void this.#release(handle, redeliveries > 0);
     open.set(delivery, setTimeout(release, this.#parts.holdLimitMs));
 
