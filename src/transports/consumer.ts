@@ -5,6 +5,8 @@ import { messagingProblemsOf } from '../core/events/problems.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { Backoff, settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { runDetached } from '../core/loops/async-context.ts';
+import { onExit } from '../core/loops/on-exit.ts';
+import { stopBeforeExit } from '../core/loops/stop-on-signals.ts';
 import { consumerLoggerOf } from '../core/messages/consumer-logger.ts';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 import { asReceived } from '../core/messages/publication.ts';
@@ -51,6 +53,9 @@ export interface RunningConsumer {
    * Stops receiving, and resolves when the running callbacks have ended and the broker has their replies. Once no
    * callback runs with a valid lease on its message, it waits at most 30 seconds more and logs `stop_incomplete`. Never
    * rejects.
+   *
+   * The `stopOnSignals()` of an executor or relay calls it and waits up to 25 seconds, unless the application's own
+   * listener gets the signal at once.
    */
   stop(): Promise<void>;
 }
@@ -59,6 +64,8 @@ export interface RunningConsumer {
 const stableMs = 5000;
 /** How long `stop()` waits once no running callback holds the lease on its message, which it needs to commit. */
 const idleStopSeconds = 30;
+/** How long `stopOnSignals()` waits for a consumer. Callbacks have no timeout, and Kubernetes kills a pod after 30 s. */
+const exitWaitSeconds = 25;
 
 /** @throws InvalidOptionError */
 export function resolveConsumerOptions<Delivery>(
@@ -93,8 +100,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #window: FetchWindow;
   readonly #held: HeldMessages;
   readonly #stopping = new AbortController();
-  /** The `unit` arguments of the callbacks that are running. */
-  readonly #units = new Set<Unit<Em>>();
+  /** The `unit` arguments of the callbacks that are running, with their messages. */
+  readonly #units = new Map<Unit<Em>, readonly Message[]>();
   readonly #delays = new Backoff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
 
@@ -132,6 +139,8 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
       await this.stop();
       throw error;
     });
+    // Only now, because a stop during the first connect would make `start()` reject, and crash a process that drains.
+    void this.#done.then(this.#watchExit());
 
     return this;
   }
@@ -139,6 +148,25 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#done;
+  }
+
+  /** An exit is a crash for the running callbacks: each counts a failure. @returns a function that stops watching */
+  #watchExit(): () => void {
+    let isReported = false;
+    const report = (occasion: string) => {
+      const messageIds = [...this.#units.values()].flat().map(({ id }) => id);
+      if (!isReported) this.#status.cutOff(occasion, messageIds);
+      isReported = true;
+    };
+    const watches = [
+      stopBeforeExit(async () => {
+        const isStopped = await settlesWithin(this.stop(), exitWaitSeconds * 1000);
+        if (!isStopped) report(`the shutdown has waited ${exitWaitSeconds} s for the consumer, and continues`);
+      }),
+      onExit(() => this.#units.size > 0 && report('the process exits before `consumer.stop()` has resolved')),
+    ];
+
+    return () => watches.forEach(unwatch => unwatch());
   }
 
   async #run(first: Promise<Link>): Promise<void> {
@@ -168,7 +196,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
       if (await settlesWithin(drained, 1000)) {
         return;
       }
-      if ([...this.#units].some(({ signal }) => !signal.aborted)) seconds = -1;
+      if ([...this.#units.keys()].some(({ signal }) => !signal.aborted)) seconds = -1;
     }
     this.#status.stopIncomplete();
   }
@@ -274,7 +302,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const trace = this.#source.traceOf(delivery);
     const work = async (unit: Unit<Em>) => {
       this.#held.inboxReached();
-      this.#units.add(unit);
+      this.#units.set(unit, [message]);
       try {
         return await this.#handle(unit, asReceived(message));
       } finally {
@@ -317,7 +345,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     const units: Array<Unit<Em>> = [];
     const work = async (unit: Unit<Em>, messages: readonly Message[]) => {
       this.#held.inboxReached();
-      this.#units.add(unit);
+      this.#units.set(unit, messages);
       units.push(unit);
       try {
         await handler.run(unit, messages);

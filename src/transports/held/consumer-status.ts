@@ -109,6 +109,13 @@ export class ConsumerStatus {
     );
   }
 
+  cutOff(occasion: string, messageIds: readonly string[]): void {
+    this.#logger.error(
+      { event: 'stop_incomplete', queue: this.#queue, messageIds },
+      `${occasion}; messages whose callbacks are cut off count a failure, and are retried when their leases expire`,
+    );
+  }
+
   /**
    * Reports that a limit of the consumer or the broker stops new deliveries, or with a null `reason` that it doesn't.
    */

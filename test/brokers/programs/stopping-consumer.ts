@@ -1,0 +1,39 @@
+import { once } from 'node:events';
+import { mock } from 'node:test';
+import { defineJob, jobEntities, Jobs, messageBatchHandler, type Message } from '../../../src/index.ts';
+import { openOrm } from '../../support/orm.ts';
+import { brokerAt, sourceAt } from '../support/topic-clients.ts';
+
+// A service with an executor and a consumer. Its callbacks run until the executor has stopped, unless they hang.
+const [dbName, url, queue, ...modes] = process.argv.slice(2) as [string, string, string, ...string[]];
+const print = (fields: object) => console.log(JSON.stringify(fields));
+const logger = { info() {}, warn: print, error: print };
+const jobs = new Jobs({ orm: await openOrm('postgresql', jobEntities, { dbName }), logger });
+const executor = jobs.executor({ handlers: [jobs.handler(defineJob()({ name: 'any' }), () => {})] });
+const signalled = Promise.withResolvers<void>();
+
+// A listener would keep `stopOnSignals()` from ending the process.
+const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
+Reflect.set(process, 'emit', (event: unknown, ...args: unknown[]) => {
+  if (event !== 'SIGTERM') return emit(event, ...args);
+  if (modes.includes('hang')) mock.timers.enable({ apis: ['setTimeout'] });
+  signalled.resolve();
+  return emit(event, ...args);
+});
+const stopped = signalled.promise.then(() => executor.stop());
+
+if (modes.includes('exit')) process.on('SIGTERM', () => process.exit(0));
+if (modes.includes('listen')) process.on('SIGTERM', () => void stopped.then(() => console.log('executor stopped')));
+if (modes.includes('hang')) void stopped.then(() => mock.timers.tick(25_000));
+await executor.start();
+executor.stopOnSignals(['SIGTERM'], { deferListeners: modes.includes('defer') });
+
+async function handle(messages: readonly Message[]): Promise<void> {
+  for (const { id } of messages) console.log(`running ${id}`);
+  await (modes.includes('hang') ? once(process, 'never') : stopped);
+}
+
+const handler = modes.includes('batch')
+  ? messageBatchHandler({}, (_, messages) => handle(messages))
+  : (_: unknown, message: Message) => handle([message]);
+await brokerAt(url, logger).consume(jobs, sourceAt(url, queue) as never, handler);

@@ -1,0 +1,231 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
+import { Log } from '../executor/support/log.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { spawnNode, type Child } from '../support/child.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { brokerAt, sourceAt } from './support/topic-clients.ts';
+import { topicServers, type TopicServer } from './support/topics.ts';
+
+let server: TopicServer;
+let orm: TestOrm;
+let jobs: Jobs;
+let queues = 0;
+let queue: string;
+let binding: Awaited<ReturnType<TopicServer['bind']>>;
+/** The names of the messages whose callbacks have returned. */
+let handled: string[];
+const cleanups: Array<() => unknown> = [];
+
+for (const broker of topicServers) {
+  const canRun = broker.find() !== null && drivers.includes('postgresql');
+
+  describeWith(broker.program, canRun)(`replicas on ${broker.title}`, () => {
+    beforeAll(async () => {
+      server = await broker.start(broker.find()!);
+      orm = await createOrm('postgresql', jobEntities, { pool: { max: 10 } });
+    }, 120_000);
+    beforeEach(async () => {
+      queue = `queue-${++queues}`;
+      handled = [];
+      jobs = new Jobs({ orm, logger: new Log(), notifications: false });
+      binding = await server.bind(queue, `order.${queue}`);
+    });
+    afterEach(async () => {
+      for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+    });
+    afterAll(async () => {
+      await dropOrm(orm);
+      await server.stop();
+    });
+
+    describe.each([
+      ['fails', () => new RetryAfterError('1h')],
+      ['snoozes', () => new SnoozeError('1h')],
+    ])('a message that %s does not block an older one of its key', (_, errorOf) => {
+      const needCreated = (name: string) => {
+        if (name === 'paid' && !handled.includes('created')) throw errorOf();
+      };
+
+      test('that another replica returns', async () => {
+        const returnCreated = await holdElsewhere('created');
+        await replica(needCreated);
+        await send(['paid']);
+        await untilPostponed('paid');
+        await returnCreated();
+
+        await eventually(() => handled.includes('created'));
+      });
+
+      test('although both are redelivered', async () => {
+        const [returnCreated, returnPaid] = [await holdElsewhere('created'), await holdElsewhere('paid')];
+        await replica(needCreated);
+        await returnPaid();
+        await untilPostponed('paid');
+        await send(['unrelated'], 'other');
+        await eventually(() => handled.includes('unrelated'));
+        await returnCreated();
+
+        await eventually(() => handled.includes('created'));
+      });
+
+      test('that has passed through more replicas', async () => {
+        await (
+          await holdElsewhere('created')
+        )();
+        const returnCreated = await binding.hold();
+        await (
+          await holdElsewhere('paid')
+        )();
+        await returnCreated();
+        await replica(needCreated);
+
+        await eventually(() => handled.includes('created'));
+      });
+
+      test.each([
+        ['failed', () => new RetryAfterError('1ms')],
+        ['snoozed', () => new SnoozeError('1ms')],
+      ])('that has %s in another replica, although both are redelivered back to back', async (_, earlierError) => {
+        const [returnCreated, returnPaid] = [await holdElsewhere('created'), await holdElsewhere('paid')];
+        await jobs.unitOfWork.consume(messageOf('created'), queue, () => Promise.reject(earlierError()));
+        await returnPaid();
+        await returnCreated();
+        await replica(needCreated);
+
+        await eventually(() => handled.includes('created'));
+      });
+    });
+
+    test('one consumer at a time keeps the order of replayed messages behind a failing one, across restarts', async () => {
+      const names = ['created', 'paid', 'shipped'];
+      const broken = await replica(() => {
+        throw new PermanentError('a bad deployment');
+      });
+      await send(names);
+      await eventually(async () => (await namesIn('dead_lettered')).length === 3);
+      await broken.stop();
+      for (const name of names) await jobs.inbox.replay(idOf(name), queue);
+      await send(names, 'order', 'again');
+
+      for (let restart = 0; restart < 3; restart++) {
+        let tries = 0;
+        const consumer = await replica(name => {
+          if (name === 'created' && ++tries) throw new SnoozeError('10ms');
+        });
+        await eventually(() => tries > 3);
+        await consumer.stop();
+      }
+      await replica(() => {});
+
+      await eventually(() => handled.length === 3);
+      expect(handled).toEqual(names);
+    });
+
+    describe('at SIGTERM', () => {
+      const names = ['a', 'b', 'c'];
+
+      test.each([
+        ['and then exits', [], 143],
+        ['in a batch', ['batch'], 143],
+        ['before a deferred listener exits', ['defer', 'exit'], 0],
+      ])('stopOnSignals() lets the running callbacks commit %s', async (_, modes, code) => {
+        const child = await startService(modes);
+
+        expect(await child.kill('SIGTERM')).toEqual({ code, signal: null });
+        expect(await namesIn('processed')).toEqual(names);
+        expect(logOf(child)).toEqual([]);
+      });
+
+      test("the consumer keeps running if the application's own listener gets the signal", async () => {
+        const child = await startService(['listen']);
+        child.process.kill('SIGTERM');
+        await child.line('executor stopped');
+        await send(['later'], null);
+
+        await child.line(`running ${idOf('later')}`);
+      });
+
+      test.each([
+        ["the application's listener exits at once", 'exit', 0],
+        ['they hang for 25 s', 'hang', 143],
+      ])('the log names the callbacks that are cut off because %s', async (_, mode, code) => {
+        const child = await startService([mode]);
+
+        expect(await child.kill('SIGTERM')).toEqual({ code, signal: null });
+        expect(logOf(child)).toEqual([
+          { event: 'stop_incomplete', queue, messageIds: expect.arrayContaining(names.map(idOf)) },
+        ]);
+      });
+
+      async function startService(modes: readonly string[]) {
+        await send(names, null);
+        const child = spawnNode('test/brokers/programs/stopping-consumer.ts', [
+          dbNameOf(orm),
+          server.url,
+          queue,
+          ...modes,
+        ]);
+        cleanups.push(() => child.kill());
+        for (const name of names) await child.line(`running ${idOf(name)}`);
+
+        return child;
+      }
+    });
+  });
+}
+
+async function replica(before: (name: string) => void) {
+  const source = sourceAt(server.url, queue);
+  const consumer = await brokerAt(server.url, new Log()).consume(jobs, source as never, async (_, { name }) => {
+    before(name);
+    handled.push(name);
+  });
+  cleanups.push(() => consumer.stop());
+
+  return consumer;
+}
+
+async function holdElsewhere(name: string) {
+  await send([name]);
+  return binding.hold();
+}
+
+/** @param copy makes a NATS stream accept the same messages again */
+async function send(names: readonly string[], key: string | null = 'order', copy = ''): Promise<void> {
+  const sender = brokerAt(server.url);
+  const metadata = { destination: `order.${queue}`, key, correlationId: null, traceParent: null, traceState: null };
+  const outgoing = names.map(messageOf).map(message => {
+    return { ...message, ...metadata, id: message.id + copy, document: JSON.stringify(message) };
+  });
+
+  await sender.publish(outgoing, new AbortController().signal).finally(() => sender.close());
+}
+
+function messageOf(name: string) {
+  return { id: idOf(name), name, version: '1', content: '{}' };
+}
+
+function idOf(name: string): string {
+  return `${queue}-${name}`;
+}
+
+function untilPostponed(name: string) {
+  return eventually(async () => (await namesIn('failed')).includes(name));
+}
+
+async function namesIn(state: string): Promise<string[]> {
+  const sql = 'select name from durable_inbox_message where consumer = ? and state = ? order by name';
+  const rows: Array<{ name: string }> = await orm.em.fork().execute(sql, [queue, state]);
+
+  return rows.map(({ name }) => name);
+}
+
+function logOf(child: Child): unknown[] {
+  return child
+    .stdout()
+    .split('\n')
+    .filter(line => line.startsWith('{'))
+    .map(line => JSON.parse(line));
+}
