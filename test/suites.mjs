@@ -6,6 +6,7 @@ const rest = [
   'test/adapter/continuations/continuations.test.ts',
   'test/adapter/continuations/large-graphs.test.ts',
   'test/adapter/continuations/plans.test.ts',
+  'test/adapter/optimistic-locks.test.ts',
   'test/adapter/staging/concurrent-rollbacks.test.ts',
   'test/adapter/staging/crashes.test.ts',
   'test/adapter/staging/submit-waits.test.ts',
@@ -225,6 +226,7 @@ const aboveTheDriver = [
 /** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
 const oldest = [
   'test/steps/isolated/',
+  'test/adapter/optimistic-locks.test.ts',
   'test/adapter/{handler-context,nested-rollback,patches,transaction-boundary,transaction-patterns}.test.ts',
   'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
   'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
@@ -296,6 +298,7 @@ const onMysql = {
   6: {
     mysql: [
       'test/adapter/driver-scenario.test.ts',
+      'test/adapter/optimistic-locks.test.ts',
       'test/mysql/aborted-transactions.test.ts',
       'test/mysql/migration.test.ts',
       'test/outages/tcp-keepalive.test.ts',
@@ -307,6 +310,7 @@ const onMysql = {
       'test/mysql/aborted-transactions.test.ts',
       'test/adapter/comments.test.ts',
       'test/adapter/driver-scenario.test.ts',
+      'test/adapter/optimistic-locks.test.ts',
       'test/adapter/staging/stage-and-flush.test.ts',
       'test/outages/rotated-password.test.ts',
       'test/outages/tcp-keepalive.test.ts',

@@ -105,7 +105,7 @@ const entities: Readonly<Record<keyof TableNames, abstract new () => object>> = 
 const tableKeys = Object.keys(entities) as ReadonlyArray<keyof TableNames>;
 
 function namedIn(em: EntityManager, schema: string | undefined): Tables {
-  const names = tableKeys.map(key => [key, new Raw(tableName(em, entities[key], schema))]);
+  const names = tableKeys.map(key => [key, new Raw(tableNameOf(em, metadataOf(em, entities[key]), schema))]);
 
   return { ...(Object.fromEntries(names) as TableNames), syntax: syntaxOf(em.getPlatform()) };
 }
@@ -123,8 +123,7 @@ interface Driver {
  * A table's quoted name as MikroORM writes it for this schema. The entity's own schema takes precedence, and the
  * default schema is omitted, so that `search_path` applies.
  */
-function tableName(em: EntityManager, entity: abstract new () => object, schema: string | undefined): string {
-  const meta = metadataOf(em, entity);
+export function tableNameOf(em: EntityManager, meta: EntityMetadata, schema: string | undefined): string {
   const platform = em.getPlatform();
 
   return (platform as SqlPlatform).supportsSchemas?.() || syntaxOf(platform).schemasAreDatabases

@@ -1,0 +1,127 @@
+import {
+  Utils,
+  type ChangeSet,
+  type EntityManager,
+  type EntityMetadata,
+  type EntityProperty,
+  type EventArgs,
+  type EventSubscriber,
+} from '@mikro-orm/core';
+import { compareTexts } from '../../core/basics/text.ts';
+import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
+import { syntaxOf } from '../sql/syntax-of.ts';
+import { tableNameOf } from '../sql/tables.ts';
+
+/** `tptChangeSets` (MikroORM 7) has the changes to the parent tables, with table-per-type inheritance. */
+type Change = ChangeSet<object> & { readonly tptChangeSets?: readonly Change[] };
+/** The database values of a primary key's columns. */
+type Key = readonly unknown[];
+
+interface SqlEntityManager {
+  execute(sql: string, params: unknown[]): Promise<unknown>;
+}
+
+/** MariaDB turns a list of 1,000 values into a join, which doesn't lock in key order. */
+const maxValuesPerStatement = 900;
+
+/**
+ * Makes optimistic locking hold in a batch, whose flush updates many rows of a table at once.
+ *
+ * Before 7.2.5, MikroORM checks the `version` and `concurrencyCheck` properties of several rows with an unlocked SELECT,
+ * so its UPDATE misses a change that commits between the two. With the rows locked first, that check is sufficient,
+ * because the library's transactions are READ COMMITTED.
+ *
+ * @param em must have its own event manager. Its forks and savepoints are covered too
+ */
+export function enforceOptimisticLocks(em: EntityManager): void {
+  if (ormChecksUpdates() || sqlDialectOf(em).hasOneWriter || em.config.get('useBatchUpdates') === false) return;
+
+  const versioned = [...em.getMetadata()].filter(meta => meta.versionProperty || meta.concurrencyCheckKeys.size > 0);
+  if (versioned.length > 0) em.getEventManager().registerSubscriber(new RowLocker(versioned));
+}
+
+/** False for an unknown version, which a bundled MikroORM 6 can report. */
+function ormChecksUpdates(): boolean {
+  const [major = 0, minor = 0, patch = 0] = Utils.getORMVersion().split(/\D/).map(Number);
+  return (major - 7 || minor - 2 || patch - 5) >= 0;
+}
+
+/**
+ * Locks a table's rows just before MikroORM updates them. `onFlush` would be too early: it would lock them ahead of the
+ * tables that MikroORM writes first, and so deadlock with other flushes.
+ */
+class RowLocker implements EventSubscriber<object> {
+  readonly #entities: readonly EntityMetadata[];
+  readonly #handled = new WeakSet<Change>();
+
+  constructor(entities: readonly EntityMetadata[]) {
+    this.#entities = entities;
+  }
+
+  getSubscribedEntities() {
+    return this.#entities.map(meta => meta.class);
+  }
+
+  async beforeUpdate({ em, changeSet }: EventArgs<object>): Promise<void> {
+    if (this.#handled.has(changeSet!)) return;
+
+    const changes = updatedWith(changeSet!, em);
+    changes.forEach(change => this.#handled.add(change));
+    // The UPDATE of a single row compares its version itself.
+    if (changes.length > 1) await lockRows(em, changes);
+  }
+}
+
+/** The changes that MikroORM groups with this one. An extra update, as for a swap of unique values, is in no group. */
+function updatedWith(change: Change, em: EntityManager): Change[] {
+  const { type, schema, meta } = change;
+  const group = (em.getUnitOfWork(false).getChangeSets() as Change[])
+    .flatMap(each => [each, ...(each.tptChangeSets ?? [])])
+    .filter(each => each.type === type && each.schema === schema)
+    .filter(each => each.meta.tableName === meta.tableName && each.meta.root.className === meta.root.className);
+
+  return group.includes(change) ? group : [];
+}
+
+/** `LockMode.PESSIMISTIC_WRITE` is too strong: unlike the UPDATE, it conflicts with PostgreSQL's foreign key checks. */
+async function lockRows(em: EntityManager, changes: readonly Change[]): Promise<void> {
+  const { meta, schema } = changes[0]!;
+  // With table-per-type inheritance, the version can be in another table.
+  const props = (meta as { readonly ownProps?: EntityProperty[] }).ownProps ?? meta.props;
+  const version = props.find(prop => prop.version || prop.concurrencyCheck);
+  if (version === undefined) return;
+
+  const platform = em.getPlatform();
+  const fields = meta.getPrimaryProps().flatMap(prop => prop.fieldNames);
+  const columns = fields.map(field => platform.quoteIdentifier(field)).join(', ');
+  const row = `(${fields.map(() => '?').join(', ')})`;
+  // Without the hint, or with only the key selected, InnoDB may scan the table, and wait for the locks of other rows.
+  const select =
+    `select ${platform.quoteIdentifier(version.fieldNames[0]!)} ` +
+    `from ${tableNameOf(em, meta, schema)} ${syntaxOf(platform).useIndex('primary').sql}`;
+
+  const keys = changes.map(keyOf).sort(compareKeys);
+  const size = Math.floor(maxValuesPerStatement / fields.length);
+  for (let start = 0; start < keys.length; start += size) {
+    const chunk = keys.slice(start, start + size);
+    await (em as unknown as SqlEntityManager).execute(
+      `${select} where (${columns}) in (${chunk.map(() => row).join(', ')}) ` +
+        `order by ${columns} ${sqlDialectOf(em).rowLock.sql}`,
+      chunk.flat(),
+    );
+  }
+}
+
+function keyOf(change: Change): Key {
+  return Utils.getOrderedPrimaryKeys(change.getPrimaryKey(true) as never, change.meta);
+}
+
+/** Approximates the database's order, so that locks are taken in key order across statements too. */
+function compareKeys(a: Key, b: Key): number {
+  return a.reduce<number>((order, value, at) => order || compareValues(value, b[at]), 0);
+}
+
+/** A `bigint` column can have strings as values. */
+function compareValues(a: unknown, b: unknown): number {
+  return Buffer.isBuffer(a) ? a.compare(b as Buffer) : Number(a) - Number(b) || compareTexts(String(a), String(b));
+}
