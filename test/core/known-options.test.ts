@@ -1,9 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
+import { defineMessage } from '../../src/core/messages/define-message.ts';
+import { checkedOutboxOptions } from '../../src/core/messages/message.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { HandleJob } from '../../src/nestjs/decorators.ts';
 
 const sync = defineJob<null>()({ name: 'sync' });
+const synced = defineMessage<null>()({ name: 'synced', key: null });
 const jobs = new MemoryJobs();
 
 const calls = {
@@ -17,6 +20,9 @@ const calls = {
   Jobs: (options: object) => new MemoryJobs(options),
   upsert: (options: object) => jobs.recurring.upsert('a', { cron: '0 3 * * *', job: sync.create(null), ...options }),
   HandleJob: (options: object) => HandleJob(sync, options),
+  defineMessage: (options: object) => defineMessage<null>()({ name: 'a', key: null, ...options }),
+  'message.create': (options: object) => synced.create(null, options),
+  'outbox.add': checkedOutboxOptions,
 };
 type Call = keyof typeof calls;
 
@@ -88,6 +94,10 @@ test.each<[Call, string, string]>([
   ['Jobs', 'defaultJobOptions', '`defineJob.withDefaults()`'],
   ['upsert', 'jobId', 'The id of a schedule'],
   ['upsert', 'retryLimit', 'It belongs to the job. Use `maxAttempts`'],
+  ['defineMessage', 'delay', 'stage a delayed job that adds it'],
+  ['message.create', 'delay', 'stage a delayed job that adds it'],
+  ['outbox.add', 'delay', 'stage a delayed job that adds it'],
+  ['outbox.add', 'notBefore', 'stage a delayed job that adds it'],
 ])('the error of %s for `%s` names %s', async (call, option, advice) => {
   expect(await messageOf(call, option)).toContain(advice);
 });

@@ -196,6 +196,10 @@ const ofSchedules: Advice = [
   ['prevMillis', unneeded],
 ];
 
+const ofMessages: Advice = [
+  ['delay notBefore availableAt startAfter', 'To send a message later, stage a delayed job that adds it: see "Delay a message" in docs/outbox.md in the package.'],
+]; // prettier-ignore
+
 /**
  * Says what replaces an option of another job queue. The same name needs different advice in different calls, which are
  * told apart by `path` or by an option that only they have.
@@ -211,6 +215,8 @@ function adviceForForeign(option: string, known: readonly string[], path: string
     [known.includes('drainTimeout'), ofExecutors],
     [known.includes('clock') && known.includes('trace'), ofInstances],
     [known.includes('cron'), ofSchedules],
+    // The calls are `outbox.add()`, `defineMessage()` and a message definition's `create()`.
+    [known.includes('sendBefore') || known.includes('subscribers') || known.join() === 'id,scope', ofMessages],
     // pg-boss takes job options in a schedule, and BullMQ's Nest decorator takes worker options.
     [known.includes('job') && known.includes('cron'), prefixed('It belongs to the job.', ofJobs)],
     [known.includes('transactional'), prefixed('It belongs to the executor.', ofExecutors)],
