@@ -1,4 +1,4 @@
-import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -76,17 +76,15 @@ export class RabbitmqServer {
     return folder === '/usr/sbin' && fs.existsSync(debian) ? debian : folder;
   }
 
-  /** Whether the programs have this version or a later one. It needs no running server, and takes about a second. */
+  /**
+   * Whether the programs have this version or a later one. An unknown layout counts as recent, so that its tests run.
+   * It reads the installation, because `rabbitmqctl version` leaves an epmd running on every interface.
+   */
   static isAtLeast(programs: string, version: string): boolean {
-    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-rabbitmq-'));
-    // `rabbitmqctl` writes an Erlang cookie into `HOME`.
-    const env = { ...process.env, PATH: [programs, process.env.PATH].join(path.delimiter), HOME: folder };
-    try {
-      const installed = execFileSync('rabbitmqctl', ['version'], { env, cwd: folder, encoding: 'utf8' });
-      return installed.trim().localeCompare(version, 'en', { numeric: true }) >= 0;
-    } finally {
-      fs.rmSync(folder, { recursive: true });
-    }
+    const plugins = path.join(fs.realpathSync(path.join(programs, 'rabbitmq-server')), '../../plugins');
+    const [core] = fs.globSync('rabbit-[0-9]*', { cwd: plugins });
+
+    return core === undefined || core.localeCompare(`rabbit-${version}`, 'en', { numeric: true }) >= 0;
   }
 
   /** @param config lines of `rabbitmq.conf` */
