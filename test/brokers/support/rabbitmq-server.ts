@@ -82,7 +82,7 @@ export class RabbitmqServer {
    */
   static isAtLeast(programs: string, version: string): boolean {
     const plugins = path.join(fs.realpathSync(path.join(programs, 'rabbitmq-server')), '../../plugins');
-    const [core] = fs.globSync('rabbit-[0-9]*', { cwd: plugins });
+    const core = (fs.existsSync(plugins) ? fs.readdirSync(plugins) : []).find(name => /^rabbit-\d/.test(name));
 
     return core === undefined || core.localeCompare(`rabbit-${version}`, 'en', { numeric: true }) >= 0;
   }
