@@ -1,4 +1,4 @@
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { mock } from 'node:test';
 import { defineJob, jobEntities, Jobs, messageBatchHandler, type Message } from '../../../src/index.ts';
 import { openOrm } from '../../support/orm.ts';
@@ -10,17 +10,17 @@ const print = (fields: object) => console.log(JSON.stringify(fields));
 const logger = { info() {}, warn: print, error: print };
 const jobs = new Jobs({ orm: await openOrm('postgresql', jobEntities, { dbName }), logger });
 const executor = jobs.executor({ handlers: [jobs.handler(defineJob()({ name: 'any' }), () => {})] });
-const signalled = Promise.withResolvers<void>();
+const signals = new EventEmitter();
 
 // A listener would keep `stopOnSignals()` from ending the process.
 const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
 Reflect.set(process, 'emit', (event: unknown, ...args: unknown[]) => {
   if (event !== 'SIGTERM') return emit(event, ...args);
   if (modes.includes('hang')) mock.timers.enable({ apis: ['setTimeout'] });
-  signalled.resolve();
+  signals.emit(event);
   return emit(event, ...args);
 });
-const stopped = signalled.promise.then(() => executor.stop());
+const stopped = once(signals, 'SIGTERM').then(() => executor.stop());
 
 if (modes.includes('exit')) process.on('SIGTERM', () => process.exit(0));
 if (modes.includes('listen')) process.on('SIGTERM', () => void stopped.then(() => console.log('executor stopped')));
@@ -30,7 +30,7 @@ executor.stopOnSignals(['SIGTERM'], { deferListeners: modes.includes('defer') })
 
 async function handle(messages: readonly Message[]): Promise<void> {
   for (const { id } of messages) console.log(`running ${id}`);
-  await (modes.includes('hang') ? once(process, 'never') : stopped);
+  await (modes.includes('hang') ? once(signals, 'never') : stopped);
 }
 
 const handler = modes.includes('batch')
