@@ -13,6 +13,8 @@ import type * as library from './worker/library.ts';
 export interface Role {
   /** Whether its items are workflows that obey `App.hasExtraStep`. */
   readonly hasSteps?: boolean;
+  /** Whether it is a setup for several replicas, which only the rolling restart tests. */
+  readonly hasReplicas?: boolean;
   readonly name: string;
   /** False if `sample.test.ts` names its cells instead. @default true */
   readonly isSampled?: boolean;
@@ -147,7 +149,7 @@ export interface QueueBroker extends Broker {
 }
 
 export interface QueueClient extends Transport {
-  consume(jobs: Jobs, handle: HandleMessage<EntityManager>): Promise<RunningConsumer>;
+  consume(jobs: Jobs, handle: HandleMessage<EntityManager>, options?: object): Promise<RunningConsumer>;
 }
 
 /** The queue, stream or endpoint of one cell. Workers reach it through the proxy, and the test directly. */

@@ -31,6 +31,12 @@ if (drivers.includes('postgresql')) {
     expect(await runMatrix(['executor with batches on postgresql: lost COMMIT'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);
 
+  test('a rolling restart of three replicas cuts off no handler, and blocks or reorders no key', async () => {
+    const cells = ['replicas of (NATS with ordered jobs|RabbitMQ quorum (in order|with keys)) on postgresql'];
+
+    expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
+  }, 600_000);
+
   test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);

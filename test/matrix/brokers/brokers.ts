@@ -7,6 +7,7 @@ const timedOut = /did not respond|timeout|timed out|ETIMEDOUT|heartbeat/i;
 
 export const rabbitmqClassic = rabbitmq('classic');
 export const rabbitmqQuorum = rabbitmq('quorum');
+export const rabbitmqSingleActive = rabbitmq('quorum', { 'x-single-active-consumer': true });
 
 export const nats: QueueBroker = {
   name: 'NATS',
@@ -25,8 +26,16 @@ export const nats: QueueBroker = {
     await Promise.all([import('@nats-io/transport-node'), import('@nats-io/jetstream')]);
     const broker = library.nats({ connection: { servers: `${host}:${port}` }, logger, ...options });
 
-    return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { stream: name, durable: name }, handle) };
+    return {
+      ...broker,
+      consume: (jobs, handle, own) => broker.consume(jobs, { stream: name, durable: name, ...own }, handle),
+    };
   },
+};
+
+export const natsOneAtATime: QueueBroker = {
+  ...nats,
+  create: async () => (await import('./nats-stream.ts')).NatsStream.create({ max_ack_pending: 1 }),
 };
 
 export const bullmq: Broker = {
@@ -68,7 +77,7 @@ export const webhook: Broker = {
   }),
 };
 
-function rabbitmq(type: 'classic' | 'quorum'): QueueBroker {
+function rabbitmq(type: 'classic' | 'quorum', queueArguments = {}): QueueBroker {
   return {
     name: `RabbitMQ ${type}`,
     program: 'rabbitmq-server',
@@ -81,12 +90,13 @@ function rabbitmq(type: 'classic' | 'quorum'): QueueBroker {
       'queue deleted': /No queue is bound|NOT_FOUND|deleted/,
     },
     isInstalled: async () => (await import('../../brokers/support/rabbitmq-server.ts')).RabbitmqServer.find() !== null,
-    create: async () => (await import('./rabbitmq-queue.ts')).RabbitmqQueue.create(type),
+    create: async () =>
+      (await import('./rabbitmq-queue.ts')).RabbitmqQueue.create({ 'x-queue-type': type, ...queueArguments }),
     connect: async ({ library, logger, receiver: { port, name } }, options) => {
       await import('amqplib');
       const broker = library.rabbitmq({ url: `amqp://guest:guest@${host}:${port}`, logger, ...options });
 
-      return { ...broker, consume: (jobs, handle) => broker.consume(jobs, { queue: name }, handle) };
+      return { ...broker, consume: (jobs, handle, own) => broker.consume(jobs, { queue: name, ...own }, handle) };
     },
   };
 }

@@ -1,4 +1,4 @@
-import { jetstreamManager, type JetStreamManager } from '@nats-io/jetstream';
+import { jetstreamManager, type ConsumerConfig, type JetStreamManager } from '@nats-io/jetstream';
 import { connect, headers, type NatsConnection } from '@nats-io/transport-node';
 import { randomUUID } from 'node:crypto';
 import { NatsServer } from '../../brokers/support/nats-server.ts';
@@ -18,39 +18,64 @@ export class NatsStream implements Queue, Durable {
   isDeleted = false;
   readonly #connection: NatsConnection;
   readonly #manager: JetStreamManager;
+  readonly #config: Partial<ConsumerConfig>;
   /** The functions that cancel a redelivery, by the message's sequence number. */
   readonly #redeliveries = new Map<string, () => void>();
   readonly #naks: Array<Promise<unknown>> = [];
   readonly #received: string[] = [];
   #lastRead = 0;
+  #flushes = 0;
 
-  static async create(): Promise<NatsStream> {
+  static async create(config: Partial<ConsumerConfig> = {}): Promise<NatsStream> {
     const { url } = await server();
     const connection = await connect({ servers: url, timeout, noAsyncTraces: true });
-    const stream = new NatsStream(new URL(url), connection, await jetstreamManager(connection, { timeout }));
+    const stream = new NatsStream(new URL(url), connection, await jetstreamManager(connection, { timeout }), config);
     await stream.#declare();
     await stream.proxy.listen();
 
     return stream;
   }
 
-  private constructor(url: URL, connection: NatsConnection, manager: JetStreamManager) {
+  private constructor(
+    url: URL,
+    connection: NatsConnection,
+    manager: JetStreamManager,
+    config: Partial<ConsumerConfig>,
+  ) {
     this.proxy = new BrokerProxy(Number(url.port), link => new NatsWire(link, this));
     this.#connection = connection;
     this.#manager = manager;
+    this.#config = config;
+  }
+
+  get room(): number {
+    const isPolling = this.proxy.wires.some(wire => wire.isPolling);
+
+    return isPolling ? 0 : (this.#config.max_ack_pending ?? Infinity) - this.#redeliveries.size;
   }
 
   redeliverAfter(subject: string, ms: number | null): void {
     const sequence = subject.split('.')[5]!;
-    const nak = () => this.#naks.push(this.#connection.request(subject, '-NAK', { timeout }));
+    const nak = () => {
+      this.#redeliveries.delete(sequence);
+      this.#naks.push(this.#connection.request(subject, '-NAK', { timeout }));
+    };
 
     this.#redeliveries.get(sequence)?.();
+    this.#redeliveries.delete(sequence);
     if (ms !== null && !this.isDeleted) this.#redeliveries.set(sequence, this.proxy.clock.after(ms, nak));
   }
 
   async flush(): Promise<void> {
     await Promise.all(this.#naks.splice(0));
-    this.proxy.wires.forEach(wire => wire.poll());
+
+    // The first wire gets all that it has room for, so they take turns.
+    const { wires } = this.proxy;
+    const first = this.#flushes++ % wires.length;
+    for (const wire of [...wires.slice(first), ...wires.slice(0, first)]) {
+      await this.proxy.untilAnswered();
+      wire.poll();
+    }
   }
 
   async publish(messages: readonly Incoming[]): Promise<void> {
@@ -118,7 +143,12 @@ export class NatsStream implements Queue, Durable {
   async #declare(): Promise<void> {
     const { name } = this;
     await this.#manager.streams.add({ name, subjects: [name] });
-    await this.#manager.consumers.add(name, { durable_name: name, ack_policy: 'explicit', ack_wait: realAckWaitNs });
+    await this.#manager.consumers.add(name, {
+      durable_name: name,
+      ack_policy: 'explicit',
+      ack_wait: realAckWaitNs,
+      ...this.#config,
+    });
     this.isDeleted = false;
     this.#lastRead = 0;
   }

@@ -7,6 +7,11 @@ const ackWaitMs = 30_000;
 /** The durable consumer on the server. */
 export interface Durable {
   readonly isDeleted: boolean;
+  /**
+   * How many messages a poll may ask for now. The server may never end a `no_wait` request that competes with another,
+   * or that exceeds `max_ack_pending`.
+   */
+  readonly room: number;
   /** Makes the server redeliver the message with this reply subject after so much virtual time; null: never. */
   redeliverAfter(subject: string, ms: number | null): void;
 }
@@ -15,6 +20,8 @@ interface Pull {
   readonly subject: string;
   readonly inbox: string;
   left: number;
+  /** How many of those the current poll asks for. */
+  polled: number;
 }
 
 /**
@@ -41,6 +48,10 @@ export class NatsWire implements Wire {
 
   get isWaiting(): boolean {
     return this.#awaited.size > 0 || this.#polled !== null;
+  }
+
+  get isPolling(): boolean {
+    return this.#polled !== null;
   }
 
   /** Asks the server for messages for each open pull request. */
@@ -81,7 +92,8 @@ export class NatsWire implements Wire {
     if (reply.startsWith('$JS.ACK.')) {
       this.#durable.redeliverAfter(reply, ackWaitMs);
       this.#link.toClient(frame);
-      if (pull !== null && --pull.left === 0) this.#endPoll(pull, true);
+      if (pull !== null) pull.left--;
+      if (pull !== null && --pull.polled === 0) this.#endPoll(pull, pull.left === 0);
     } else if (subject === pull?.inbox) {
       const isDrained = /^NATS\/1.0 40[48]/.test(bodyOf(frame));
       if (!isDrained) this.#link.toClient(frame);
@@ -101,7 +113,7 @@ export class NatsWire implements Wire {
 
   #open(subject: string, inbox: string, body: string): void {
     const request = JSON.parse(body) as { batch: number; expires?: number; idle_heartbeat?: number };
-    const pull = { subject, inbox, left: request.batch };
+    const pull = { subject, inbox, left: request.batch, polled: 0 };
     const beat = (ms: number) => {
       this.#link.after(ms, () => this.#sendStatus(pull, '100 Idle Heartbeat') && beat(ms));
     };
@@ -114,9 +126,10 @@ export class NatsWire implements Wire {
 
   #poll(pull: Pull): void {
     if (this.#durable.isDeleted) this.#end(pull, '409 Consumer Deleted');
-    if (!this.#pulls.has(pull)) return;
+    pull.polled = Math.min(pull.left, this.#durable.room);
+    if (!this.#pulls.has(pull) || pull.polled <= 0) return;
 
-    const body = JSON.stringify({ batch: pull.left, no_wait: true });
+    const body = JSON.stringify({ batch: pull.polled, no_wait: true });
     this.#polled = pull;
     this.#link.toServer(`PUB ${pull.subject} ${pull.inbox} ${body.length}\r\n${body}\r\n`);
   }

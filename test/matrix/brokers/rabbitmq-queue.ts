@@ -12,7 +12,7 @@ const server = sharedServer(() => RabbitmqServer.start(RabbitmqServer.find()!));
 export class RabbitmqQueue implements Queue {
   readonly name = `q-${randomUUID()}`;
   readonly proxy: BrokerProxy<AmqpWire>;
-  readonly #type: string;
+  readonly #arguments: object;
   readonly #connection: ChannelModel;
   readonly #channel: ConfirmChannel;
   readonly #received: string[] = [];
@@ -20,21 +20,21 @@ export class RabbitmqQueue implements Queue {
   #isAlarmed = false;
   #isDeleted = false;
 
-  static async create(type: 'classic' | 'quorum'): Promise<RabbitmqQueue> {
+  static async create(queueArguments: object): Promise<RabbitmqQueue> {
     const { url } = await server();
     const connection = await connect(`${url}?heartbeat=0`, { noDelay: true });
     // The cell's next call then fails.
     connection.on('error', () => {});
-    const queue = new RabbitmqQueue(type, new URL(url), connection, await connection.createConfirmChannel());
+    const queue = new RabbitmqQueue(queueArguments, new URL(url), connection, await connection.createConfirmChannel());
     await queue.#declare();
     await queue.proxy.listen();
 
     return queue;
   }
 
-  private constructor(type: string, url: URL, connection: ChannelModel, channel: ConfirmChannel) {
+  private constructor(queueArguments: object, url: URL, connection: ChannelModel, channel: ConfirmChannel) {
     this.proxy = new BrokerProxy(Number(url.port), link => new AmqpWire(link, () => this.#isAlarmed));
-    this.#type = type;
+    this.#arguments = queueArguments;
     this.#connection = connection;
     this.#channel = channel;
   }
@@ -100,7 +100,7 @@ export class RabbitmqQueue implements Queue {
   }
 
   async #declare(): Promise<void> {
-    await this.#channel.assertQueue(this.name, { durable: true, arguments: { 'x-queue-type': this.#type } });
+    await this.#channel.assertQueue(this.name, { durable: true, arguments: this.#arguments });
     this.#isDeleted = false;
   }
 

@@ -35,16 +35,21 @@ export async function breakBroker(cell: Cell, outage: BrokerOutage): Promise<{ c
 
 type Part = Omit<Service, 'stopOnSignals'>;
 
-export function consumerOn({ jobs }: App, client: QueueClient, handle: HandleMessage<EntityManager>): Part {
+export function consumerOn(
+  { jobs }: App,
+  client: QueueClient,
+  handle: HandleMessage<EntityManager>,
+  options?: object,
+): Part {
   let consumer: RunningConsumer | undefined;
 
   return {
-    start: async () => void (consumer = await client.consume(jobs, handle)),
+    start: async () => void (consumer = await client.consume(jobs, handle, options)),
     stop: async () => consumer?.stop(),
   };
 }
 
-/** A consumer has no `stopOnSignals()`, so the application stops all parts, and then ends the process. */
+/** An application with its own listener, which stops all parts and then ends the process. */
 export function together(parts: readonly Part[]): Service {
   const stop = async () => void (await Promise.all(parts.map(part => part.stop())));
 
