@@ -10,7 +10,7 @@ const keywords = {
   'batch-processing': ['batch processing', 'batch size', 'process messages at once', 'batching', 'bulk insert'],
   batches: ['wait for all jobs', 'map reduce'],
   'bulk-calls': ['batchSize', 'getBatch', 'bulk endpoint'],
-  brokers: ['AMQP', 'ack', 'nack', 'prefetch'],
+  brokers: ['AMQP', 'ack', 'nack', 'prefetch', 'competing consumers', 'single active consumer'],
   'command-line': ['CLI', 'terminal', 'shell'],
   concurrency: ['pause queue', 'setGlobalConcurrency', 'parallelism'],
   'crash-recovery': ['stalled', 'worker crash', 'lockDuration', 'stalledInterval', 'maxStalledCount'],

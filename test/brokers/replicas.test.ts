@@ -159,14 +159,18 @@ for (const broker of topicServers) {
         ]);
       });
 
-      async function startService(modes: readonly string[]) {
+      test("the manual's listener lets the callbacks of a process that only consumes commit", async () => {
+        const child = await startService([], 'consuming-only');
+        await child.line('listening');
+        child.process.kill('SIGINT');
+
+        expect(await child.kill('SIGTERM')).toEqual({ code: 0, signal: null });
+        expect(await namesIn('processed')).toEqual(names);
+      });
+
+      async function startService(modes: readonly string[], program = 'stopping-consumer') {
         await send(names, null);
-        const child = spawnNode('test/brokers/programs/stopping-consumer.ts', [
-          dbNameOf(orm),
-          server.url,
-          queue,
-          ...modes,
-        ]);
+        const child = spawnNode(`test/brokers/programs/${program}.ts`, [dbNameOf(orm), server.url, queue, ...modes]);
         cleanups.push(() => child.kill());
         for (const name of names) await child.line(`running ${idOf(name)}`);
 

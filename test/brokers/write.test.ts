@@ -5,6 +5,7 @@ import {
   defineMessage,
   messageHandler,
   PermanentError,
+  RetryAfterError,
   type Message,
   type OutgoingMessage,
 } from '../../src/index.ts';
@@ -63,6 +64,7 @@ const mistakes: readonly Mistake[] = [
 
 const formats = ['Json', 'NestEvent', 'CloudEvent'] as const;
 const orderPlaced = defineMessage<{ orderId: string }>()({ name: 'order.placed', version: '2', key: () => 'k' });
+const orderPlacedV1 = defineMessage<{ orderId: string }>()({ name: 'order.placed', key: () => 'k' });
 
 let world: World;
 beforeAll(async () => void (world = await World.open('sqlite')));
@@ -296,6 +298,39 @@ function testWrite(wire: Wire, ownMistakes: readonly Mistake[]): void {
     await eventually(async () => (await staged()).length > 0).finally(() => consumer.stop());
 
     expect(await staged()).toMatchObject([{ payload: { orderId: '1' } }]);
+  });
+
+  test("three replicas on the manual's setup stage each key's ordered jobs in order, behind a failing message", async () => {
+    const name = wire instanceof NatsWire ? 'nats' : 'rabbitmq';
+    const [first, start, ordered] = ['messageHandler(', `${name}({`, 'ordered: true'].map(text =>
+      sampleWith('docs/brokers.md', text),
+    );
+    const defined = { defineJob, defineMessage, messageHandler, chargeCard: null };
+    const inOrder = await runSample<(unit: never, message: Message) => Promise<void>>(
+      `${first}\n${ordered}`,
+      defined,
+      'inOrder',
+    );
+    const handled: string[] = [];
+    let tries = 0;
+    const charge = async (unit: never, message: Message) => {
+      if (++tries === 1) throw new RetryAfterError(0);
+      await inOrder(unit, message);
+      handled.push(message.id);
+    };
+    const broker = wire.open(undefined);
+    const jobs = { unitOfWork: world.jobs.unitOfWork, relay: () => ({ start() {} }) };
+    const scope = { charge, jobs, [name]: () => broker };
+    const consumers = await Promise.all([1, 2, 3].map(() => runSample<RunningConsumer>(start!, scope, 'consumer')));
+
+    const sent = ids(30).map(({ id }) => orderPlacedV1.create({ orderId: '1' }, { id }));
+    await world.add(sent);
+    await world.relay({ transport: broker }).start();
+    await eventually(() => handled.length === sent.length).finally(() =>
+      Promise.all(consumers.map(each => each.stop())),
+    );
+
+    expect(handled).toEqual(sent.map(({ id }) => id));
   });
 
   test.each(formats)("the manual's `read` restores the messages of its `write`, in the format %s", async name => {
