@@ -225,6 +225,33 @@ forEachDriver(driver => {
     expect(world.logged).toMatchObject([{ error: { message: expect.stringMatching(/^The batch .* 10000 ms/) } }]);
   });
 
+  test.each([
+    ['in a row get smaller within the call', 'ai', 'abcdefgh ijklmnop qr st uv wx yz 01 23 45'],
+    ['between full commits keep their size', 'aq', 'abcdefgh ijklmnop qrstuvwx yz012345'],
+  ])('batches that time out %s', async (_, hanging, expected) => {
+    const all = 'abcdefghijklmnopqrstuvwxyz012345';
+    const hang: Then = ids =>
+      ids.length > 1 && hanging.includes(ids[0]!) && (world.time.advance(10_000), gate().promise);
+    const results = await consume(all, hang, { size: 8 });
+
+    expect(calls.filter(ids => ids.length > 1).join(' ')).toBe(expected);
+    expect(results.filter(({ outcome }) => outcome === 'processed')).toHaveLength(all.length);
+  });
+
+  test("a handler's timeouts reduce only the batches of its messages, which grow back", async () => {
+    const hang: Then = ids => ids.length > 1 && (world.time.advance(10_000), gate().promise);
+    const ofOtherName = messagesOf('ijkl').map(message => ({ ...message, name: 'other' }));
+    await consume('abcdefgh', hang, { size: 4 });
+    calls = [];
+
+    await consume(ofOtherName, undefined, { size: 4 });
+    await consume('mn', undefined, { size: 4 });
+    world.time.advance(200_000);
+    await consume('opqr', undefined, { size: 4 });
+
+    expect(calls).toEqual(['ijkl', 'm', 'n', 'opqr']);
+  });
+
   test('a batch that outlasts its lease counts no failure', async () => {
     const results = await consume('abc', ids => ids.length > 1 && world.time.advance(60_000), { splitAfter: '1h' });
 

@@ -18,6 +18,7 @@ export interface SharedTransactionParts<Em> {
 export class SharedTransaction<Em> {
   /** Whether COMMIT may have been sent, so that an error doesn't prove a rollback. */
   mayHaveCommitted = false;
+  hasTimedOut = false;
   readonly #members: ReadonlyArray<Member<Em>>;
   readonly #parts: SharedTransactionParts<Em>;
   readonly #aborted = new AbortController();
@@ -75,6 +76,7 @@ export class SharedTransaction<Em> {
         isExtended = true;
         timer.refresh();
       } else {
+        this.hasTimedOut = true;
         this.abandon(new Error(`The shared transaction took longer than ${option} (${ms} ms).`));
       }
     }, ms);
