@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { transactionalBatch, type JobMiddleware } from '../../src/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
-import { createOrm, dropOrm } from '../support/orm.ts';
+import { createOrm, dropOrm, mikroOrmMajor } from '../support/orm.ts';
 import { book, forEachShop, numbers, type Batch } from './support.ts';
 
 const tenantOf = ({ id }: { id: string }) => `t${Number(id) % 2}`;
@@ -52,6 +52,48 @@ forEachShop(shop => {
     ['a request context', (job, next) => RequestContext.create(shop.world.orm.em, next, { schema: tenantOf(job) })],
   ])('tenants that are selected in %s stay apart despite groupBy', async (_, middleware) => {
     expect(await batchesWith(middleware, { groupBy: () => '' }, em => em.schema)).toEqual(['t0: 0,2', 't1: 1,3']);
+    expect(shop.world.log.of('batch_limited')).toEqual([]);
+  });
+
+  const sharedCond = () => ({});
+
+  test.each([
+    ['a new function for each job is reported once', () => () => ({}), [1, 1, 1, 1, 1, 1], ['middleware']],
+    ['one function allows batches', () => sharedCond, [6], []],
+  ])('a filter with %s', async (_, condOf, sizes, limits) => {
+    const middleware: JobMiddleware<EntityManager> = ({ em }, next) => {
+      const filter = { name: 'tenant', cond: condOf(), entity: ['Other'] };
+      (em as { addFilter(...args: unknown[]): void }).addFilter(
+        ...(mikroOrmMajor === 6 ? Object.values(filter) : [filter]),
+      );
+      return next();
+    };
+    await shop.submit(6);
+    await shop
+      .executor(transactionalBatch({ groupBy: () => '' }, shop.write), { middleware: [middleware] })
+      .runUntilIdle();
+
+    expect(shop.sizes).toEqual(sizes);
+    expect(shop.world.log.of('batch_limited').map(({ option }) => option)).toEqual(limits);
+  });
+
+  test.each([
+    ['middleware', 12],
+    ['a wrapper', 6],
+  ])('six tenants that %s selects in `job.em` cause no warning with %i jobs', async (where, count) => {
+    const run = transactionalBatch(where === 'middleware' ? { groupBy: () => '' } : {}, () => {});
+    const select = <T>(job: { id: string; em: EntityManager }, next: () => T) => (
+      (job.em.schema = `t${Number(job.id) % 6}`),
+      next()
+    );
+    await shop.submit(count);
+    const executor =
+      where === 'middleware'
+        ? shop.executor(run, { middleware: [select] })
+        : shop.executor(job => select(job, () => run(job)));
+
+    expect(await executor.runUntilIdle()).toMatchObject({ succeeded: count });
+    expect(shop.world.log.of('batch_limited')).toEqual([]);
   });
 
   test('a batch keeps the ORM and tenant of a request context that middleware has created', async () => {

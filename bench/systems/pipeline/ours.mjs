@@ -8,7 +8,7 @@ import { bookPayment, bookPayments, insertPayment, orderPaid } from './payments.
 
 export { ormOptions } from '../ours.mjs';
 
-const receipt = library.defineJob()({ name: 'receipt' });
+const receipt = library.defineJob()({ name: 'receipt', onInterrupt: 'requeue' });
 
 /** The executor and the consumer have default options. */
 export function open({ orm, callers, size, onEffects }) {

@@ -78,10 +78,12 @@ export const role: Role = {
 
 export function definitionsOf({ defineJob, NoResultError }: App['library']) {
   return {
-    work: defineJob<Payload>()({ name: 'work' }),
-    timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s' }),
+    work: defineJob<Payload>()({ name: 'work', onInterrupt: 'hold' }),
+    timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s', onInterrupt: 'hold' }),
     // The previous release has no results, so its workers leave these jobs to the others.
-    ...(NoResultError && { withResult: defineJob<Payload, number>()({ name: 'work.result', result: true }) }),
+    ...(NoResultError && {
+      withResult: defineJob<Payload, number>()({ name: 'work.result', result: true, onInterrupt: 'hold' }),
+    }),
   };
 }
 

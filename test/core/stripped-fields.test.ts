@@ -1,0 +1,22 @@
+import { expect, test } from '@jest/globals';
+import { z } from 'zod';
+import { strippedFields } from '../../src/core/job/stripped-fields.ts';
+
+const id = z.number();
+const user = { id: 1, passwordHash: 'secret' };
+
+test.each<[string, z.ZodType, unknown, string[]]>([
+  ['a stripped field', z.object({ id }), user, ['passwordHash']],
+  ['one beside a default', z.object({ id, role: z.string().default('guest') }), user, ['passwordHash']],
+  ['a nested one', z.object({ user: z.object({ id }) }), { user }, ['passwordHash']],
+  ['one in an array', z.array(z.object({ id })), [user, user], ['passwordHash']],
+  ['one in a record, without its key', z.record(z.string(), z.object({ id })), { a: user, b: user }, ['passwordHash']],
+  ['no field of an exact payload', z.object({ id }), { id: 1 }, []],
+  ['no field that the schema passes on', z.looseObject({ id }), user, []],
+  ['no renamed field', z.object({ id: id.optional() }).transform(({ id }) => ({ userId: id })), { id: 1 }, []],
+  ['no field that a transform requires and drops', z.object({ id }).transform(() => ({})), { id: 1 }, []],
+  ['no field of a primitive output', z.object({ id }).transform(({ id }) => id), { id: 1 }, []],
+  ['no field of invalid content', z.object({ id }), { other: 1 }, []],
+])('strippedFields() finds %s', (_, schema, payload, fields) => {
+  expect(strippedFields(JSON.stringify(payload), content => schema.parse(JSON.parse(content)))).toEqual(fields);
+});
