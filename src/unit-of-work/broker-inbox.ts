@@ -3,6 +3,7 @@ import type { Batching } from '../core/job/batching.ts';
 import type { Message } from '../core/messages/message.ts';
 import { brokerCall, inboxAccess, originalConsume, type BrokerCall, type InboxAccess } from './broker-call.ts';
 import { refusalFor } from './errors.ts';
+import type { MessageBatching } from './message-handlers.ts';
 import type { Consumed, Unit } from './unit.ts';
 import type { ConsumeOptions, UnitOfWork } from './unit-of-work.ts';
 
@@ -63,7 +64,7 @@ export class BrokerInbox<Em extends EntityManager> {
   async attemptBatch(
     members: ReadonlyArray<{ readonly message: Message } & Pick<ConsumeOptions, 'trace'>>,
     { size, splitAfterMs, groupOf }: Batching<Message>,
-    work: (unit: Unit<Em>, messages: readonly Message[]) => Promise<void>,
+    work: MessageBatching<Em>['run'],
   ): Promise<Array<TryResult | undefined>> {
     const { consumer, stopping, concurrency } = this.#options;
     const call: BrokerCall = { stopping, concurrency, onInbox: async () => {}, onNewFailure: () => {} };

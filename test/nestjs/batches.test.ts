@@ -195,6 +195,16 @@ test('`drain()` runs a batch method in batches, and stores its results', async (
   expect(await jobs.get(price, 'a2')).toMatchObject({ result: 'a2 priced' });
 });
 
+test("a message that fails its schema doesn't split the batch of a method", async () => {
+  const checked = defineMessage({ name: paid.name, schema: z.object({ tenant: z.literal('a') }), key: null });
+  await startWithMessages([providerWith(ConsumeMessage(checked, { ...queue, batch: {} }))], ids).then(({ handled }) =>
+    handled(),
+  );
+
+  expect(calls).toEqual(['a1,a2']);
+  expect(logger.of('message_rejected')).toMatchObject([{ messageId: 'b1' }, { messageId: 'b2' }]);
+});
+
 test('`batch` is refused for a workflow, and with `transactional: false`', () => {
   const workflow = defineWorkflow<object>()({ name: 'fulfil', steps: ['charge'] });
 

@@ -76,15 +76,114 @@ forEachDriver(driver => {
     await expect(call).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'size' });
   });
 
-  test.each([undefined, () => ''])('only the message with invalid content is dead-lettered (%#)', async groupBy => {
-    const messages = [named('paid', 'a'), named('paid', 'b', '{'), named('paid', 'c')];
-    const results = await app
-      .jobs()
-      .unitOfWork.consumeBatch(messages, 'billing', messageBatchHandler(paid, { groupBy }, record));
+  describe.each([undefined, () => ''])('a message with invalid content (%#)', groupBy => {
+    const outcomesOf = async (contents: string[], work = record) => {
+      const messages = contents.map((content, index) => named('paid', 'abc'[index]!, content));
+      const handler = messageBatchHandler(paid, { groupBy }, work);
+      const results = await app.jobs().unitOfWork.consumeBatch(messages, 'billing', handler);
+      return results.map(({ outcome }) => outcome).join(' ');
+    };
+    const valid = '{"cents":1}';
 
-    expect(results.map(({ outcome }) => outcome)).toEqual(['processed', 'dead_lettered', 'processed']);
-    expect(calls.join(' ')).toBe('a c');
-    expect(app.events).not.toContain('batch_limited');
+    test.each([
+      [['{', valid, valid], 'dead_lettered processed processed', 'b c'],
+      [[valid, valid, '{"cents":"many"}'], 'processed processed dead_lettered', 'a b'],
+    ])("is dead-lettered, and doesn't split its batch (%#)", async (contents, outcomes, batch) => {
+      expect(await outcomesOf(contents)).toBe(outcomes);
+      expect([calls, app.events]).toEqual([[batch], ['message_rejected']]);
+      expect(await outcomesOf(contents)).toBe(outcomes.replaceAll('processed', 'already_processed'));
+    });
+
+    test('is dead-lettered also if its batch fails', async () => {
+      const alone = (_: unknown, { length }: Message[]) => (length > 1 ? (fail() as never) : undefined);
+
+      expect(await outcomesOf([valid, '{', valid], alone)).toBe('processed dead_lettered processed');
+    });
+
+    test('never leaves the callback an empty array', async () => {
+      expect([await outcomesOf(['{', '{']), calls]).toEqual(['dead_lettered dead_lettered', []]);
+    });
+  });
+
+  test('a schema runs once per message, in the transaction', async () => {
+    const seen: boolean[] = [];
+    const schema = z.unknown().refine(() => seen.push(app.em.isInTransaction()));
+    const handler = messageBatchHandler(defineMessage({ name: 'paid', schema, key: () => 'same' }), {}, record);
+    await app
+      .jobs()
+      .unitOfWork.consumeBatch([named('paid', 'a'), named('paid', 'b')], 'billing', routeMessages([handler]));
+
+    expect(seen).toEqual([true, true]);
+  });
+
+  describe("without `key`, a definition's key", () => {
+    let keyCalls = 0;
+    const key = ({ order }: { order: string }) => (keyCalls++, `order:${order}`);
+    const placed = defineMessage<{ order: string }>()({ name: 'placed', key });
+    const sent = defineMessage<{ order: string }>()({ name: 'sent', key });
+    const [onPlaced, onSent] = [placed, sent].map(each => messageBatchHandler(each, {}, record));
+    const onOneSent = messageHandler(sent, (unit, message) => record(unit, [message]));
+    /** Each id is a name and an order. */
+    const consume = (ids: string, handler: typeof router, options = {}) => {
+      const messages = ids.split(' ').map(id => named(id.slice(0, -1), id, `{"order":"${id.at(-1)}"}`));
+      return app.jobs().unitOfWork.consumeBatch(messages, 'billing', handler, options);
+    };
+    /** Version 1.3 has only the brand. */
+    const ofOlderCopy = (definition: typeof sent) => ({
+      ...Object.fromEntries(Object.entries(definition)),
+      [Symbol.for('mikro-orm-jobs.messageDefinition')]: true,
+    });
+
+    test.each([
+      ['batch handlers', routeMessages([onPlaced!, onSent!])],
+      ['a nested router', routeMessages([onPlaced!], { otherwise: routeMessages([onSent!]) })],
+      ['a handler as `otherwise`', routeMessages([onPlaced!], { otherwise: onSent! })],
+      [
+        'versions of the package',
+        routeMessages([onPlaced!, messageBatchHandler(ofOlderCopy(sent) as never, {}, record)]),
+      ],
+    ])('keeps its order across %s', async (_, handler) => {
+      await consume('sent0 placed1 sent1 placed2 sent2', handler);
+
+      expect(calls).toEqual(['sent0', 'placed1 placed2', 'sent1 sent2']);
+    });
+
+    test.each([
+      ['an ordinary handler', routeMessages([onPlaced!, onOneSent])],
+      ['a nested router without batches', routeMessages([onPlaced!], { otherwise: routeMessages([onOneSent]) })],
+    ])('keeps its order around %s', async (_, handler) => {
+      await consume('placed0 sent1 placed1 placed2', handler);
+
+      expect(calls).toEqual(['placed0', 'sent1', 'placed1 placed2']);
+    });
+
+    test('keeps its order across the groups of one handler', async () => {
+      const messages = ['a0', 'b1', 'a1'].map(id => named('sent', id, `{"order":"${id[1]}"}`));
+      const handler = messageBatchHandler(sent, { groupBy: ({ id }) => id[0] }, record);
+      await app.jobs().unitOfWork.consumeBatch(messages, 'billing', handler);
+
+      expect(calls).toEqual(['a0', 'b1', 'a1']);
+    });
+
+    test('makes no message `busy` behind a failed one', async () => {
+      const results = await consume('placed1 sent1', routeMessages([messageBatchHandler(placed, {}, fail), onSent!]));
+
+      expect(results.map(({ outcome }) => outcome)).toEqual(['failed', 'processed']);
+    });
+
+    test('rejects no message if it throws', async () => {
+      const keyless = defineMessage()({ name: 'sent', key: payload => (payload as { a: { b: string } }).a.b });
+      await consume('sent0 placed1 sent1', routeMessages([onPlaced!, messageBatchHandler(keyless, {}, record)]));
+
+      expect([calls, app.events]).toEqual([['sent0 sent1', 'placed1'], []]);
+    });
+
+    test("isn't computed if the call has `key`", async () => {
+      keyCalls = 0;
+      await consume('sent0 placed1 sent1', routeMessages([onPlaced!, onSent!]), { key: () => null });
+
+      expect([calls, keyCalls]).toEqual([['sent0 sent1', 'placed1'], 0]);
+    });
   });
 
   test('a payload that a failed batch has changed is parsed again', async () => {
