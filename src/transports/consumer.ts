@@ -343,12 +343,12 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
 
   async #attemptBatch(members: readonly Received[], handler: MessageBatching<Em>): ReturnType<Batchable['attempt']> {
     const units: Array<Unit<Em>> = [];
-    const work = async (unit: Unit<Em>, messages: readonly Message[]) => {
+    const work: MessageBatching<Em>['run'] = async (unit, messages, narrow) => {
       this.#held.inboxReached();
       this.#units.set(unit, messages);
       units.push(unit);
       try {
-        await handler.run(unit, messages);
+        await handler.run(unit, messages, narrow);
       } finally {
         this.#units.delete(unit);
       }

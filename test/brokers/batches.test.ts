@@ -22,6 +22,7 @@ import { eventually } from '../processes/support/wait.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { ManualTime } from '../unit-of-work/manual-time.ts';
 import { LoadBalancer } from './support/load-balancer.ts';
 import { brokerAt, sourceAt } from './support/topic-clients.ts';
 import { topicServers, type TopicServer } from './support/topics.ts';
@@ -103,6 +104,38 @@ for (const broker of topicServers) {
       expect(largestCall(paid.name)).toBeLessThanOrEqual(4);
       expect(calls.flat().find(({ id }) => id === valid[1]!.id)).toMatchObject({ payload: { n: 1 } });
       expect(JSON.parse(await eventually(() => queue.deadLetters[0]))).toEqual(invalid);
+    });
+
+    test("a message that fails its schema is rejected, and doesn't split its batch", async () => {
+      const queue = await openQueue();
+      const valid = messagesOf(30);
+      const invalid = { ...valid.pop()!, content: '{"n":"0"}' };
+      await queue.send(valid.toSpliced(15, 0, invalid));
+
+      await queue.consume(messageBatchHandler(placed, {}, write));
+
+      await expectEffects(valid);
+      expect(JSON.parse(await eventually(() => queue.deadLetters[0]))).toEqual(invalid);
+      expect(await receipts("state <> 'processed'")).toEqual([invalid.id]);
+      expect(log.troubles).toEqual(['message_rejected']);
+    });
+
+    test('batches that deadlock repeatedly get smaller', async () => {
+      const queue = await openQueue();
+      const messages = messagesOf(100);
+      const clock = new ManualTime();
+      await queue.send(messages);
+
+      const handler = messageBatchHandler({ size: 8 }, async (unit, members) => {
+        await write(unit, members);
+        if (members.length === 1) return;
+        clock.advance(100);
+        await (unit.em as SqlEntityManager).execute('do $$ begin raise deadlock_detected; end $$');
+      });
+      await queue.consume(handler, { concurrency: 1 }, new Jobs({ orm, logger: log, notifications: false, clock }));
+
+      await expectEffects(messages);
+      expect(log.of('batch_split')).toHaveLength(3);
     });
 
     test('only the member that throws is blamed, and `concurrency` holds while the others run alone', async () => {
