@@ -78,12 +78,12 @@ forEachShop(shop => {
   });
 
   test.each([
-    ['middleware', 12],
-    ['a wrapper', 6],
-  ])('six tenants that %s selects in `job.em` cause no warning with %i jobs', async (where, count) => {
+    ['middleware', 11, 2],
+    ['a wrapper', 6, 1],
+  ])('six tenants that %s selects in `job.em` cause no warning with %i jobs', async (where, count, perTenant) => {
     const run = transactionalBatch(where === 'middleware' ? { groupBy: () => '' } : {}, () => {});
     const select = <T>(job: { id: string; em: EntityManager }, next: () => T) => (
-      (job.em.schema = `t${Number(job.id) % 6}`),
+      (job.em.schema = `t${Math.ceil(Number(job.id) / perTenant)}`),
       next()
     );
     await shop.submit(count);

@@ -102,6 +102,7 @@ forEachDriver(driver => {
 
     test('never leaves the callback an empty array', async () => {
       expect([await outcomesOf(['{', '{']), calls]).toEqual(['dead_lettered dead_lettered', []]);
+      expect(app.logged.filter(({ error }) => (error as Error | undefined)?.name === 'TypeError')).toEqual([]);
     });
   });
 
