@@ -80,14 +80,13 @@ export interface DeliveryHandle {
   /** False once it was answered, returned to the broker by the source, or lost with its connection. */
   readonly isOpen: boolean;
   readonly isRedelivery: boolean;
-  /** The message's position in its stream. RabbitMQ has none, and reports the `arrival` instead. */
+  /** The message's position in its stream. RabbitMQ has none. */
   readonly position?: number;
-  readonly arrival?: {
-    /** How often the message was returned to its queue, as far as the queue counts. */
-    readonly returns: number;
-    /** How many first deliveries this connection has received before it. */
-    readonly firstDeliveries: number;
-  };
+  /**
+   * Without a position: how many first deliveries this connection has received before it. Undefined for a redelivery
+   * that the source itself may have caused, before the consumer got the message.
+   */
+  readonly firstDeliveriesBefore?: number | undefined;
   /** Whether the broker honours `afterMs`. Otherwise the consumer waits, and requeues when the retry is due. */
   readonly canDelay: boolean;
   /**

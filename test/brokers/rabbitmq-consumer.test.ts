@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import net from 'node:net';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { connect, type ChannelModel, type ConfirmChannel, type ConsumeMessage } from 'amqplib';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { jobEntities, Jobs, SnoozeError, type Message, type UnitOfWorkOptions } from '../../src/index.ts';
@@ -272,6 +272,25 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(handled).toEqual(ids);
   });
 
+  test('keeps a message behind its key that the queue requeues when a spare tag is cancelled', async () => {
+    await declare('quorum');
+    // This channel stands in for the queue, which does that only if the cancel meets a delivery on its way.
+    const holder = await connection.createChannel();
+    await publish(['a:late']);
+    await holder.get(queue);
+    const cancel = jest.spyOn(Object.getPrototypeOf(holder) as typeof holder, 'cancel');
+    await consume(id => id !== 'a:0' || snooze());
+    await publish([...keyed(19, 'a'), 'healthy']);
+    await until(() => cancel.mock.calls.length > 0).finally(() => cancel.mockRestore());
+
+    await holder.close();
+    await publish(['last']);
+    await until(() => handled.includes('last'));
+    await consumers[0]!.stop();
+
+    expect(handled).toEqual(['healthy', 'last']);
+  });
+
   test('leaves a key in order whose first message has passed the hold limit', async () => {
     await declare('quorum');
     const deliveries: string[] = [];
@@ -398,7 +417,10 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     const listed = async () => (await jobs.inbox.list()).messages.map(({ id }) => id);
     await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');
 
-    expect(log.of('message_order_abandoned')).toMatchObject([{ messageId: 'a:1', queue }]);
+    // If its try outlasts the hold limit, a copy of the message arrives, and is logged too.
+    const abandoned = log.of('message_order_abandoned');
+    expect(abandoned[0]).toMatchObject({ messageId: 'a:1', queue });
+    expect(abandoned.filter(({ messageId }) => messageId !== 'a:1')).toEqual([]);
     expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
   });
 

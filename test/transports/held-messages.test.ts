@@ -54,7 +54,7 @@ function deliver(
     canDelay = false,
     batch = undefined as Batchable | undefined,
     isNearLimit = false,
-    order = {} as Pick<DeliveryHandle, 'position' | 'arrival'>,
+    order = {} as Pick<DeliveryHandle, 'position' | 'firstDeliveriesBefore'>,
   },
   attempt: () => Promise<TryResult>,
   onAnswer: (answer: Answer) => void = () => {},
@@ -93,7 +93,6 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       isSettled: false,
       isRunning: false,
       isTried: false,
-      returns: 0,
     }));
     const violations: string[] = [];
     let isDown = false;
@@ -155,8 +154,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
           message.isSettled = kind !== 'requeue';
           if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
         };
-        const arrival = { returns: message.returns++, firstDeliveries };
-        const order = canDelay ? { position: messages.indexOf(message) } : { arrival };
+        const order = canDelay ? { position: messages.indexOf(message) } : { firstDeliveriesBefore: firstDeliveries };
         if (!message.isRedelivery) firstDeliveries++;
         message.handle = deliver(held, { ...message, canDelay, batch, order }, () => attempt(message), onAnswer);
         message.isRedelivery = true;
@@ -218,12 +216,12 @@ test.each(Array.from({ length: 40 }, (_, seed) => seed))(
         peak = Math.max(peak, ++running);
         await after(10 + below(50));
         running--;
-        if (step > finished)
-          return { outcome: 'snoozed', reply: 'requeue', retryAt: new Date(Date.now() + below(2) * 500) };
+        const retryAt = new Date(Date.now() + below(2) * 500);
+        if (step > finished) return { outcome: 'snoozed', reply: 'requeue', retryAt };
         finished++;
         return processed;
       };
-      const order = hasPositions ? { position: step } : { arrival: { returns: 1, firstDeliveries: 0 } };
+      const order = hasPositions ? { position: step } : { firstDeliveriesBefore: 0 };
       deliver(held, { id: `m-${step}`, key: 'a', isRedelivery: true, order }, attempt);
       await jest.advanceTimersByTimeAsync(below(100));
     }
@@ -238,7 +236,7 @@ test('a first delivery waits for all earlier messages of its key, also while tho
   const started = new Set<string>();
   for (const [index, id] of ['first', 'returned', 'new'].entries()) {
     const isRedelivery = id === 'returned';
-    const order = { arrival: { returns: Number(isRedelivery), firstDeliveries: Math.min(index, 1) } };
+    const order = { firstDeliveriesBefore: Math.min(index, 1) };
     deliver(held, { id, key: 'a', isRedelivery, order }, async () => (started.add(id), failed(1000)));
   }
   await jest.advanceTimersByTimeAsync(10_000);

@@ -179,13 +179,13 @@ function insert<Item extends Keyed>(entry: Entry<Item>, entries: Array<Entry<Ite
 }
 
 /**
- * A single consumer gets all returned messages before any first delivery, and no message more often than an earlier
- * one of its key. A delivery that is no longer open proves nothing, because it is about to be redelivered too.
+ * A single consumer gets all returned messages before any first delivery. A delivery that is no longer open proves
+ * nothing, because it may belong to another connection.
+ *
+ * The queue's delivery counts are no proof: a duplicate or a republished dead letter has a count of its own.
  */
-function wasHeldElsewhere({ arrival }: DeliveryHandle, earlier: DeliveryHandle): boolean {
-  if (arrival === undefined || earlier.arrival === undefined || !earlier.isOpen) return false;
-
-  return arrival.firstDeliveries > earlier.arrival.firstDeliveries || arrival.returns > earlier.arrival.returns;
+function wasHeldElsewhere({ firstDeliveriesBefore = 0 }: DeliveryHandle, earlier: DeliveryHandle): boolean {
+  return earlier.isOpen && firstDeliveriesBefore > (earlier.firstDeliveriesBefore ?? Infinity);
 }
 
 /** Of the first entry and the displaced ones, the one whose last turn is longest ago, so that none starves. */

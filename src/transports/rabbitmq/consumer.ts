@@ -145,6 +145,8 @@ interface Subscription {
 /** From this many redeliveries, a message is near its limit: a quorum queue discards it after 20 by default. */
 const nearLimit = 15;
 const stallCheckMs = 500;
+/** By then, a quorum queue has requeued what was on its way to a cancelled tag, and delivers that first. */
+const requeuedWithinMs = 5000;
 
 /**
  * Keeps deliveries coming while others wait unacknowledged, such as for a retry. The prefetch applies per consumer tag,
@@ -160,6 +162,8 @@ class Subscriptions {
   #replacing: Promise<void> | null = null;
   #count = 0;
   #firstDeliveries = 0;
+  /** Set while redeliveries may be messages that were on their way to a cancelled tag. */
+  #cancelledAt: number | null = null;
 
   constructor(parts: SubscriptionsParts) {
     this.#parts = parts;
@@ -214,7 +218,9 @@ class Subscriptions {
     await this.#awaitDelivery(old, next);
 
     if (!next.isActive) {
+      this.#cancelledAt = Infinity;
       await channel.cancel(next.tag);
+      this.#cancelledAt = performance.now();
       if (!next.isActive) {
         return flush(old);
       }
@@ -279,7 +285,7 @@ class Subscriptions {
         return open.has(delivery);
       },
       isRedelivery: fields.redelivered,
-      arrival: { returns: Math.max(redeliveries, Number(fields.redelivered)), firstDeliveries: this.#firstDeliveries },
+      firstDeliveriesBefore: this.#countDelivery(delivery),
       canDelay: false,
       isNearLimit: redeliveries >= nearLimit,
       isLast: false,
@@ -288,12 +294,22 @@ class Subscriptions {
         if (open.delete(delivery)) this.#answer(delivery, subscription, kind);
       },
     };
-    // A message with a priority can overtake redeliveries without a competing consumer.
-    if (!fields.redelivered && !properties.priority) this.#firstDeliveries++;
     const release = () => void this.#release(handle, redeliveries > 0);
     open.set(delivery, setTimeout(release, this.#parts.holdLimitMs));
 
     return handle;
+  }
+
+  /** Returns the delivery's `firstDeliveriesBefore`. */
+  #countDelivery({ fields, properties }: ConsumeMessage): number | undefined {
+    if (fields.redelivered) return this.#cancelledAt === null ? this.#firstDeliveries : undefined;
+    // A message with a priority can overtake redeliveries without a competing consumer.
+    if (properties.priority) return this.#firstDeliveries;
+
+    if (this.#cancelledAt !== null && performance.now() - this.#cancelledAt > requeuedWithinMs) {
+      this.#cancelledAt = null;
+    }
+    return this.#firstDeliveries++;
   }
 
   /**
