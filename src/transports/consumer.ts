@@ -104,6 +104,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   readonly #units = new Map<Unit<Em>, readonly Message[]>();
   readonly #delays = new Backoff(1000, 60_000);
   #done: Promise<void> = Promise.resolve();
+  #stopBeganAt: number | undefined;
 
   constructor(
     source: Source<Delivery>,
@@ -146,6 +147,7 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
   }
 
   async stop(): Promise<void> {
+    this.#stopBeganAt ??= performance.now();
     this.#stopping.abort();
     await this.#done;
   }
@@ -160,7 +162,10 @@ export class Consumer<Em extends EntityManager, Delivery> implements RunningCons
     };
     const watches = [
       stopBeforeExit(async () => {
-        const isStopped = await settlesWithin(this.stop(), exitWaitSeconds * 1000);
+        const stopped = this.stop();
+        // The NestJS module begins the stop earlier, and has the same limit.
+        const leftMs = this.#stopBeganAt! + exitWaitSeconds * 1000 - performance.now();
+        const isStopped = await settlesWithin(stopped, Math.max(leftMs, 0));
         if (!isStopped) report(`the shutdown has waited ${exitWaitSeconds} s for the consumer, and continues`);
       }),
       onExit(() => this.#units.size > 0 && report('the process exits before `consumer.stop()` has resolved')),

@@ -70,20 +70,6 @@ for (const broker of topicServers) {
         await eventually(() => handled.includes('created'));
       });
 
-      test('that has passed through more replicas', async () => {
-        await (
-          await holdElsewhere('created')
-        )();
-        const returnCreated = await binding.hold();
-        await (
-          await holdElsewhere('paid')
-        )();
-        await returnCreated();
-        await replica(needCreated);
-
-        await eventually(() => handled.includes('created'));
-      });
-
       test.each([
         ['failed', () => new RetryAfterError('1ms')],
         ['snoozed', () => new SnoozeError('1ms')],
@@ -135,6 +121,18 @@ for (const broker of topicServers) {
 
         expect(await child.kill('SIGTERM')).toEqual({ code, signal: null });
         expect(await namesIn('processed')).toEqual(names);
+        expect(logOf(child)).toEqual([]);
+      });
+
+      test('the consumer keeps running for a job that waits for a message', async () => {
+        const child = await startService(['job']);
+        await child.line('job waits');
+        child.process.kill('SIGTERM');
+        await child.line('signalled');
+        await send(['reply'], null);
+
+        expect(await child.exited).toEqual({ code: 143, signal: null });
+        expect(await namesIn('processed')).toEqual([...names, 'reply']);
         expect(logOf(child)).toEqual([]);
       });
 

@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
@@ -96,6 +96,24 @@ test('a shutdown listens for a repeated signal until those calls have ended', as
   await closed;
 
   expect([listeners, process.listenerCount('SIGTERM')]).toEqual([1, 0]);
+});
+
+test('a shutdown logs that it gives up on a consumer after 25 s', async () => {
+  const logger = new Log();
+  const stopping = latch();
+  const stop = () => (stopping.open(), new Promise<void>(() => {}));
+  const app = await shop.start([Refunds], {
+    broker: { publish: async () => {}, consume: async () => ({ stop }) },
+    logger,
+  });
+
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
+  const closed = app.close();
+  await stopping.opened;
+  await jest.advanceTimersByTimeAsync(25_000);
+  await closed.finally(() => jest.useRealTimers());
+
+  expect(logger.of('stop_incomplete')).toContainEqual({ level: 'error', event: 'stop_incomplete', queue: 'billing' });
 });
 
 test("an application that only consumes isn't advised to set `executor: false`, which stops its consumers", async () => {

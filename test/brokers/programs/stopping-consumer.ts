@@ -9,8 +9,16 @@ const [dbName, url, queue, ...modes] = process.argv.slice(2) as [string, string,
 const print = (fields: object) => console.log(JSON.stringify(fields));
 const logger = { info() {}, warn: print, error: print };
 const jobs = new Jobs({ orm: await openOrm('postgresql', jobEntities, { dbName }), logger });
-const executor = jobs.executor({ handlers: [jobs.handler(defineJob()({ name: 'any' }), () => {})] });
 const signals = new EventEmitter();
+const awaitReply = defineJob()({ name: `await-reply.${queue}` });
+const executor = jobs.executor({
+  handlers: [
+    jobs.handler(awaitReply, async () => {
+      console.log('job waits');
+      await once(signals, 'reply');
+    }),
+  ],
+});
 
 // A listener would keep `stopOnSignals()` from ending the process.
 const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
@@ -18,18 +26,21 @@ Reflect.set(process, 'emit', (event: unknown, ...args: unknown[]) => {
   if (event !== 'SIGTERM') return emit(event, ...args);
   if (modes.includes('hang')) mock.timers.enable({ apis: ['setTimeout'] });
   signals.emit(event);
+  console.log('signalled');
   return emit(event, ...args);
 });
 const stopped = once(signals, 'SIGTERM').then(() => executor.stop());
 
 if (modes.includes('exit')) process.on('SIGTERM', () => process.exit(0));
 if (modes.includes('listen')) process.on('SIGTERM', () => void stopped.then(() => console.log('executor stopped')));
-if (modes.includes('hang')) void stopped.then(() => mock.timers.tick(25_000));
+if (modes.includes('hang')) void stopped.then(() => setImmediate(() => mock.timers.tick(25_000)));
+if (modes.includes('job')) await jobs.submit(awaitReply.create({}));
 await executor.start();
 executor.stopOnSignals(['SIGTERM'], { deferListeners: modes.includes('defer') });
 
 async function handle(messages: readonly Message[]): Promise<void> {
   for (const { id } of messages) console.log(`running ${id}`);
+  if (messages[0]!.name === 'reply') signals.emit('reply');
   await (modes.includes('hang') ? once(signals, 'never') : stopped);
 }
 
