@@ -1,6 +1,7 @@
 import { batchingField, type JobBatching } from '../core/attempts/batch-handler.ts';
 import type { RunningJob } from '../core/attempts/handler.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import { prepareForBatch } from '../core/contracts/batch-transaction.ts';
 import { resolveBatching, type BatchingOptions } from '../core/job/batching.ts';
 import { partsOf } from './attempts/running-job.ts';
 import type { BatchedJob } from './attempts/batches/batched-job.ts';
@@ -25,7 +26,11 @@ export function transactionalBatch<P, Em, R = void>(
   options: BatchingOptions<BatchedJob<P>>,
   work: (em: Em, jobs: ReadonlyArray<BatchedJob<P>>) => BatchResults<R>,
 ): (job: RunningJob<P, Em, never>) => Promise<R> {
-  const batching = Object.freeze({ ...resolveBatching(options), work }) as JobBatching;
+  const prepared: typeof work = (em, jobs) => {
+    prepareForBatch(em);
+    return work(em, jobs);
+  };
+  const batching = Object.freeze({ ...resolveBatching(options), work: prepared }) as JobBatching;
   if (typeof work !== 'function') {
     throw new InvalidOptionError('work', 'be a function', work);
   }

@@ -2,7 +2,17 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { EntitySchema, EventSubscriber } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { randomUUID } from 'node:crypto';
-import { defineJob, jobEntities, Jobs, transactionalBatch, type BatchedJob } from '../../src/index.ts';
+import {
+  defineJob,
+  defineMessage,
+  jobEntities,
+  Jobs,
+  messageBatchHandler,
+  routeMessages,
+  transactionalBatch,
+  type BatchedJob,
+  type Unit,
+} from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { untilBlocked } from '../support/lock-waits.ts';
@@ -24,6 +34,8 @@ type Work = (em: EntityManager, members: number[]) => Promise<unknown>;
 /** Only the newest MikroORM under test compares the versions in its UPDATE. */
 const ormChecksUpdates = !process.env.TEST_COMPAT;
 const sell = defineJob<{ n: number }>()({ name: 'sell' });
+const sale = defineMessage<number>()({ name: 'sold', key: null });
+const messageOf = (n: number) => ({ id: randomUUID(), name: 'sold', version: '1', content: `${n}` });
 const range = (count: number) => Array.from({ length: count }, (_, n) => n);
 const stock = kinds['an integer version']!;
 
@@ -33,6 +45,10 @@ const selling =
   (entity: EntitySchema<Row>): Work =>
   async (em, members) =>
     (await rowsOf(em, entity, members)).forEach(row => row.sold++);
+const inTenant =
+  (schema: string): Work =>
+  (em, members) =>
+    selling(TenantStock)(Object.assign(em, { schema }), members);
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -94,9 +110,8 @@ forEachDriver(driver => {
     await batch;
   }
 
-  const consume = (work: Work) => {
-    const messages = range(3).map(n => ({ id: randomUUID(), name: 'sold', version: '1', content: `${n}` }));
-    return jobs.unitOfWork.consumeBatch(messages, 'shop', ({ em }, batch) =>
+  const consume = (work: Work, count = 3) => {
+    return jobs.unitOfWork.consumeBatch(range(count).map(messageOf), 'shop', ({ em }, batch) =>
       work(
         em,
         batch.map(({ content }) => Number(content)),
@@ -104,8 +119,8 @@ forEachDriver(driver => {
     );
   };
 
-  async function handlersFor(work: Work) {
-    await jobs.submit(range(3).map(n => sell.create({ n })));
+  async function handlersFor(work: Work, count = 3) {
+    await jobs.submit(range(count).map(n => sell.create({ n })));
     const run = async (em: EntityManager, batch: ReadonlyArray<BatchedJob<{ n: number }>>) =>
       void (await work(
         em,
@@ -142,7 +157,30 @@ forEachDriver(driver => {
     expect([await sold(Shelf), await sold(Stock), locks()]).toEqual([[2, 2, 2], [2, 1, 1], []]);
   });
 
+  const transfer = (em: EntityManager) => selling(Stock)(em, [0, 1]).then(() => em.flush());
+  const transferring = messageBatchHandler<number, EntityManager>(sale, {}, ({ em }) => transfer(em));
+  const withOneMember: Array<[string, () => Promise<unknown>]> = [
+    ['consumeBatch()', () => consume(transfer, 1)],
+    ['consume()', () => jobs.unitOfWork.consume(messageOf(0), 'shop', transferring)],
+    ['a router', () => jobs.unitOfWork.consume(messageOf(0), 'shop', routeMessages([transferring]))],
+    ['an executor', async () => jobs.executor({ handlers: await handlersFor(transfer, 1) }).runUntilIdle()],
+    ['drain()', async () => testJobs(jobs).drain({ handlers: await handlersFor(transfer, 1) })],
+  ];
+
   if (driver === 'sqlite') return;
+
+  test.each(withOneMember.slice(0, -1))('a single member in %s overwrites no concurrent update', async (_, run) => {
+    await create(stock);
+
+    await race(await beginRival(Stock, [1]), run());
+
+    // The member has failed, and its retry may have run.
+    expect([
+      [1, 101, 1],
+      [2, 102, 1],
+    ]).toContainEqual(await sold(Stock));
+    await fork().execute('delete from durable_job');
+  });
 
   test.each(Object.entries(kinds))(
     'with %s, a batch is split by a concurrent update, and only then',
@@ -222,9 +260,7 @@ forEachDriver(driver => {
         fork(schema),
       );
 
-      const batch = (em: EntityManager, members: number[]) =>
-        selling(TenantStock)(Object.assign(em, { schema }), members);
-      await race(await beginRival(TenantStock, [1], fork(schema)), consume(batch));
+      await race(await beginRival(TenantStock, [1], fork(schema)), consume(inTenant(schema)));
 
       expect([await sold(TenantStock, fork(schema)), splits()]).toEqual([[2, 102, 2], ['OptimisticLockError']]);
     } finally {
@@ -242,6 +278,66 @@ forEachDriver(driver => {
   });
 
   if (ormChecksUpdates) return;
+
+  test.each(withOneMember)('a single member in %s locks its rows with one statement', async (_, run) => {
+    await create(stock);
+
+    await run();
+
+    expect([await sold(Stock), locks().length]).toEqual([[2, 2, 1], 1]);
+  });
+
+  test('batch handlers that share a transaction lock once per flush', async () => {
+    await create(stock);
+
+    await jobs.unitOfWork.execute(async unit => {
+      for (const n of range(2)) await transferring(unit, messageOf(n));
+    });
+
+    expect([await sold(Stock), locks().length]).toEqual([[3, 3, 1], 2]);
+  });
+
+  test("ordinary handlers lock nothing, nor does a batch handler on the application's EntityManager", async () => {
+    await create(stock);
+    await jobs.submit(sell.create({ n: 0 }));
+
+    await transferring({ em: fork() } as Unit<EntityManager>, messageOf(0));
+    await jobs.unitOfWork.consume(messageOf(0), 'shop', ({ em }) => transfer(em));
+    await jobs.executor({ handlers: [jobs.handler(sell, job => job.transactional(transfer))] }).runUntilIdle();
+
+    expect([await sold(Stock), locks()]).toEqual([[4, 4, 1], []]);
+  });
+
+  const columns = 'n int, sold int, version int default 1';
+  const base = `create table %.base (id int primary key, ${columns})`;
+
+  /** Runs `check` in a new schema (`%` in the statements), in which `tenant_stock` has three rows. */
+  async function withSchema(name: string, statements: string[], check: (schema: string) => Promise<void>) {
+    const schema = `${dbNameOf(orm)}_${name}`;
+    await fork().execute(`create schema ${schema}`);
+    try {
+      for (const statement of statements) await fork().execute(statement.replaceAll('%', schema));
+      await check(schema);
+    } finally {
+      await fork().execute(`drop schema ${schema} ${isMysql(driver) ? '' : 'cascade'}`);
+    }
+  }
+  const fill = (table: string) => `insert into %.${table} values (0, 0, 1, 1), (1, 1, 1, 1), (2, 2, 1, 1)`;
+
+  test.each([
+    ['a view', 'view', [base, 'create view %.tenant_stock as select * from %.base']],
+    ['a table without a primary key', 'keyless', [`create table %.tenant_stock (id int unique, ${columns})`]],
+  ])('a batch locks the rows of %s, and repeats no refused statement', (_, name, statements) =>
+    withSchema(name, [...statements, fill('tenant_stock')], async schema => {
+      await consume(inTenant(schema));
+      expect(splits()).toEqual([]);
+
+      queries = [];
+      await race(await beginRival(TenantStock, [1], fork(schema)), consume(inTenant(schema)));
+      expect([await sold(TenantStock, fork(schema)), splits()]).toEqual([[3, 103, 3], ['OptimisticLockError']]);
+      expect(locks()).toHaveLength(1);
+    }),
+  );
 
   test.each([3, 1000])(
     '%i rows are locked in key order, so a transaction with that order is no deadlock',
@@ -296,6 +392,40 @@ forEachDriver(driver => {
   });
 
   if (driver !== 'postgresql') return;
+
+  test("a batch updates a view with an INSTEAD OF trigger, whose rows can't be locked", async () => {
+    const statements = [
+      base,
+      fill('base'),
+      'create view %.tenant_stock as select distinct * from %.base',
+      `create function %.sell() returns trigger language plpgsql as
+        $$ begin update %.base set sold = new.sold, version = new.version where id = old.id; return new; end $$`,
+      'create trigger sell instead of update on %.tenant_stock for each row execute function %.sell()',
+    ];
+
+    await withSchema('trigger', statements, async schema => {
+      await consume(inTenant(schema));
+
+      expect([await sold(TenantStock, fork(schema)), splits()]).toEqual([[2, 2, 2], []]);
+    });
+  });
+
+  test('a role that may update only some columns can lock the rows', async () => {
+    const role = `${dbNameOf(orm)}_seller`;
+    await create(stock);
+    await fork().execute(`create role ${role}; grant select, update (sold, version) on stock to ${role}`);
+    try {
+      await consume(async (em, members) => {
+        await em.execute(`set local role ${role}`);
+        await selling(Stock)(em, members).then(() => em.flush());
+        await em.execute('reset role');
+      });
+
+      expect([await sold(Stock), splits(), locks().length]).toEqual([[2, 2, 2], [], 1]);
+    } finally {
+      await fork().execute(`drop owned by ${role}; drop role ${role}`);
+    }
+  });
 
   test("a batch doesn't wait for a transaction that only refers to its rows", async () => {
     await create(stock);

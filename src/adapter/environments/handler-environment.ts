@@ -20,7 +20,6 @@ import { assertMayDeleteAttempts, type SchemaCheck } from '../sql/schema-check.t
 import type { Tables } from '../sql/tables.ts';
 import { assertNoAmbientTransaction, isInAmbientTransaction } from '../transactions/open-transaction.ts';
 import { HandlerForks, isInHandlerOf } from '../handlers/lazy-forks.ts';
-import { enforceOptimisticLocks } from '../handlers/optimistic-locks.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
 import { haveSameTenant } from '../handlers/same-tenant.ts';
@@ -142,10 +141,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
   runAs<T>(tenant: Tenant, work: (lazy: LazyEm<Em>) => Promise<T>, abandoned: AbortSignal): Promise<T> {
     const [em, ...context] = [this.#em, ...this.#context].map((origin, at) => (tenant[at] ?? origin) as Em);
     context.push(...(tenant.slice(1 + context.length) as Em[]));
-    const untilRolledBack = (forks: AttemptForks<Em>) => {
-      enforceOptimisticLocks(forks.em);
-      return work(forks).finally(() => (abandoned.aborted ? forks.statements?.rolledBack() : undefined));
-    };
+    const untilRolledBack = (forks: AttemptForks<Em>) =>
+      work(forks).finally(() => (abandoned.aborted ? forks.statements?.rolledBack() : undefined));
 
     return this.#runOnForks(em!, context, lazy => untilRolledBack(lazy as AttemptForks<Em>), abandoned);
   }

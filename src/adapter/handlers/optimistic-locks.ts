@@ -8,6 +8,8 @@ import {
   type EventSubscriber,
 } from '@mikro-orm/core';
 import { compareTexts } from '../../core/basics/text.ts';
+import { beforeBatchCallback } from '../../core/contracts/batch-transaction.ts';
+import { databaseOf } from '../../entities/database-of.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { syntaxOf } from '../sql/syntax-of.ts';
 import { tableNameOf } from '../sql/tables.ts';
@@ -17,24 +19,48 @@ type Change = ChangeSet<object> & { readonly tptChangeSets?: readonly Change[] }
 /** The database values of a primary key's columns. */
 type Key = readonly unknown[];
 
+/** How the rows of a table or view can be locked. */
+interface Locking {
+  readonly isPossible: boolean;
+  indexHint: string;
+}
+
 interface SqlEntityManager {
-  execute(sql: string, params: unknown[]): Promise<unknown>;
+  execute(sql: string, params: unknown[]): Promise<unknown[]>;
 }
 
 /** MariaDB turns a list of 1,000 values into a join, which doesn't lock in key order. */
 const maxValuesPerStatement = 900;
+/** The error number of MySQL and MariaDB for a hint that names no index. */
+const missingIndex = 1176;
+
+/** By entity and table name, because an entity can have a table in each tenant's schema. */
+const knownTables = new WeakMap<EntityMetadata, Map<string, Locking>>();
+let isOrmSafe: boolean | undefined;
 
 /**
- * Makes optimistic locking hold in a batch, whose flush updates many rows of a table at once.
+ * Makes optimistic locking hold if a batch handler's callback runs in this transaction, even with a single member.
  *
  * Before 7.2.5, MikroORM checks the `version` and `concurrencyCheck` properties of several rows with an unlocked SELECT,
  * so its UPDATE misses a change that commits between the two. With the rows locked first, that check is sufficient,
  * because the library's transactions are READ COMMITTED.
  *
- * @param em must have its own event manager. Its forks and savepoints are covered too
+ * @param em the transaction's, which has its own event manager. Its forks and savepoints are covered too
  */
-export function enforceOptimisticLocks(em: EntityManager): void {
-  if (ormChecksUpdates() || sqlDialectOf(em).hasOneWriter || em.config.get('useBatchUpdates') === false) return;
+export function enforceOptimisticLocksInBatch(em: EntityManager): void {
+  if ((isOrmSafe ??= ormChecksUpdates())) return;
+
+  // An ordinary handler may call several batch handlers.
+  let isSubscribed = false;
+  const subscribeOnce = () => {
+    if (!isSubscribed) subscribe(em);
+    isSubscribed = true;
+  };
+  Object.defineProperty(em, beforeBatchCallback, { value: subscribeOnce, configurable: true });
+}
+
+function subscribe(em: EntityManager): void {
+  if (sqlDialectOf(em).hasOneWriter || em.config.get('useBatchUpdates') === false) return;
 
   const versioned = [...em.getMetadata()].filter(meta => meta.versionProperty || meta.concurrencyCheckKeys.size > 0);
   if (versioned.length > 0) em.getEventManager().registerSubscriber(new RowLocker(versioned));
@@ -95,21 +121,49 @@ async function lockRows(em: EntityManager, changes: readonly Change[]): Promise<
   const fields = meta.getPrimaryProps().flatMap(prop => prop.fieldNames);
   const columns = fields.map(field => platform.quoteIdentifier(field)).join(', ');
   const row = `(${fields.map(() => '?').join(', ')})`;
+  const table = tableNameOf(em, meta, schema);
+  const locking = await lockingOf(em, meta, table);
+  if (!locking.isPossible) return;
+
   // Without the hint, or with only the key selected, InnoDB may scan the table, and wait for the locks of other rows.
-  const select =
-    `select ${platform.quoteIdentifier(version.fieldNames[0]!)} ` +
-    `from ${tableNameOf(em, meta, schema)} ${syntaxOf(platform).useIndex('primary').sql}`;
+  const lock = (chunk: readonly Key[]) =>
+    (em as unknown as SqlEntityManager).execute(
+      `select ${platform.quoteIdentifier(version.fieldNames[0]!)} from ${table} ${locking.indexHint} ` +
+        `where (${columns}) in (${chunk.map(() => row).join(', ')}) order by ${columns} ${sqlDialectOf(em).rowLock.sql}`,
+      chunk.flat(),
+    );
 
   const keys = changes.map(keyOf).sort(compareKeys);
   const size = Math.floor(maxValuesPerStatement / fields.length);
   for (let start = 0; start < keys.length; start += size) {
     const chunk = keys.slice(start, start + size);
-    await (em as unknown as SqlEntityManager).execute(
-      `${select} where (${columns}) in (${chunk.map(() => row).join(', ')}) ` +
-        `order by ${columns} ${sqlDialectOf(em).rowLock.sql}`,
-      chunk.flat(),
-    );
+    await lock(chunk).catch((error: { readonly errno?: unknown }) => {
+      if (error.errno !== missingIndex) throw error;
+
+      // It is a view, or a table without a primary key.
+      locking.indexHint = '';
+      return lock(chunk);
+    });
   }
+}
+
+async function lockingOf(em: EntityManager, meta: EntityMetadata, table: string): Promise<Locking> {
+  const tables = knownTables.get(meta) ?? knownTables.set(meta, new Map()).get(meta)!;
+  if (!tables.has(table)) {
+    const indexHint = syntaxOf(em.getPlatform()).useIndex('primary').sql;
+    tables.set(table, { isPossible: await canLock(em, table), indexHint });
+  }
+
+  return tables.get(table)!;
+}
+
+/** PostgreSQL may refuse to lock a view that only its triggers can update, and that error would end the transaction. */
+async function canLock(em: EntityManager, table: string): Promise<boolean> {
+  if (databaseOf(em.getPlatform()) !== 'postgresql') return true;
+
+  // The bit 4 stands for UPDATE, as in the definition of `information_schema.views`.
+  const sql = 'select 1 where pg_relation_is_updatable(?::regclass, false) & 4 = 4';
+  return (await (em as unknown as SqlEntityManager).execute(sql, [table])).length > 0;
 }
 
 function keyOf(change: Change): Key {

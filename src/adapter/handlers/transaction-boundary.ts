@@ -5,6 +5,7 @@ import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connec
 import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 import { assertNoSavepointConflict, recordFinalWrites, recordOutcome } from '../transactions/pending-calls.ts';
 import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { enforceOptimisticLocksInBatch } from './optimistic-locks.ts';
 
 /** What all transactions of jobs, or all units of work, have in common. */
 export interface TransactionKind {
@@ -64,6 +65,7 @@ export function guardedTransaction<Em extends EntityManager, T>(
     try {
       await given.begin(em, guard);
       warnOfNewContext(em, logger);
+      enforceOptimisticLocksInBatch(em);
       // Hooks can block too, but those after the commit or rollback no longer hold the connection.
       if (blocksOtherQueries(em)) {
         void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () =>
