@@ -2,8 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 
 type Json = Record<string, unknown>;
 
-/** Each candidate costs a validation of the whole content. */
+/** Each candidate costs up to three validations of the whole content. */
 const maxCandidates = 20;
+/** Any other name, such as an e-mail address or a UUID, is probably the key of a record. */
+const identifier = /^[a-z_$][\w$]*$/i;
 
 /**
  * The names of the fields in `content` that the schema ignores, at any depth. They have no path, which could contain the
@@ -24,28 +26,35 @@ export function strippedFields(content: string, parse: (content: string) => unkn
 
   const sent: unknown = JSON.parse(content.replace(/^\ufeff/, ''));
   const candidates = [...missingFields(sent, output)].slice(0, maxCandidates);
-  // A transform may have consumed or renamed the field. Only one whose removal changes nothing is ignored.
-  const stripped = candidates.filter(([holder, field]) => {
-    const without = JSON.stringify(sent, function (this: unknown, key, value: unknown) {
-      return this === holder && key === field ? undefined : value;
-    });
-    return isDeepStrictEqual(outputOf(without), output);
-  });
+  // A transform may have consumed or renamed the field. It is ignored only if neither its removal, nor another value,
+  // nor another type changes the output.
+  const stripped = candidates.filter(([holder, field]) =>
+    [undefined, !holder[field], `${JSON.stringify(holder[field])}?`].every(replacement => {
+      const changed = JSON.stringify(sent, function (this: unknown, key, value: unknown) {
+        return this === holder && key === field ? replacement : value;
+      });
+      return isDeepStrictEqual(outputOf(changed), output);
+    }),
+  );
 
   return [...new Set(stripped.map(([, field]) => field))];
 }
 
 /** The first element of an array stands for all. */
-function* missingFields(sent: unknown, output: unknown): Generator<[holder: object, field: string], void> {
-  if (!isObject(sent) || !isObject(output)) return;
-  if (Array.isArray(sent)) return yield* missingFields(sent[0], output[0]);
+function* missingFields(sent: unknown, output: unknown): Generator<[holder: Json, field: string], void> {
+  if (Array.isArray(sent) && Array.isArray(output)) return yield* missingFields(sent[0], output[0]);
+  if (!isPlainObject(sent) || !isPlainObject(output)) return;
 
   for (const [field, value] of Object.entries(sent)) {
     if (field in output) yield* missingFields(value, output[field]);
-    else yield [sent, field];
+    else if (identifier.test(field)) yield [sent, field];
   }
 }
 
-function isObject(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null;
+/** An instance of a class can hold data that a comparison doesn't see. */
+function isPlainObject(value: unknown): value is Json {
+  if (typeof value !== 'object' || value === null) return false;
+
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
