@@ -24,12 +24,38 @@ function aHandler() {
 test.each([
   ['deadlocks', deadlock],
   ['wrapped deadlocks', { error: new Error('wrapped', { cause: deadlock.error }) }],
-  ['timeouts', timeout],
 ])('repeated %s reduce the size of their handler, down to one', (_, split) => {
   const { fail, sizes } = aHandler();
 
   expect([fail(split), fail(split), fail(split), fail(split), fail(split)]).toEqual([64, 16, 4, 1, 1]);
   expect(sizes.of('other', 64)).toBe(64);
+});
+
+test('repeated timeouts reduce the size down to two, and restore it if even pairs time out', () => {
+  const { fail } = aHandler();
+
+  expect(Array.from({ length: 6 }, () => fail(timeout))).toEqual([64, 16, 4, 2, 64, 16]);
+});
+
+test('timeouts of batches far below the size change nothing', () => {
+  const { fail } = aHandler();
+
+  expect([16, 16, 17, 17].map(members => fail({ ...timeout, members }))).toEqual([64, 64, 64, 16]);
+});
+
+test.each([
+  ['timeouts', 0, 64, timeout],
+  ['timeouts', 25, 40, timeout],
+  ['timeouts', 500, 4, timeout],
+  ['deadlocks', 0, 4, deadlock],
+])('after %s, a batch of four that commits in %i ms leaves a size of %i', (_, ms, expected, split) => {
+  const { fail, sizes, size, time } = aHandler();
+  [split, split, split].forEach(fail);
+  const startedAt = time.now();
+  time.advance(ms);
+  sizes.committed('book', 4, startedAt);
+
+  expect(size()).toBe(expected);
 });
 
 test('the size doubles after ten times the lost time, up to the configured one', () => {
@@ -85,9 +111,9 @@ test.each([
   ['timeouts', 63, 16, timeout],
   ['deadlocks', 64, 16, deadlock],
 ])('two %s around a commit of %i members leave a size of %i', (_, members, expected, split) => {
-  const { fail, sizes } = aHandler();
+  const { fail, sizes, time } = aHandler();
   fail(split);
-  sizes.committed('book', members);
+  sizes.committed('book', members, time.now());
 
   expect(fail(split)).toBe(expected);
 });

@@ -41,6 +41,7 @@ test.each<[string, object, object, number]>([
   ];
   await jobs.submit([definition.create(1), definition.create(2)]);
   await jobs.executor({ handlers }).runUntilIdle();
+  await jobs.executor({ handlers }).runUntilIdle();
 
   expect(logger.of('batch_held_on_crash')).toMatchObject(Array(count).fill({ name: 'book', version: '1' }));
 });

@@ -47,7 +47,7 @@ forEachShop((shop, driver) => {
 
     expect(await shop.states(3)).toEqual([state, succeeded, succeeded]);
     expect(await shop.effects()).toEqual([1, 2]);
-    expect(shop.world.log.of('batch_split')).toMatchObject([{ name: 'book', size: 3, error }]);
+    expect(shop.world.log.of('batch_split')).toMatchObject([{ name: 'book', size: 3, nextSize: 50, error }]);
   });
 
   test('a job that hangs times out alone, although the others wait for longer than their timeout', async () => {

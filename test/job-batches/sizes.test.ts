@@ -42,7 +42,7 @@ test('jobs run alone if even pairs deadlock', async () => {
 });
 
 test.each([
-  ['in a row get smaller', [1, 2], [8, 8, 2, 2]],
+  ['in a row get smaller, until one commits quickly', [1, 2], [8, 8, 2, 8]],
   ['between full commits keep their size', [1, 3], [8, 8, 8, 8]],
 ])('batches that time out %s', async (_, hanging, expected) => {
   const sizes = await sizesWith({ splitAfter: 300 }, call => hanging.includes(call) && forever());

@@ -166,6 +166,18 @@ forEachDriver(driver => {
       expect(calls).toEqual(['a0', 'b1', 'a1']);
     });
 
+    test('keeps its order behind a message of an aborted call', async () => {
+      const controller = new AbortController();
+      const messages = ['a1', 'b1', 'a2', 'c1', 'b2', 'c2'].map(id => named('placed', id, `{"order":"${id[0]}"}`));
+      const aborting = messageBatchHandler(placed, {}, () => controller.abort());
+      const { unitOfWork } = app.jobs();
+      await unitOfWork.consumeBatch(messages.slice(0, 2), 'billing', aborting, { signal: controller.signal });
+      const results = await unitOfWork.consumeBatch(messages, 'billing', onPlaced!);
+
+      expect(calls).toEqual(['c1 c2', 'a1', 'b1', 'a2', 'b2']);
+      expect(results).toMatchObject(Array(6).fill({ outcome: 'processed' }));
+    });
+
     test('makes no message `busy` behind a failed one', async () => {
       const results = await consume('placed1 sent1', routeMessages([messageBatchHandler(placed, {}, fail), onSent!]));
 

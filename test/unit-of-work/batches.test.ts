@@ -226,7 +226,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['in a row get smaller within the call', 'ai', 'abcdefgh ijklmnop qr st uv wx yz 01 23 45'],
+    ['in a row get smaller within the call, until one commits quickly', 'ai', 'abcdefgh ijklmnop qr stuvwx yz012345'],
     ['between full commits keep their size', 'aq', 'abcdefgh ijklmnop qrstuvwx yz012345'],
   ])('batches that time out %s', async (_, hanging, expected) => {
     const all = 'abcdefghijklmnopqrstuvwxyz012345';
@@ -242,14 +242,18 @@ forEachDriver(driver => {
     const hang: Then = ids => ids.length > 1 && (world.time.advance(10_000), gate().promise);
     const ofOtherName = messagesOf('ijkl').map(message => ({ ...message, name: 'other' }));
     await consume('abcdefgh', hang, { size: 4 });
+    expect(world.logged.filter(({ event }) => event === 'batch_split')).toMatchObject([
+      { nextSize: 4 },
+      { nextSize: 2 },
+    ]);
     calls = [];
 
     await consume(ofOtherName, undefined, { size: 4 });
-    await consume('mn', undefined, { size: 4 });
+    await consume('mnst', () => world.time.advance(5000), { size: 4 });
     world.time.advance(200_000);
     await consume('opqr', undefined, { size: 4 });
 
-    expect(calls).toEqual(['ijkl', 'm', 'n', 'opqr']);
+    expect(calls).toEqual(['ijkl', 'mn', 'st', 'opqr']);
   });
 
   test('a batch that outlasts its lease counts no failure', async () => {
