@@ -9,7 +9,6 @@ import {
 } from '@mikro-orm/core';
 import { compareTexts } from '../../core/basics/text.ts';
 import { beforeBatchCallback } from '../../core/contracts/batch-transaction.ts';
-import { databaseOf } from '../../entities/database-of.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { syntaxOf } from '../sql/syntax-of.ts';
 import { tableNameOf } from '../sql/tables.ts';
@@ -157,13 +156,9 @@ async function lockingOf(em: EntityManager, meta: EntityMetadata, table: string)
   return tables.get(table)!;
 }
 
-/** PostgreSQL may refuse to lock a view that only its triggers can update, and that error would end the transaction. */
 async function canLock(em: EntityManager, table: string): Promise<boolean> {
-  if (databaseOf(em.getPlatform()) !== 'postgresql') return true;
-
-  // The bit 4 stands for UPDATE, as in the definition of `information_schema.views`.
-  const sql = 'select 1 where pg_relation_is_updatable(?::regclass, false) & 4 = 4';
-  return (await (em as unknown as SqlEntityManager).execute(sql, [table])).length > 0;
+  const query = sqlDialectOf(em).lockableTable;
+  return query === undefined || (await (em as unknown as SqlEntityManager).execute(query.sql, [table])).length > 0;
 }
 
 function keyOf(change: Change): Key {
