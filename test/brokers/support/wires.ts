@@ -1,6 +1,6 @@
 import { jetstreamManager, type JetStreamManager } from '@nats-io/jetstream';
 import { connect as connectNats, type NatsConnection } from '@nats-io/transport-node';
-import { connect, type Channel, type ChannelModel } from 'amqplib';
+import { connect, type Channel, type ChannelModel, type ConsumeMessage } from 'amqplib';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import type { Jobs, Message } from '../../../src/index.ts';
 import type { HandleMessage } from '../../../src/transports/message-handler.ts';
@@ -8,6 +8,7 @@ import { nats, type Nats, type NatsOptions } from '../../../src/transports/nats/
 import { rabbitmq, type Rabbitmq, type RabbitmqOptions } from '../../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../../docs/support/run-sample.ts';
 import { Log } from '../../executor/support/log.ts';
+import { eventually } from '../../processes/support/wait.ts';
 import { LoadBalancer } from './load-balancer.ts';
 import { NatsServer } from './nats-server.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
@@ -51,15 +52,18 @@ export class RabbitmqWire {
     return this.#broker!.consume(jobs, { queue: 'billing', read: got => read(got.content.toString(), got) }, handle);
   }
 
-  /** Removes and returns the waiting messages. */
+  /** Removes and returns the waiting messages. A quorum queue with a single active consumer refuses `get()`. */
   async received(queue = 'billing') {
-    const messages = [];
-    for (let got; (got = await this.channel.get(queue, { noAck: true }));) {
-      const { content: body, properties } = got;
+    const { messageCount } = await this.channel.checkQueue(queue);
+    const deliveries: ConsumeMessage[] = [];
+    const { consumerTag } = await this.channel.consume(queue, got => deliveries.push(got!), { noAck: true });
+    await eventually(() => deliveries.length >= messageCount);
+    await this.channel.cancel(consumerTag);
+
+    return deliveries.map(({ content: body, properties }) => {
       const { 'x-delivery-count': _, ...headers } = properties.headers!;
-      messages.push({ id: properties.messageId as string, body, headers, properties });
-    }
-    return messages;
+      return { id: properties.messageId as string, body, headers, properties };
+    });
   }
 
   async tearDown(): Promise<void> {
