@@ -37,7 +37,8 @@ export interface ConsumerOptions<Delivery> {
   readonly read?: (delivery: Delivery) => Message;
   /**
    * Returns the ordering key of a delivery, or null for none. Messages with the same key are handled one at a time, in
-   * order of arrival. If it throws, the delivery is rejected.
+   * order of arrival, except that one that a competing consumer returns can pass those that wait for a retry. If it
+   * throws, the delivery is rejected.
    * @default the message's `key`, which the outbox relay sends in the `ordering-key` header
    */
   readonly key?: (delivery: Delivery) => string | null;
@@ -64,7 +65,7 @@ export interface RunningConsumer {
 const stableMs = 5000;
 /** How long `stop()` waits once no running callback holds the lease on its message, which it needs to commit. */
 const idleStopSeconds = 30;
-/** How long `stopOnSignals()` waits for a consumer. Callbacks have no timeout, and Kubernetes kills a pod after 30 s. */
+/** How long `stopOnSignals()` waits for a consumer. Callbacks have no timeout, so a hung one would block the exit. */
 const exitWaitSeconds = 25;
 
 /** @throws InvalidOptionError */

@@ -162,7 +162,10 @@ class Subscriptions {
   #replacing: Promise<void> | null = null;
   #count = 0;
   #firstDeliveries = 0;
-  /** Set while redeliveries may be messages that were on their way to a cancelled tag. */
+  /**
+   * When a spare tag was cancelled, or Infinity during the cancel. Null once no redelivery can be a message that was on
+   * its way to that tag.
+   */
   #cancelledAt: number | null = null;
 
   constructor(parts: SubscriptionsParts) {
