@@ -1,0 +1,113 @@
+import type { BulkAnswer, BulkOptions, DeadLetteredMessage, InboxControl, InboxFilter } from '../../index.ts';
+
+type Filter = InboxFilter & { readonly before?: Date };
+type Inbox = Pick<InboxControl, 'list' | 'replay'> & {
+  replayAll?(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
+};
+
+/** `replaying`: stored, and its replay is already requested. */
+export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
+
+export function kindOf({ stored }: Pick<DeadLetteredMessage, 'stored'>): DeadLetterKind {
+  if (stored === undefined) return 'unstored';
+  if (!stored.isReplayable) return 'unreadable';
+
+  return stored.isReplaying ? 'replaying' : 'stored';
+}
+
+export interface SelectionPreview {
+  readonly matched: number;
+  readonly counts: Readonly<Record<DeadLetterKind, number>>;
+  /** The most recent few. Not masked. */
+  readonly sample: readonly DeadLetteredMessage[];
+  /** Add it to the filter of the change, to exclude the messages that are dead-lettered after the preview. */
+  readonly before: Date;
+}
+
+const sampleSize = 3;
+
+/** Counts the matching dead letters by kind. */
+export async function previewSelection(inbox: Pick<Inbox, 'list'>, filter: Filter): Promise<SelectionPreview> {
+  const counts = { stored: 0, replaying: 0, unstored: 0, unreadable: 0 };
+  const sample: DeadLetteredMessage[] = [];
+  let matched = 0;
+  for await (const page of deadLetterPages(inbox, filter)) {
+    page.forEach(letter => counts[kindOf(letter)]++);
+    sample.push(...page.slice(0, sampleSize - sample.length));
+    matched += page.length;
+  }
+
+  // The bound comes from the rows, because this machine's clock may differ from the consumers'.
+  return { matched, counts, sample, before: new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1) };
+}
+
+export interface SelectionReplay extends BulkAnswer {
+  /** Stored messages that are now queued for their consumer. */
+  readonly queued: number;
+  /** Unstored messages that the relay resends from this database's outbox. */
+  readonly resent: number;
+  /** Unstored messages that were reset, and that their broker must redeliver. */
+  readonly waitsForDelivery: number;
+  /** Left unchanged. */
+  readonly unreadable: number;
+}
+
+interface ReplayOptions {
+  readonly actor?: string;
+  /** Called with the running totals. If it throws, the replay stops and rejects with that error. */
+  readonly onProgress?: (soFar: SelectionReplay) => void;
+}
+
+/** Replays the matching dead letters, stored or not, oldest first. */
+export async function replaySelection(inbox: Inbox, filter: Filter, options: ReplayOptions): Promise<SelectionReplay> {
+  const { onProgress, ...by } = options;
+  const total = { matched: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable: 0 };
+  const soFar = () => ({ ...total, affected: total.queued + total.resent + total.waitsForDelivery });
+
+  const singles: Array<{ id: string; consumer: string; at: number }> = [];
+  for await (const page of deadLetterPages(inbox, filter)) {
+    total.matched += page.length;
+    for (const { id, consumer, receivedAt, stored } of page) {
+      if (stored?.isReplayable === false) total.unreadable++;
+      else if (!stored || !inbox.replayAll) singles.push({ id, consumer, at: receivedAt.getTime() });
+    }
+    onProgress?.(soFar());
+  }
+
+  // The relay resends each message at once, so this order is their keys' order. The sort is stable: messages that were
+  // received in the same millisecond stay in the order in which they failed. Unstored messages go before stored ones,
+  // because they usually predate `keepDeadLetters`.
+  for (const { id, consumer } of singles.reverse().sort((a, b) => a.at - b.at)) {
+    const answer = await inbox.replay(id, consumer, by);
+    if (answer === 'resent') total.resent++;
+    if (answer === 'waits_for_delivery') total.waitsForDelivery++;
+    onProgress?.(soFar());
+  }
+
+  if (inbox.replayAll && total.matched > singles.length + total.unreadable) {
+    const { affected } = await inbox.replayAll(filter, {
+      ...by,
+      limit: 'all',
+      onProgress: ({ affected }) => {
+        total.queued = affected;
+        onProgress?.(soFar());
+      },
+    });
+    total.queued = affected;
+  }
+
+  return soFar();
+}
+
+/** Yields all matching dead letters, the most recent first. */
+export async function* deadLetterPages(
+  inbox: Pick<Inbox, 'list'>,
+  filter: Filter,
+): AsyncGenerator<readonly DeadLetteredMessage[]> {
+  let cursor: string | null | undefined;
+  while (cursor !== null) {
+    const page = await inbox.list(filter, { limit: 200, ...(cursor !== undefined && { cursor }) });
+    yield page.messages;
+    cursor = page.next;
+  }
+}
