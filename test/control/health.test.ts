@@ -150,8 +150,8 @@ forEachDriver(driver => {
     return { executor, relay, status, storage: checks.storage, schema: checks.schema };
   }
 
-  test('without any one table, or a column of any migration, nothing starts and health is down, naming it', async () => {
-    const tables = jobEntities.map(({ meta }) => meta.tableName);
+  test('without a required table, or a column of any migration, nothing starts and health is down, naming it', async () => {
+    const tables = jobEntities.map(({ meta }) => meta.tableName).filter(table => table !== 'durable_inbox_content');
     const columns = [
       'durable_job.initial_queue',
       'durable_outbox_message.ordering_key',
@@ -274,6 +274,12 @@ forEachDriver(driver => {
         await testJobs(jobs).drain({ handlers: [jobs.handler(work, () => Promise.reject(new SnoozeError('1d')))] });
 
         expect(await jobs.whyWaiting(job.id)).toMatchObject({ reason: 'due_later' });
+      });
+    });
+
+    test('workers start and are healthy without access to stored dead letters', () => {
+      return withRole('all on durable_inbox_content', async jobs => {
+        expect(await startAll(jobs)).toMatchObject({ executor: 'started', relay: 'started', status: 'ok' });
       });
     });
 

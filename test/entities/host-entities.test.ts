@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { defineEntity, p } from '@mikro-orm/core';
-import { Job as DurableJob, jobEntities } from '../../src/entities/index.ts';
+import { InboxContent as DurableInboxContent, Job as DurableJob, jobEntities } from '../../src/entities/index.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 import { aJob, insert } from './rows.ts';
 import { schemaDiff } from './schema-diff.ts';
@@ -17,9 +17,15 @@ const hostJob = defineEntity({
   properties: { id: p.string().primary(), salary: p.integer() },
 });
 
+class InboxContent {
+  id!: string;
+}
+
+const hostContent = defineEntity({ class: InboxContent, properties: { id: p.string().primary() } });
+
 forEachDriver(driver => {
   let orm: TestOrm;
-  beforeAll(async () => void (orm = await createOrm(driver, [hostJob, ...jobEntities])));
+  beforeAll(async () => void (orm = await createOrm(driver, [hostJob, hostContent, ...jobEntities])));
   afterAll(() => dropOrm(orm));
 
   test("the application's own `Job` entity and `job` table coexist with the library's", async () => {
@@ -38,5 +44,10 @@ forEachDriver(driver => {
   test('the library’s classes are registered as `Durable…`', () => {
     expect(orm.getMetadata().get(DurableJob)).toMatchObject({ className: 'DurableJob', tableName: 'durable_job' });
     expect(orm.getMetadata().get(Job)).toMatchObject({ className: 'Job', tableName: 'job' });
+    expect(orm.getMetadata().get(DurableInboxContent)).toMatchObject({ className: 'DurableInboxContent' });
+    expect(orm.getMetadata().get(InboxContent)).toMatchObject({
+      className: 'InboxContent',
+      tableName: 'inbox_content',
+    });
   });
 });

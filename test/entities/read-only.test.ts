@@ -2,6 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { defineEntity, p } from '@mikro-orm/core';
 import {
   IdempotencyClaim,
+  InboxContent,
   InboxMessage,
   Job,
   JobAttempt,
@@ -20,6 +21,7 @@ import {
   anAttempt,
   anExecutor,
   anIdempotencyClaim,
+  anInboxContent,
   anInboxMessage,
   anOutboxMessage,
   aQueue,
@@ -70,6 +72,7 @@ const entities: ReadOnly[] = [
     row: anIdempotencyClaim(),
   },
   { table: 'durable_inbox_message', entity: InboxMessage, key: 'consumer', change: cancelled, row: anInboxMessage() },
+  { table: 'durable_inbox_content', entity: InboxContent, key: 'consumer', change: cancelled, row: anInboxContent() },
   { table: 'durable_outbox_message', entity: OutboxMessage, key: 'id', change: cancelled, row: anOutboxMessage() },
 ];
 

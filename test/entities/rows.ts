@@ -74,6 +74,17 @@ export function anInboxMessage(row: Row = {}): Row {
   };
 }
 
+export function anInboxContent(row: Row = {}): Row {
+  return {
+    message_id: 'message-1',
+    consumer: 'billing',
+    ordinal: now,
+    state: 'stored',
+    document: '{"content":"{}","key":null}',
+    ...row,
+  };
+}
+
 export function anOutboxMessage(row: Row = {}): Row {
   return {
     id: 'message-1',

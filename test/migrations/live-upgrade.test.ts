@@ -114,7 +114,10 @@ describe('on postgresql', () => {
 
   test.each<[string, () => Promise<TestOrm>]>([
     ['the shipped migrations', shipped],
-    ['a generated migration', () => generated(sql => sql.replace(/"ordering_key" varchar/, 'if not exists $&'))],
+    [
+      'a generated migration',
+      () => generated(sql => sql.replace(/(?<=add (column )?)"ordering_key"/, 'if not exists $&')),
+    ],
   ])('indexes that were built concurrently are kept by %s', async (_, migrating) => {
     await startApplication('postgresql');
     const orm = await migrating();

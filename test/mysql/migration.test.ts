@@ -116,7 +116,8 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
       async options => {
         const orm = await hostOn(driver, dbNameOf(await application()), { ...options, migrationsList: jobMigrations });
         const catalog = driver === 'mysql' ? 'innodb_tables' : 'innodb_sys_tables';
-        const tablespaces = `select name, space from information_schema.${catalog} where name like concat(database(), '/%') order by 1`;
+        const tablespaces = `select name, space from information_schema.${catalog}
+          where name like concat(database(), '/%') and name not like '%/durable_inbox_content' order by 1`;
         const before = await orm.em.execute(tablespaces);
         let isMigrated = false;
         const traffic = Array.from({ length: 12 }, async () => {
@@ -125,7 +126,7 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
 
         await Promise.all([orm.migrator.up().finally(() => (isMigrated = true)), ...traffic]);
 
-        expect(before.length).toBeGreaterThan(jobEntities.length);
+        expect(before.length).toBeGreaterThanOrEqual(jobEntities.length);
         expect(await orm.em.execute(tablespaces)).toEqual(before);
         expect(await catalogOf(orm, driver)).toEqual(await expectedCatalog());
         const timeouts = await Promise.all(traffic.map(() => orm.em.execute('select @@lock_wait_timeout as seconds')));

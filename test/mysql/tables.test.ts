@@ -97,9 +97,9 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
       );
     });
 
-    test('needs no privileges on the audit trail', async () => {
+    test('needs no privileges on the audit trail or on stored dead letters', async () => {
       const restricted = await asUser(table =>
-        table === 'durable_job_audit' ? null : 'select, insert, update, delete',
+        ['durable_job_audit', 'durable_inbox_content'].includes(table) ? null : 'select, insert, update, delete',
       );
 
       await expect(start(restricted)).resolves.toBeUndefined();

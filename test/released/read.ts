@@ -3,7 +3,7 @@ import type * as Package from '../../src/index.ts';
 
 const entities = [
   'Job', 'JobAttempt', 'JobDependency', 'JobExecutor', 'JobQueue', 'RecurringJob', 'IdempotencyClaim', 'InboxMessage', 'OutboxMessage',
-  'JobAudit', 'JobStatistics', 'JobLimitKey', 'JobStep',
+  'JobAudit', 'JobStatistics', 'JobLimitKey', 'JobStep', 'InboxContent',
 ] as const; // prettier-ignore
 
 /** Everything that a program can read from its database, one line per row or result, without nulls. */
