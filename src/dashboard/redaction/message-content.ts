@@ -23,6 +23,11 @@ export function redactedContent(content: string, redact: CheckedOptions['redact'
   };
 }
 
+/** No rule can find the secrets in a binary body, which may be compressed JSON, so any masking hides all of it. */
+export function redactedBase64(content: string, redact: CheckedOptions['redact']): Redacted {
+  return { text: redact === 'none' ? content : '‹hidden binary content›', hidden: new Map() };
+}
+
 export function isJson(text: string): boolean {
   try {
     JSON.parse(text);
