@@ -21,7 +21,7 @@ import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
 import { checkedFilter, checkUnsetConditions } from './jobs/job-filter.ts';
 import { backlogBeyondKeys } from './limits/key-facts.ts';
-import { checkedList, type MessagePageOptions } from './messages.ts';
+import { checkedList, type MessagePageOptions } from './message-lists.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
 import { lagOf, type QueueLag } from './monitoring/queue-lag.ts';
 import { statisticsOf, type StatisticsOptions } from './monitoring/statistics.ts';

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
-import { deleteReceipts, listDeadLettered, stuckReceipts } from '../../src/adapter/sql/inbox.ts';
+import { listDeadLettered } from '../../src/adapter/sql/inbox-dead-letters.ts';
+import { deleteReceipts, stuckReceipts } from '../../src/adapter/sql/inbox.ts';
 import { pruneKeys } from '../../src/adapter/sql/idempotency.ts';
 import { finishedMessageIds } from '../../src/adapter/sql/outbox.ts';
 import * as lists from '../../src/adapter/sql/outbox.ts';

@@ -3,7 +3,8 @@ import { MikroOrmIdempotencyStore } from './idempotency-store.ts';
 import { MikroOrmJobStore } from './job-store.ts';
 import { MikroOrmQueueStore } from './queue-store.ts';
 import { MikroOrmRecurringStore } from './recurring-store.ts';
-import { MikroOrmInboxQueries, MikroOrmOutboxQueries } from './message-queries.ts';
+import { MikroOrmInboxQueries } from './inbox-queries.ts';
+import { MikroOrmOutboxQueries } from './outbox-queries.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 export interface MikroOrmStores {

@@ -304,6 +304,8 @@ function logEvent(logger: Logger, event: JobsEvent): void {
       return logger.error({ ...event }, 'an outgoing message was moved to review; resend or discard it');
     case 'message_replayed':
       return logger.info({ ...event }, 'a received message was replayed by an operator');
+    case 'received_messages_discarded':
+      return logger.info({ ...event }, 'received messages were discarded by an operator');
     case 'messages_resent':
       return logger.info({ ...event }, 'outgoing messages were resent by an operator');
     case 'messages_discarded':

@@ -139,9 +139,11 @@ export interface EventFields {
     readonly actor: string | null;
     readonly answer: 'resent' | 'waits_for_delivery';
   };
-  /** An operator resent `resent` messages. */
+  /** An operator discarded `discarded` received messages that had failed permanently. */
+  readonly received_messages_discarded: { readonly actor: string | null; readonly discarded: number };
+  /** An operator resent `resent` outgoing messages. */
   readonly messages_resent: { readonly actor: string | null; readonly resent: number };
-  /** An operator discarded `discarded` messages. */
+  /** An operator discarded `discarded` outgoing messages. */
   readonly messages_discarded: { readonly actor: string | null; readonly discarded: number };
   /** A recurring job fired. `skipped`: how many occurrences were skipped because an earlier job is active. */
   readonly recurring_fired: JobKey & { readonly created: number; readonly skipped: number };

@@ -41,8 +41,10 @@ export interface ReceiptSnapshot {
   readonly consumer: string;
   readonly name: string;
   readonly version: string;
-  /** The ordering key, if the message is also in this database's outbox. */
+  /** The ordering key, if the message is stored or in this database's outbox. A stored key is masked. */
   readonly key: string | null;
+  /** Present if `keepDeadLetters` has stored the message, also while its replay runs. */
+  readonly stored?: { readonly key: string | null; readonly isReplaying: boolean; readonly isReplayable: boolean };
   /** As in `inbox.list()`, a message that reached its broker's delivery limit counts as dead-lettered. */
   readonly state: 'processing' | 'processed' | 'failed' | 'dead_lettered';
   readonly failureCount: number;

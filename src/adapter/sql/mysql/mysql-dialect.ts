@@ -50,6 +50,7 @@ export const mysqlDialect: SqlDialect = {
   locate: (_, tables) => Promise.resolve(tables),
   describeTables: tables => run => describeTables(run, tables),
   hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
+  mayHideRows: async (run, table) => (await accessTo(run, table)) !== 'missing',
   isGaleraNode: async run =>
     (await run(sql<{ Value: string }>`show global variables like 'wsrep_on'`))[0]?.Value === 'ON',
   transaction: (run, work) => work(run),

@@ -1,7 +1,9 @@
 import type { Micros } from '../../../core/basics/clock.ts';
 import { oneOf } from '../conditions.ts';
+import { isReceiptOfContent, storedKey } from '../inbox-content.ts';
 import { listedColumns, type ListedMessageRow } from '../outbox.ts';
 import { list, Raw, sql, type Selected, type Statement, type Value } from '../statement.ts';
+import { sqlNull } from '../syntax.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import type { TextFunctions } from './filters.ts';
@@ -93,18 +95,48 @@ export function receiptsWithIds({ inbox, syntax }: Tables, ids: readonly string[
   `;
 }
 
-/** Reads only the first line of an error, because stack traces are long and full of numbers. */
-export function receiptsWithText(search: TextFunctions, part: Statement, text: string, isUnfinished: boolean) {
-  const lineEnd = sql`${search.positionOf}(last_error, ${'\n'})`;
-
+/** The unprocessed receipts of the stored messages with exactly this key. */
+export function receiptsWithKey({ inbox, content, syntax }: Tables, key: string, limit: number) {
   return sql<FoundReceiptRow>`
+    select ${receiptColumns}, last_error
+    from (
+      select message_id as stored_id, consumer as stored_consumer
+      from ${content} ${syntax.useIndex('durable_inbox_content_key')}
+      where ${syntax.seek('ordering_key', sql`${storedKey(key)}`)}
+      order by ordering_key, consumer, state, ordinal limit ${limit}
+    ) as c
+    cross join ${inbox} ${syntax.useIndex('primary')}
+    where message_id = stored_id and consumer = stored_consumer and (state <> 'processed') is true
+  `;
+}
+
+/**
+ * Reads only the first line of an error, because stack traces are long and full of numbers.
+ *
+ * @param keysIn the tables, if the keys of stored messages are searched too
+ */
+export function receiptsWithText(
+  search: TextFunctions,
+  part: Statement,
+  text: string,
+  { isUnfinished, keysIn }: { readonly isUnfinished: boolean; readonly keysIn: Tables | null },
+) {
+  const lineEnd = sql`${search.positionOf}(last_error, ${'\n'})`;
+  const has = (column: string) => search.containsText(new Raw(column), text);
+  const key =
+    keysIn &&
+    sql`case when r.state <> 'processed' then (
+      select c.ordering_key from ${keysIn.content} c ${keysIn.syntax.useIndex('primary')} where ${isReceiptOfContent}
+    ) end`;
+
+  return sql<FoundReceiptRow & { readonly stored_key: string | null }>`
     select * from (
-      select ${receiptColumns},
+      select ${receiptColumns}, ${key ?? sqlNull} as stored_key,
         case when ${lineEnd} > 0 then substr(last_error, 1, ${lineEnd} - 1) else last_error end as last_error
-      from (${part}) as part
+      from (${part}) as r
       ${isUnfinished ? sql`where state in ('processing', 'failed')` : sql``}
     ) as receipt
-    where ${search.containsText(new Raw('message_id'), text)} or ${search.containsText(new Raw('last_error'), text)}
+    where ${has('message_id')} or ${has('last_error')} ${key ? sql`or ${has('stored_key')}` : sql``}
   `;
 }
 

@@ -1,9 +1,5 @@
 import { dateOf, type Clock } from '../../core/basics/clock.ts';
-import { sha256 } from '../../core/basics/text.ts';
-import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
-  InboxFilter,
-  InboxQueries,
   MessagePosition,
   OutboxBacklog,
   OutboxChange,
@@ -11,21 +7,11 @@ import type {
   OutboxFilter,
   OutboxMessageSnapshot,
   OutboxQueries,
-  ReplayAnswer,
-  StuckCriteria,
 } from '../../core/contracts/messages.ts';
-import { byFinishTime, type MessageQuery } from '../../core/input/message-search.ts';
+import { byFinishTime } from '../../core/input/message-search.ts';
 import { contentOf, type Message } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';
-import {
-  discardedError,
-  listDeadLettered,
-  receiptExists,
-  resendSentMessage,
-  reviveReceipt,
-  stuckReceipts,
-} from '../sql/inbox.ts';
 import {
   countChangeable,
   countMessages,
@@ -39,9 +25,7 @@ import {
   type MessageIdRow,
 } from '../sql/outbox.ts';
 import type { Session } from '../sql/session.ts';
-import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
-import { MessageSearch } from './message-search.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** The SQL behind the operator methods of `jobs.outbox`: lists, counts, resends and discards outgoing messages. */
@@ -67,7 +51,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     const rows = await read(listMessages(tables, filter, after, limit, order));
 
     return rows.map(row => ({
-      message: toSnapshot(row),
+      message: toOutboxSnapshot(row),
       position: { at: Number(row[order]), id: row.id, consumer: '' },
     }));
   }
@@ -78,7 +62,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
 
     return row === undefined
       ? null
-      : Object.freeze({ ...toSnapshot(row), content: contentOf(row.document) ?? row.document });
+      : Object.freeze({ ...toOutboxSnapshot(row), content: contentOf(row.document) ?? row.document });
   }
 
   async counts(): Promise<OutboxCounts> {
@@ -136,7 +120,7 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
   }
 }
 
-function toSnapshot(row: ListedMessageRow): OutboxMessageSnapshot {
+export function toOutboxSnapshot(row: ListedMessageRow): OutboxMessageSnapshot {
   const state = row.state;
   const sendCount = Number(row.send_count);
   const instantOf = (value: unknown) => (value === null ? null : dateOf(Number(value)));
@@ -161,94 +145,4 @@ function toSnapshot(row: ListedMessageRow): OutboxMessageSnapshot {
     createdAt: dateOf(Number(row.created_at)),
     finishedAt: instantOf(row.finished_at),
   });
-}
-
-/** The SQL behind `jobs.inbox`: lists and replays dead-lettered incoming messages, and finds stuck consumers. */
-export class MikroOrmInboxQueries implements InboxQueries {
-  readonly #session: Session;
-  readonly #deps: StoreDeps;
-  readonly #audit: AuditTrail;
-  readonly #clock: Clock;
-  readonly #hints: Hints;
-
-  constructor(deps: StoreDeps) {
-    const { session, clock, hints } = deps;
-    this.#audit = new AuditTrail(deps);
-    this.#session = session;
-    this.#deps = deps;
-    this.#clock = clock;
-    this.#hints = hints;
-  }
-
-  async list(filter: InboxFilter, after: MessagePosition | null, limit: number) {
-    const { tables, read } = this.#session;
-    const rows = await read(listDeadLettered(tables, filter, after, limit));
-
-    return rows.map(row => ({
-      message: Object.freeze({
-        id: row.message_id,
-        consumer: row.consumer,
-        name: row.name,
-        version: row.version,
-        failureCount: Number(row.failure_count),
-        lastError: listedError(row),
-        receivedAt: dateOf(Number(row.received_at)),
-        deadLetteredAt: dateOf(Number(row.finished_at)),
-      }),
-      position: { at: Number(row.finished_at), id: row.message_id, consumer: row.consumer },
-    }));
-  }
-
-  async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
-    const { tables, read } = this.#session;
-    const rows = await read(stuckReceipts(this.#deps.dialect.recentReceipts(tables), criteria, limit));
-
-    return rows.map(row => row.consumer);
-  }
-
-  async search(query: MessageQuery) {
-    const found = await new MessageSearch(this.#deps, query).find();
-    return { ...found, outgoing: found.outgoing.map(toSnapshot) };
-  }
-
-  async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {
-    const { tables, atomically } = this.#session;
-    const now = this.#clock.now();
-
-    const answer = await atomically<ReplayAnswer>(async run => {
-      const [receipt] = await run(reviveReceipt(tables, messageId, consumer, now));
-      if (receipt === undefined) {
-        const found = await run(receiptExists(tables, messageId, consumer));
-        return found.length > 0 ? 'not_dead_lettered' : 'not_found';
-      }
-
-      // Resend from this outbox only if it holds the very same message: another application may use the same ids.
-      const [sent] = await run(readMessage(tables, messageId));
-      const document = sent?.document;
-      const isSame =
-        document !== undefined &&
-        sent!.name === receipt.name &&
-        sent!.version === receipt.version &&
-        sha256(contentOf(document) ?? '') === receipt.contentHash;
-      const again = isSame ? await run(resendSentMessage(tables, messageId, sha256(document), now)) : [];
-      const answer = again.length > 0 ? 'resent' : 'waits_for_delivery';
-      const message = { scope: null, id: messageId };
-      await this.#audit.note(run, by, [noteOf('replay_message', message, answer, { consumer })]);
-      return answer;
-    });
-    if (answer === 'resent') {
-      this.#hints.send({ kind: 'message' });
-    }
-
-    return answer;
-  }
-}
-
-function listedError(row: TableRow<'inbox', 'state' | 'last_error'>): string | null {
-  const lastError = row.last_error;
-  if (row.state === 'dead_lettered') {
-    return lastError;
-  }
-
-  return lastError === null ? discardedError : `${discardedError}\nlast error: ${lastError}`;
 }

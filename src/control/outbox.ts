@@ -1,30 +1,15 @@
-import { listAdvice } from '../core/input/list-advice.ts';
-import type { Micros } from '../core/basics/clock.ts';
-import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
-import { isStorable } from '../core/basics/text.ts';
-import type {
-  DeadLetteredMessage,
-  InboxFilter,
-  InboxQueries,
-  MessagePosition,
-  OutboxCounts,
-  OutboxFilter,
-  OutboxMessageSnapshot,
-  OutboxQueries,
-  ReplayAnswer,
-} from '../core/contracts/messages.ts';
+import type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot, OutboxQueries } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
-import { byFinishTime, searchMessages, type MessageQuery } from '../core/input/message-search.ts';
-import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
+import { byFinishTime } from '../core/input/message-search.ts';
+import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';
-import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
-import type { PageOptions } from './jobs/job-lists.ts';
-import { checkUnsetConditions, maxTextLength } from './jobs/job-filter.ts';
+import { checkUnsetConditions } from './jobs/job-filter.ts';
+import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
 
 /** One page of outgoing messages. */
 export interface OutboxPage {
@@ -156,117 +141,4 @@ function checkedFilter(filter: OutboxFilter, known: readonly string[]): OutboxFi
   );
 
   return Object.fromEntries(Object.entries(filter).filter(([, value]) => value !== undefined));
-}
-
-/** One page of dead-lettered messages. */
-export interface InboxPage {
-  /** Most recently failed first. */
-  readonly messages: readonly DeadLetteredMessage[];
-  /** The cursor of the next page; null on the last page. */
-  readonly next: string | null;
-}
-
-/** Lets operators manage received messages that failed permanently. */
-export interface InboxControl {
-  /** Lists dead-lettered messages, and unprocessed ones that reached their broker's delivery limit, in pages. */
-  list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
-  /**
-   * Resets a message so that its next delivery is handled like the first. If it was sent from this database, it is also
-   * resent; otherwise redeliver it from your broker, for example from its dead-letter queue.
-   */
-  replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
-}
-
-type WithInbox = <T>(
-  operation: string,
-  work: (stores: { readonly inbox: InboxQueries; readonly events: EventEmitter }) => Promise<T>,
-) => Promise<T>;
-
-export function inboxControlOf(withInbox: WithInbox): InboxControl {
-  return Object.freeze({
-    list: (filter: InboxFilter = {}, page: MessagePageOptions = {}) => {
-      return withInbox('inbox.list()', ({ inbox }) => {
-        const { consumers, names } = checkKnown(filter, ['consumers', 'names']);
-        checkedList('consumers', consumers);
-        checkedList('names', names);
-        return messagePage(page, (after, limit) => inbox.list(filter, after, limit));
-      });
-    },
-    [searchMessages]: (query: MessageQuery) => {
-      return withInbox('inbox.list()', ({ inbox }) => {
-        if (query.by === 'text' && (query.text.length > maxTextLength || !isStorable(query.text))) {
-          throw new InvalidOptionError('text', `have at most ${maxTextLength} characters, without NUL`, query.text);
-        }
-        return inbox.search(query);
-      });
-    },
-    replay: (messageId: string, consumer: string, options: ActorOption = {}) => {
-      return withInbox('inbox.replay()', async ({ inbox, events }) => {
-        const key = { messageId: checkedText('messageId', messageId), consumer: checkedText('consumer', consumer) };
-        const by = doneBy(options);
-        const answer = await inbox.replay(key.messageId, key.consumer, by);
-        if (answer === 'resent' || answer === 'waits_for_delivery') {
-          events.emit({ event: 'message_replayed', ...key, actor: by.actor ?? null, answer });
-        }
-
-        return answer;
-      });
-    },
-  });
-}
-
-/** Pagination of `outbox.list()`, `inbox.list()` and `admin.audit()`, which have no `order` option. */
-export type MessagePageOptions = Pick<PageOptions, 'cursor' | 'limit'>;
-
-const defaultLimit = 50;
-const maxLimit = 200;
-const maxValues = 1000;
-
-type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }>;
-
-/** Reads one page of messages, with the cursor of the next. */
-async function messagePage<S>(
-  options: MessagePageOptions,
-  list: (after: MessagePosition | null, limit: number) => Promise<Listed<S>>,
-): Promise<{ readonly messages: readonly S[]; readonly next: string | null }> {
-  const { cursor, limit = defaultLimit } = checkKnown(options, ['cursor', 'limit']);
-  checkedInteger('limit', limit, 1, maxLimit);
-
-  const listed = await list(cursor === undefined ? null : positionOf(cursor), limit + 1);
-  const page = listed.slice(0, limit);
-
-  return Object.freeze({
-    messages: Object.freeze(page.map(({ message }) => message)),
-    next: listed.length > limit ? cursorOf(page.at(-1)!.position) : null,
-  });
-}
-
-/** @throws InvalidOptionError */
-export function checkedList(field: string, values: readonly string[] | undefined, known?: readonly string[]): void {
-  const isValue = (value: unknown) =>
-    typeof value === 'string' && isStorable(value) && (known?.includes(value) ?? true);
-  if (values !== undefined && (!Array.isArray(values) || values.length > maxValues || !values.every(isValue))) {
-    const rule =
-      known === undefined ? `be an array of up to ${maxValues} strings` : `be an array of ${known.join(', ')}`;
-    throw new InvalidOptionError(field, rule, values, { advice: listAdvice(values, isValue) });
-  }
-}
-
-function cursorOf({ at, id, consumer }: MessagePosition): string {
-  return Buffer.from(JSON.stringify([at, id, consumer]), 'utf8').toString('base64url');
-}
-
-/** @throws InvalidOptionError for an invalid cursor */
-function positionOf(cursor: string): MessagePosition {
-  try {
-    const [at, id, consumer, ...rest] = JSON.parse(Buffer.from(cursor, 'base64url').toString('utf8')) as unknown[];
-    const isText = (value: unknown): value is string => typeof value === 'string' && isStorable(value);
-    if (Number.isSafeInteger(at) && isText(id) && isText(consumer) && rest.length === 0) {
-      return { at: at as Micros, id, consumer };
-    }
-  } catch {
-    // Falls through to the error below.
-  }
-
-  throw new InvalidOptionError('cursor', 'be the `next` of a previous page', cursor);
 }

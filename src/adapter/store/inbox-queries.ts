@@ -1,0 +1,181 @@
+import { dateOf } from '../../core/basics/clock.ts';
+import { sha256 } from '../../core/basics/text.ts';
+import type { DoneBy } from '../../core/contracts/audit-queries.ts';
+import type {
+  InboxFilter,
+  InboxQueries,
+  MessagePosition,
+  ReplayAnswer,
+  StoredDeadLetter,
+  StuckCriteria,
+} from '../../core/contracts/messages.ts';
+import type { MessageQuery } from '../../core/input/message-search.ts';
+import { contentOf } from '../../core/messages/message.ts';
+import { noteOf } from '../../core/stores/audit-note.ts';
+import {
+  contentKeys,
+  contentStates,
+  listDeadLettered,
+  readDocument,
+  type ReceiptKey,
+} from '../sql/inbox-dead-letters.ts';
+import {
+  discardedError,
+  readReceipts,
+  receiptExists,
+  resendSentMessage,
+  reviveReceipt,
+  stuckReceipts,
+} from '../sql/inbox.ts';
+import { readMessage } from '../sql/outbox.ts';
+import type { TableRow } from '../sql/table-rows.ts';
+import { AuditTrail } from './audit-trail.ts';
+import { queueReplays, selectForDiscard, selectForReplay } from './dead-letter-selections.ts';
+import { MessageSearch } from './message-search.ts';
+import { toOutboxSnapshot } from './outbox-queries.ts';
+import type { StoreDeps } from './store-deps.ts';
+import { canReadContent, keyOf, parseDocument, toStored } from './stored-content.ts';
+
+/** The SQL behind `jobs.inbox`: lists, replays and discards dead-lettered messages, and finds stuck consumers. */
+export class MikroOrmInboxQueries implements InboxQueries {
+  readonly #deps: StoreDeps;
+
+  constructor(deps: StoreDeps) {
+    this.#deps = deps;
+  }
+
+  async list(filter: InboxFilter, after: MessagePosition | null, limit: number) {
+    const { tables, read } = this.#deps.session;
+    const needsContent = filter.keys !== undefined;
+    if (needsContent && !(await this.#canReadContent())) {
+      return [];
+    }
+
+    const rows = await read(listDeadLettered(tables, filter, after, limit));
+    const mayBeStored = rows.length > 0 && (needsContent || (await this.#canReadContent()));
+    const stored = mayBeStored ? await this.#storedOf(rows) : undefined;
+
+    return rows.map(row => ({
+      message: Object.freeze({
+        id: row.message_id,
+        consumer: row.consumer,
+        name: row.name,
+        version: row.version,
+        failureCount: Number(row.failure_count),
+        lastError: listedError(row),
+        receivedAt: dateOf(Number(row.received_at)),
+        deadLetteredAt: dateOf(Number(row.finished_at)),
+        ...(stored?.has(keyOf(row)) && { stored: stored.get(keyOf(row))! }),
+      }),
+      position: { at: Number(row.finished_at), id: row.message_id, consumer: row.consumer },
+    }));
+  }
+
+  async #storedOf(receipts: readonly ReceiptKey[]): Promise<Map<string, StoredDeadLetter>> {
+    const { session, dialect } = this.#deps;
+    const rows = await session.read(contentKeys(session.tables, dialect.search, receipts));
+
+    return new Map(
+      rows.map(row => {
+        const original = row.from_key === null ? null : parseDocument(`{${row.from_key}`).key;
+        return [keyOf(row), toStored(row.state, original ?? row.ordering_key)];
+      }),
+    );
+  }
+
+  async get(id: string, consumer: string) {
+    const { tables, read } = this.#deps.session;
+    const [receipt] = await read(readReceipts(tables, consumer, [id]));
+    // A process without `keepDeadLetters` leaves the content of a message that it has processed.
+    if (receipt === undefined || receipt.state === 'processed' || !(await this.#canReadContent())) {
+      return null;
+    }
+
+    const [row] = await read(readDocument(tables, { message_id: id, consumer }));
+    if (row === undefined) {
+      return null;
+    }
+
+    const { content, key } = parseDocument(row.document);
+    return Object.freeze({ id, name: receipt.name, version: receipt.version, content, ...toStored(row.state, key) });
+  }
+
+  async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
+    const { session, dialect } = this.#deps;
+    const rows = await session.read(stuckReceipts(dialect.recentReceipts(session.tables), criteria, limit));
+
+    return rows.map(row => row.consumer);
+  }
+
+  async search(query: MessageQuery) {
+    const found = await new MessageSearch(this.#deps, query).find();
+    return { ...found, outgoing: found.outgoing.map(toOutboxSnapshot) };
+  }
+
+  select(filter: InboxFilter, action: 'replay' | 'discard') {
+    return (action === 'replay' ? selectForReplay : selectForDiscard)(this.#deps, filter);
+  }
+
+  async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer | 'already_requested'> {
+    const { tables, read } = this.#deps.session;
+    const key = { message_id: messageId, consumer };
+    const [content] = (await this.#canReadContent()) ? await read(contentStates(tables, [key])) : [];
+    if (content === undefined) {
+      return this.#reset(messageId, consumer, by);
+    }
+    if ((await queueReplays(this.#deps, { consumer, ids: [messageId] }, by)).length > 0) {
+      return 'resent';
+    }
+
+    const isListed = (await read(listDeadLettered(tables, { ids: [messageId], consumers: [consumer] }, null, 1)))
+      .length;
+    return isListed && content.state !== 'unreadable' ? 'already_requested' : 'not_dead_lettered';
+  }
+
+  /** Replays a message that isn't stored: its next delivery is handled like the first. */
+  async #reset(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {
+    const { session, clock, hints } = this.#deps;
+    const { tables, atomically } = session;
+    const now = clock.now();
+
+    const answer = await atomically<ReplayAnswer>(async run => {
+      const [receipt] = await run(reviveReceipt(tables, messageId, consumer, now));
+      if (receipt === undefined) {
+        const found = await run(receiptExists(tables, messageId, consumer));
+        return found.length > 0 ? 'not_dead_lettered' : 'not_found';
+      }
+
+      // Resend from this outbox only if it holds the very same message: another application may use the same ids.
+      const [sent] = await run(readMessage(tables, messageId));
+      const document = sent?.document;
+      const isSame =
+        document !== undefined &&
+        sent!.name === receipt.name &&
+        sent!.version === receipt.version &&
+        sha256(contentOf(document) ?? '') === receipt.contentHash;
+      const again = isSame ? await run(resendSentMessage(tables, messageId, sha256(document), now)) : [];
+      const answer = again.length > 0 ? 'resent' : 'waits_for_delivery';
+      const message = { scope: null, id: messageId };
+      await new AuditTrail(this.#deps).note(run, by, [noteOf('replay_message', message, answer, { consumer })]);
+      return answer;
+    });
+    if (answer === 'resent') {
+      hints.send({ kind: 'message' });
+    }
+
+    return answer;
+  }
+
+  #canReadContent(): Promise<boolean> {
+    return canReadContent(this.#deps, this.#deps.session.read);
+  }
+}
+
+function listedError(row: TableRow<'inbox', 'state' | 'last_error'>): string | null {
+  const lastError = row.last_error;
+  if (row.state === 'dead_lettered') {
+    return lastError;
+  }
+
+  return lastError === null ? discardedError : `${discardedError}\nlast error: ${lastError}`;
+}

@@ -1,0 +1,189 @@
+import { InvalidOptionError } from '../core/basics/errors.ts';
+import { checkKnown } from '../core/basics/known-options.ts';
+import { isStorable, storable } from '../core/basics/text.ts';
+import type {
+  DeadLetteredMessage,
+  InboxFilter,
+  InboxQueries,
+  ReplayAnswer,
+  StoredDeadLetter,
+} from '../core/contracts/messages.ts';
+import type { Store } from '../core/contracts/store.ts';
+import type { EventEmitter } from '../core/events/event-stream.ts';
+import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
+import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
+import { nextTurn } from '../core/loops/waiting.ts';
+import type { Message } from '../core/messages/message.ts';
+import { doneBy, type ActorOption } from './actor.ts';
+import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { maxTextLength } from './jobs/job-filter.ts';
+import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
+
+/** One page of dead-lettered messages. */
+export interface InboxPage {
+  /** Most recently failed first. */
+  readonly messages: readonly DeadLetteredMessage[];
+  /** The cursor of the next page; null on the last page. */
+  readonly next: string | null;
+}
+
+/** Lets operators manage received messages that failed permanently. */
+export interface InboxControl {
+  /** Lists dead-lettered messages, and unprocessed ones that reached their broker's delivery limit, in pages. */
+  list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
+  /**
+   * Has a message handled again, with fresh retries. If it is stored (`keepDeadLetters`), its consumer needs no broker
+   * for that. Otherwise it is resent if it came from this database's outbox, or you must redeliver it from your broker.
+   */
+  replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
+}
+
+/**
+ * The methods of `jobs.inbox` that read stored dead letters (`keepDeadLetters`), and replay or discard many at once.
+ * The bulk calls leave out messages that are dead-lettered while they run. `matched` ignores the `limit`.
+ */
+export interface KeptDeadLetters {
+  /** Returns a stored message with its unmasked content, until it is processed or discarded. Otherwise null. */
+  get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
+  /**
+   * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Messages that
+   * aren't stored, are unreadable or already wait for their replay count as `matched`, and stay unchanged.
+   *
+   * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
+   */
+  replayAll(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
+  /**
+   * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
+   * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
+   *
+   * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
+   * @throws SchemaMissingError if there may be content that the database role can't delete
+   */
+  discard(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
+}
+
+interface InboxStores {
+  readonly inbox: InboxQueries;
+  readonly jobs: Pick<Store, 'noteCall'>;
+  readonly events: EventEmitter;
+}
+
+type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
+
+export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLetters {
+  return Object.freeze({
+    list: (filter: InboxFilter = {}, page: MessagePageOptions = {}) => {
+      return withInbox('inbox.list()', ({ inbox }) => {
+        const checked = checkedFilter(filter);
+        return messagePage(page, (after, limit) => inbox.list(checked, after, limit));
+      });
+    },
+    [searchMessages]: (query: MessageQuery) => {
+      return withInbox('inbox.list()', ({ inbox }) => {
+        if (query.by === 'text' && (query.text.length > maxTextLength || !isStorable(query.text))) {
+          throw new InvalidOptionError('text', `have at most ${maxTextLength} characters, without NUL`, query.text);
+        }
+        return inbox.search(query);
+      });
+    },
+    get: (messageId: string, consumer: string) => {
+      return withInbox('inbox.get()', ({ inbox }) => {
+        return inbox.get(checkedText('messageId', messageId), checkedText('consumer', consumer));
+      });
+    },
+    replay: (messageId: string, consumer: string, options: ActorOption = {}) => {
+      return withInbox('inbox.replay()', async ({ inbox, events }) => {
+        const key = { messageId: checkedText('messageId', messageId), consumer: checkedText('consumer', consumer) };
+        const by = doneBy(options);
+        const answer = await inbox.replay(key.messageId, key.consumer, by);
+        if (answer === 'resent' || answer === 'waits_for_delivery') {
+          events.emit({ event: 'message_replayed', ...key, actor: by.actor ?? null, answer });
+        }
+
+        return answer === 'already_requested' ? 'resent' : answer;
+      });
+    },
+    replayAll: (filter: InboxFilter, options: BulkOptions) => {
+      return withInbox('inbox.replayAll()', stores => {
+        return changeAll(stores, 'replay', filter, options, (consumer, messageId) => {
+          const actor = options.actor ?? null;
+          stores.events.emit({ event: 'message_replayed', messageId, consumer, actor, answer: 'resent' });
+        });
+      });
+    },
+    discard: (filter: InboxFilter, options: BulkOptions) => {
+      return withInbox('inbox.discard()', async stores => {
+        let discarded = 0;
+        try {
+          return await changeAll(stores, 'discard', filter, options, () => discarded++);
+        } finally {
+          // The batches before an error have committed.
+          if (discarded > 0) {
+            stores.events.emit({ event: 'received_messages_discarded', actor: options.actor ?? null, discarded });
+          }
+        }
+      });
+    },
+  });
+}
+
+async function changeAll(
+  { inbox, jobs }: InboxStores,
+  action: 'replay' | 'discard',
+  filter: InboxFilter,
+  options: BulkOptions,
+  onChanged: (consumer: string, messageId: string) => void,
+): Promise<BulkAnswer> {
+  const checked = checkedBulkFilter(filter);
+  const { limit, preview, onProgress } = checkedBulk(options);
+  const selection = await inbox.select(checked, action);
+  const { matched, changeable } = selection;
+  if (preview || changeable === 0) {
+    return { matched, affected: Math.min(changeable, limit) };
+  }
+
+  // `outbox.discard()` records the same action.
+  const recorded = { ...options, inbox: true };
+  const getActor = bulkActor(jobs, `${action}_message`, () => checked, recorded);
+  let affected = 0;
+  for await (const batch of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
+    const changed = await selection.change(batch, await getActor());
+    changed.forEach(id => onChanged(batch.consumer, id));
+    affected += changed.length;
+    onProgress?.({ matched, affected });
+    if (affected === limit) break;
+    // SQLite is synchronous: yield to the event loop between batches.
+    await nextTurn();
+  }
+
+  return { matched, affected };
+}
+
+/** @throws InvalidOptionError for an unset variable or a missing `await`, which would widen the change */
+function checkedBulkFilter(filter: InboxFilter): InboxFilter {
+  if (Object.prototype.toString.call(filter) !== '[object Object]') {
+    throw new InvalidOptionError('filter', 'be an object with conditions, or {} for all dead letters', filter);
+  }
+  const unset = conditions.find(field => field in filter && filter[field] === undefined);
+  if (unset !== undefined) {
+    throw new InvalidOptionError(unset, 'have a value or be omitted', undefined);
+  }
+
+  return checkedFilter(filter);
+}
+
+const conditions = ['consumers', 'names', 'ids', 'keys', 'since', 'before'] as const;
+
+/** Returns a copy, because a bulk call reads the filter again for each batch. @throws InvalidOptionError */
+function checkedFilter(filter: InboxFilter): InboxFilter {
+  const { consumers, names, ids, keys, since, before } = checkKnown(filter, conditions);
+  Object.entries({ consumers, names, ids }).forEach(([field, values]) => checkedList(field, values));
+  // A key may be any string: one that the database can't store is looked up by its hash.
+  checkedList('keys', Array.isArray(keys) ? keys.map(key => (typeof key === 'string' ? storable(key) : key)) : keys);
+  Object.entries({ since, before }).forEach(([field, at]) => at !== undefined && checkedInstant(field, at));
+
+  const given = conditions.filter(field => filter[field] !== undefined);
+  const copyOf = (value: readonly string[] | Date) => ('length' in value ? [...value] : new Date(value));
+
+  return Object.fromEntries(given.map(field => [field, copyOf(filter[field]!)]));
+}
