@@ -4,7 +4,7 @@ import { SqliteDriver } from '@mikro-orm/sqlite';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
-import { rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
+import { privileges, rowSecurity, tables } from '../../src/cli/doctor/tables.ts';
 import type { Invocation } from '../../src/cli/commands/command.ts';
 import { findConfiguration } from '../../src/cli/orm/configuration.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
@@ -154,6 +154,34 @@ function onPostgresql(): void {
       expect(await rowSecurity.run(call)).toEqual([]);
     } finally {
       await run('alter table durable_outbox_message disable row level security');
+      await run(`drop owned by ${user}; drop role ${user}`);
+    }
+  });
+
+  test('doctor only advises a role that has no access to stored dead letters', async () => {
+    const user = `app_${randomUUID().replaceAll('-', '')}`;
+    const run = (sql: string) => shop.em.fork().execute(sql);
+    await run(`create role ${user} login password 'secret'`);
+    await run(`grant all on all tables in schema public to ${user}; revoke all on durable_inbox_content from ${user}`);
+    await run('alter table durable_inbox_content enable row level security');
+
+    try {
+      const call = (await connectWith({ ...server(), dbName, user, password: 'secret' })) as unknown as Invocation;
+      const all = async () => [
+        ...(await tables.run(call)),
+        ...(await privileges.run(call)),
+        ...(await rowSecurity.run(call)),
+      ];
+      const advice = await all();
+      expect(advice).toMatchObject([
+        { level: 'advice', problem: expect.stringContaining('privileges on durable_inbox_content') },
+        { level: 'advice', problem: expect.stringContaining('hides all rows of durable_inbox_content') },
+      ]);
+
+      for (const statement of advice.flatMap(({ remedy }) => remedy!)) await run(statement);
+      expect(await all()).toEqual([]);
+    } finally {
+      await run('alter table durable_inbox_content disable row level security');
       await run(`drop owned by ${user}; drop role ${user}`);
     }
   });

@@ -1,8 +1,11 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { addSteps as postgresqlSteps } from '../../migrations/0009-durable-steps/postgresql.ts';
 import { addSteps as sqliteSteps } from '../../migrations/0009-durable-steps/sqlite.ts';
 import { createTables as mysqlTables } from '../../migrations/0010-durable-mysql/mysql.ts';
 import { addColumns as mysqlColumns } from '../../migrations/0011-durable-subjects-logs/mysql.ts';
+import * as mysqlContent from '../../migrations/0012-durable-inbox-content/mysql.ts';
+import * as postgresqlContent from '../../migrations/0012-durable-inbox-content/postgresql.ts';
+import * as sqliteContent from '../../migrations/0012-durable-inbox-content/sqlite.ts';
 import { jobEntities } from '../../src/index.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
 import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
@@ -61,6 +64,59 @@ forEachDriver(driver => {
     } finally {
       await dropOrm(empty.orm);
     }
+  });
+
+  describe('the table of stored dead letters', () => {
+    const execute = (sql: string) => on.orm.em.fork().execute(sql);
+    const { addContent } = isMysql(driver) ? mysqlContent : driver === 'sqlite' ? sqliteContent : postgresqlContent;
+    // The clock check must pass too.
+    beforeEach(() => on.clock.set(Date.now() * 1000));
+    afterEach(async () => {
+      on.clock.reset();
+      await execute('drop table if exists durable_inbox_content');
+      for (const sql of addContent()) await execute(sql);
+    });
+
+    test('is only advised if it is missing, so doctor exits with 0', async () => {
+      await execute('drop table durable_inbox_content');
+
+      const { code, out } = await operator.types('doctor');
+
+      expect(out).toContain(
+        'i Table durable_inbox_content is missing. Only `keepDeadLetters` needs this table.\n    npx mikro-orm migration:create',
+      );
+      expect(out).toContain('No problems found');
+      expect(code).toBe(0);
+    });
+
+    test('is no finding in the JSON if it is missing', async () => {
+      await execute('drop table durable_inbox_content');
+
+      const all = await checks();
+
+      expect(all.flatMap(({ findings }) => findings)).toEqual([]);
+      expect(all.filter(check => 'advice' in check)).toMatchObject([{ advice: [{ level: 'advice' }] }]);
+    });
+
+    test('must have its indexes if it exists', async () => {
+      await execute(`drop index durable_inbox_content_key ${isMysql(driver) ? 'on durable_inbox_content' : ''}`);
+
+      const { code, out } = await operator.types('doctor');
+
+      expect(out).toContain('✗ The schema is out of date. Missing: index durable_inbox_content_key.');
+      expect(code).toBe(1);
+    });
+
+    test("doesn't hide another missing object", async () => {
+      await execute('drop table durable_inbox_content');
+      await execute('alter table durable_job_audit rename to hidden');
+
+      const { code, out } = await operator.types('doctor');
+      await execute('alter table hidden rename to durable_job_audit');
+
+      expect(out).toMatch(/✗ The schema is out of date. Missing: .*table durable_job_audit/);
+      expect(code).toBe(1);
+    });
   });
 
   test('doctor reports the table of steps if its migration has not run', async () => {

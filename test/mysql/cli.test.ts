@@ -94,6 +94,21 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
     await user.drop();
   });
 
+  test('doctor only advises a user who has no privileges on stored dead letters', async () => {
+    const granted = jobEntities.map(({ meta }) => meta.tableName).filter(table => table !== 'durable_inbox_content');
+    const user = await createUser(
+      driver,
+      granted.map(table => `all on ${dbNameOf(shop)}.${table}`),
+    );
+    const invocation = await invocationWith(user.options);
+
+    expect([...(await mysqlTables.run(invocation)), ...(await storage.run(invocation))]).toEqual([]);
+    expect(await mysqlPrivileges.run(invocation)).toMatchObject([
+      { level: 'advice', remedy: [expect.stringContaining('on `durable_inbox_content`')] },
+    ]);
+    await user.drop();
+  });
+
   test("doctor's statements repair the engine and the collation of a table", async () => {
     await tenant.em.execute('alter table durable_job convert to character set utf8mb4 collate utf8mb4_general_ci');
     await tenant.em.execute('alter table durable_executor engine = MyISAM');

@@ -46,6 +46,8 @@ export const doctor: Command = {
 interface Result {
   readonly check: string;
   readonly findings: readonly Finding[];
+  /** Apart from `findings`, which scripts count as problems. Absent if there is none. */
+  readonly advice?: readonly Finding[];
   /** Why the check was skipped; null if it ran. */
   readonly skipped: string | null;
 }
@@ -53,7 +55,11 @@ interface Result {
 /** Reports a check that throws as skipped, so that a missing privilege doesn't abort the other checks. */
 async function resultOf({ name: check, run }: Check, invocation: Invocation): Promise<Result> {
   try {
-    return { check, findings: await run(invocation), skipped: null };
+    const all = await run(invocation);
+    const findings = all.filter(({ level }) => level !== 'advice');
+    const advice = all.filter(({ level }) => level === 'advice');
+
+    return { check, findings, ...(advice.length > 0 && { advice }), skipped: null };
   } catch (error) {
     return { check, findings: [], skipped: databaseErrorMessage(error) };
   }
@@ -62,6 +68,8 @@ async function resultOf({ name: check, run }: Check, invocation: Invocation): Pr
 function versions() {
   return { 'mikro-orm-jobs': packageVersion(), mikroOrm: Utils.getORMVersion(), node: process.versions.node };
 }
+
+const markers = { broken: styled('red', '✗ '), risky: styled('yellow', '! '), advice: styled('dim', 'i ') };
 
 function printReport(invocation: Invocation, results: readonly Result[], findings: readonly Finding[]): void {
   const { stdout } = invocation;
@@ -72,8 +80,8 @@ function printReport(invocation: Invocation, results: readonly Result[], finding
     databaseLabel(invocation),
     ` · mikro-orm-jobs ${applicable['mikro-orm-jobs']} · MikroORM ${mikroOrm} · Node ${node}`,
   );
-  for (const { level, problem, remedy = [] } of findings) {
-    stdout.line(level === 'broken' ? styled('red', '✗ ') : styled('yellow', '! '), problem);
+  for (const { level, problem, remedy = [] } of [...findings, ...results.flatMap(({ advice = [] }) => advice)]) {
+    stdout.line(markers[level], problem);
     remedy.forEach(line => stdout.line('    ', styled('cyan', line)));
   }
   for (const { check, skipped } of results) {

@@ -1,4 +1,5 @@
 import type { EntityMetadata, MikroORM } from '@mikro-orm/core';
+import { inboxContentSchema } from '../../entities/index.ts';
 import type { Invocation } from '../commands/command.ts';
 import { queryRows, type Check, type Finding } from './check.ts';
 
@@ -6,6 +7,10 @@ import { queryRows, type Check, type Finding } from './check.ts';
 interface Schema {
   getUpdateSchemaSQL(options: object): Promise<string>;
 }
+
+/** An application without `keepDeadLetters` needs neither this table nor access to it. */
+const optionalTable = inboxContentSchema.meta.tableName;
+const onlyForOption = 'Only `keepDeadLetters` needs this table.';
 
 export const tables: Check = {
   name: 'tables, columns and indexes',
@@ -16,6 +21,11 @@ export const tables: Check = {
 /** @param missing names such as `index durable_job_claim` */
 export function outdatedSchema(invocation: Invocation, missing: readonly string[]): Finding[] {
   const hasNoTables = libraryTables(invocation).every(table => missing.includes(`table ${table}`));
+  const remedy = ['npx mikro-orm migration:create && npx mikro-orm migration:up'];
+
+  if (missing.includes(`table ${optionalTable}`) && missing.every(name => name.includes(optionalTable))) {
+    return [{ level: 'advice', problem: `Table ${optionalTable} is missing. ${onlyForOption}`, remedy }];
+  }
 
   return missing.length === 0
     ? []
@@ -25,7 +35,7 @@ export function outdatedSchema(invocation: Invocation, missing: readonly string[
           problem: hasNoTables
             ? 'The tables are missing.'
             : `The schema is out of date. Missing: ${missing.join(', ')}.`,
-          remedy: ['npx mikro-orm migration:create && npx mikro-orm migration:up'],
+          remedy,
         },
       ];
 }
@@ -38,13 +48,15 @@ async function missingStatements(invocation: Invocation): Promise<readonly strin
   }
   const sql = await generator.getUpdateSchemaSQL({ safe: true, dropTables: false, wrap: false });
   const invisibleChecks = invocation.dialect === 'postgresql' ? await checksOfOtherOwners(invocation) : [];
+  const isHidden = invocation.dialect === 'postgresql' && (await isOptionalTableHidden(invocation));
 
   return sql
     .split(/;\s*\n/)
     .map(statement => statement.trim().replace(/;$/, ''))
     .filter(
       statement => statement !== '' && !invisibleChecks.includes(/ add constraint "?(\w+)/.exec(statement)?.[1] ?? ''),
-    );
+    )
+    .filter(statement => !(isHidden && statement.includes(optionalTable)));
 }
 
 /** MikroORM's diff ignores `search_path`, so the configuration has to name the schema that holds the tables. */
@@ -68,6 +80,17 @@ async function checksOfOtherOwners(invocation: Invocation): Promise<readonly str
   );
 
   return checks.map(({ name }) => name);
+}
+
+/** `information_schema` hides the columns on which the role has no privilege, so the diff would create them. */
+async function isOptionalTableHidden(invocation: Invocation): Promise<boolean> {
+  const hidden = await queryRows(
+    invocation,
+    `select 1 from pg_class t
+     where t.relname = '${optionalTable}' and ${isLibraryTable(invocation.orm)} and not has_table_privilege(t.oid, 'select')`,
+  );
+
+  return hidden.length > 0;
 }
 
 /** Names the object that a DDL statement would create, such as `index durable_job_claim`. */
@@ -110,7 +133,7 @@ export const privileges: Check = {
   name: 'rights on the tables',
   on: 'postgresql',
   run: async invocation => {
-    const lacking = await queryRows<{ readonly name: string; readonly who: string }>(
+    const lacking = await queryRows<Denied>(
       invocation,
       `select t.oid::regclass::text as name, quote_ident(current_user) as who from pg_class t
        where t.relkind in ('r', 'p') and ${isLibraryTable(invocation.orm)}
@@ -122,18 +145,43 @@ export const privileges: Check = {
   },
 };
 
-export function lackingPrivileges(lacking: ReadonlyArray<{ readonly name: string; readonly who: string }>): Finding[] {
-  const [first] = lacking;
+export function lackingPrivileges(lacking: readonly Denied[]): Finding[] {
+  return deniedAccess(
+    lacking,
+    (names, who) => `Role ${who} lacks read or write privileges on ${names}.`,
+    ({ name, who }) => `grant select, insert, update, delete on ${name} to ${who}`,
+  );
+}
 
-  return first === undefined
-    ? []
-    : [
-        {
-          level: 'broken',
-          problem: `Role ${first.who} lacks read or write privileges on ${lacking.map(({ name }) => name).join(', ')}.`,
-          remedy: lacking.map(({ name }) => `grant select, insert, update, delete on ${name} to ${first.who}`),
-        },
-      ];
+/** A table that a role can't use. `name` may be quoted and qualified. */
+interface Denied {
+  readonly name: string;
+  readonly who: string;
+}
+
+/** One finding for the required tables, and advice for the optional one. */
+function deniedAccess(
+  denied: readonly Denied[],
+  problemOf: (names: string, who: string) => string,
+  remedyOf: (table: Denied) => string,
+): Finding[] {
+  const optional = denied.filter(({ name }) => name.includes(optionalTable));
+  const required = denied.filter(table => !optional.includes(table));
+  const problemWith = (group: readonly Denied[]) => problemOf(group.map(({ name }) => name).join(', '), group[0]!.who);
+  const findings: Finding[] = [];
+
+  if (required.length > 0) {
+    findings.push({ level: 'broken', problem: problemWith(required), remedy: required.map(remedyOf) });
+  }
+  if (optional.length > 0) {
+    findings.push({
+      level: 'advice',
+      problem: `${problemWith(optional)} ${onlyForOption}`,
+      remedy: optional.map(remedyOf),
+    });
+  }
+
+  return findings;
 }
 
 /**
@@ -144,7 +192,7 @@ export const rowSecurity: Check = {
   name: 'row-level security',
   on: 'postgresql',
   run: async invocation => {
-    const hidden = await queryRows<{ readonly name: string; readonly who: string }>(
+    const hidden = await queryRows<Denied>(
       invocation,
       `select t.oid::regclass::text as name, quote_ident(current_user) as who from pg_class t
        where ${isLibraryTable(invocation.orm)} and t.relrowsecurity and row_security_active(t.oid) and not exists (
@@ -154,17 +202,12 @@ export const rowSecurity: Check = {
        )
        order by name`,
     );
-    const [first] = hidden;
 
-    return first === undefined
-      ? []
-      : [
-          {
-            level: 'broken',
-            problem: `Row-level security hides all rows of ${hidden.map(({ name }) => name).join(', ')} from role ${first.who}: no policy applies.`,
-            remedy: hidden.map(({ name }) => `create policy mikro_orm_jobs on ${name} to ${first.who} using (true)`),
-          },
-        ];
+    return deniedAccess(
+      hidden,
+      (names, who) => `Row-level security hides all rows of ${names} from role ${who}: no policy applies.`,
+      ({ name, who }) => `create policy mikro_orm_jobs on ${name} to ${who} using (true)`,
+    );
   },
 };
 
