@@ -262,6 +262,7 @@ const onMysql = {
       'test/executor/expiry.test.ts',
       'test/executor/logs.test.ts',
       'test/limits/rate.test.ts',
+      'test/migrations/optional-table.test.ts',
       'test/migrations/upgrade.test.ts',
       'test/outages/tcp-keepalive.test.ts',
       'test/relay/faults.test.ts',
