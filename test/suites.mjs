@@ -281,6 +281,7 @@ const onMysql = {
       'test/adapter/driver-scenario.test.ts',
       'test/adapter/query-log.test.ts',
       'test/adapter/store/queue-claims.test.ts',
+      'test/cli/dead-letters.test.ts',
       'test/cli/doctor.test.ts',
       'test/cli/read-commands.test.ts',
       'test/dashboard/message-search.test.ts',

@@ -15,6 +15,7 @@ import type { Options, OptionValues } from '../options/option.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatNumber, formatTime } from '../output/format.ts';
 import { styled } from '../output/span.ts';
+import { clearProgress, printProgress, runUntilStopped, type BulkRun } from './bulk-progress.ts';
 import type { Command, Invocation } from './command.ts';
 import { confirm, notConfirmed, type Impact } from './confirm.ts';
 import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
@@ -243,33 +244,25 @@ async function changeUpTo(
   change: Change,
   filter: Selection,
   { limit, interrupted }: { readonly limit: number; readonly interrupted: AbortSignal },
-): Promise<BulkRun> {
-  const printProgress = ({ affected }: BulkAnswer) => {
-    if (terminal.err.columns !== null) {
-      terminal.err.write(`\r${formatNumber(affected)}`);
-    }
-  };
-
+): Promise<BulkRun<BulkAnswer>> {
   const total = { matched: 0, affected: 0 };
   for (;;) {
     // The `limit` of a bulk call is at most 1,000, or `'all'`.
     const left = limit - total.affected;
-    const { result, isStopped } = await runUntilStopped(
+    const { result, isStopped } = await runUntilStopped<BulkAnswer>(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
         return change.changeMany(jobs, filter, { ...options, onProgress }, values);
       },
       progress => {
-        printProgress({ ...progress, affected: total.affected + progress.affected });
+        printProgress(terminal, total.affected + progress.affected);
         return interrupted.aborted;
       },
     );
     total.matched += result.matched;
     total.affected += result.affected;
     if (isStopped || left === Infinity || result.affected === 0 || total.affected >= limit) {
-      if (terminal.err.columns !== null) {
-        terminal.err.write('\r\x1b[K');
-      }
+      clearProgress(terminal);
       return { result: total, isStopped };
     }
   }
@@ -321,7 +314,7 @@ async function previewOf(
   filter: Selection,
   limit: number,
 ): Promise<Preview> {
-  const { result, isStopped } = await runUntilStopped(
+  const { result, isStopped } = await runUntilStopped<BulkAnswer>(
     onProgress => change.changeMany(jobs, filter, { limit: 'all', preview: true, onProgress }, values),
     ({ matched }) => matched >= maxExamined,
   );
@@ -335,36 +328,6 @@ async function previewOf(
   const examined = isStopped ? result.matched : null;
 
   return { count: Math.min(count, limit), isMore: isMore && count < limit, skipped, examined };
-}
-
-interface BulkRun {
-  /** How many jobs were matched and changed until the bulk call finished or was stopped. */
-  readonly result: BulkAnswer;
-  readonly isStopped: boolean;
-}
-
-/** Runs a bulk call until it finishes or `shouldStop` is true. Throwing from `onProgress` stops it after that batch. */
-async function runUntilStopped(
-  run: (onProgress: (progress: BulkAnswer) => void) => Promise<BulkAnswer>,
-  shouldStop: (progress: BulkAnswer) => boolean,
-): Promise<BulkRun> {
-  const stopSignal = new Error('enough');
-  let last: BulkAnswer = { matched: 0, affected: 0 };
-
-  try {
-    const result = await run(progress => {
-      last = progress;
-      if (shouldStop(progress)) {
-        throw stopSignal;
-      }
-    });
-    return { result, isStopped: false };
-  } catch (error) {
-    if (error !== stopSignal) {
-      throw error;
-    }
-    return { result: last, isStopped: true };
-  }
 }
 
 /** Creates a command that takes ids or the filters of `list`, so it can act on exactly what `list` shows. */

@@ -1,11 +1,12 @@
 import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
-import { defaultDepth, reachText, type FoundMessages } from '../../dashboard/queries/messages.ts';
+import { defaultDepth, reachText, type DeadLetter, type FoundMessages } from '../../dashboard/queries/messages.ts';
+import { kindOf } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { OutboxMessageSnapshot } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { formatTime } from '../output/format.ts';
-import type { Cell } from '../output/printer.ts';
+import type { Cell, Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
@@ -52,10 +53,30 @@ export function printMessages(
     outgoing.map(message => outgoingRow(message, now)),
   );
   stdout.table(
-    ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'STATE', 'FAILURES', 'NEXT ATTEMPT', 'ERROR'].map(title => ({ title })),
-    receipts.map(({ id, name, key, consumer, state, failureCount, nextAttemptAt, lastError }) => {
+    ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'STATE', 'STORED', 'FAILURES', 'NEXT ATTEMPT', 'ERROR'].map(title => ({
+      title,
+    })),
+    receipts.map(receipt => {
+      const { id, name, key, consumer, state, failureCount, nextAttemptAt, lastError } = receipt;
+      const stored = receipt.stored ? storedTexts[kindOf(receipt)] : '';
       const next = formatTime(nextAttemptAt, now);
-      return [id, name, key ?? '', consumer, state, String(failureCount), next, errorOf(lastError)];
+      return [id, name, key ?? '', consumer, state, stored, String(failureCount), next, errorOf(lastError)];
+    }),
+  );
+}
+
+const storedTexts = { stored: 'yes', unstored: 'no', replaying: 'replaying', unreadable: 'unreadable' } as const;
+
+/** An application without `keepDeadLetters` gets no STORED column. */
+export function printDeadLetters(output: Printer, letters: readonly DeadLetter[], now: number): void {
+  const isAnyStored = letters.some(({ stored }) => stored !== undefined);
+
+  output.table(
+    ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'STORED', 'FAILED', 'ERROR'].map(title => ({ title })),
+    letters.map(letter => {
+      const { id, name, key, consumer, deadLetteredAt, lastError } = letter;
+      const stored = isAnyStored ? storedTexts[kindOf(letter)] : '';
+      return [id, name, key ?? '', consumer, stored, formatTime(deadLetteredAt, now), errorOf(lastError)];
     }),
   );
 }

@@ -59,7 +59,7 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
 
 /** Explains an empty result. Names may contain commas, spaces and `@`, so they can't be split or trimmed instead. */
 export function explainExactNames(values: OptionValues, stderr: Printer): void {
-  for (const option of ['name', 'queue']) {
+  for (const option of ['name', 'queue', 'consumer']) {
     const suspect = values.list(option)?.find(value => /[,@*]/.test(value) || isPadded(value));
     if (suspect !== undefined) {
       const version = option === 'name' ? ', without a version' : '';

@@ -1,9 +1,7 @@
-import type { BulkAnswer, BulkOptions, DeadLetteredMessage, InboxControl, InboxFilter } from '../../index.ts';
+import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
 
-type Filter = InboxFilter & { readonly before?: Date };
-type Inbox = Pick<InboxControl, 'list' | 'replay'> & {
-  replayAll?(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
-};
+/** An application's own inbox may lack `replayAll()`. */
+type Inbox = InboxControl & Partial<Pick<KeptDeadLetters, 'replayAll'>>;
 
 /** `replaying`: stored, and its replay is already requested. */
 export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
@@ -27,7 +25,7 @@ export interface SelectionPreview {
 const sampleSize = 3;
 
 /** Counts the matching dead letters by kind. */
-export async function previewSelection(inbox: Pick<Inbox, 'list'>, filter: Filter): Promise<SelectionPreview> {
+export async function previewSelection(inbox: Pick<Inbox, 'list'>, filter: InboxFilter): Promise<SelectionPreview> {
   const counts = { stored: 0, replaying: 0, unstored: 0, unreadable: 0 };
   const sample: DeadLetteredMessage[] = [];
   let matched = 0;
@@ -59,7 +57,11 @@ interface ReplayOptions {
 }
 
 /** Replays the matching dead letters, stored or not, oldest first. */
-export async function replaySelection(inbox: Inbox, filter: Filter, options: ReplayOptions): Promise<SelectionReplay> {
+export async function replaySelection(
+  inbox: Inbox,
+  filter: InboxFilter,
+  options: ReplayOptions,
+): Promise<SelectionReplay> {
   const { onProgress, ...by } = options;
   const total = { matched: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable: 0 };
   const soFar = () => ({ ...total, affected: total.queued + total.resent + total.waitsForDelivery });
@@ -102,7 +104,7 @@ export async function replaySelection(inbox: Inbox, filter: Filter, options: Rep
 /** Yields all matching dead letters, the most recent first. */
 export async function* deadLetterPages(
   inbox: Pick<Inbox, 'list'>,
-  filter: Filter,
+  filter: InboxFilter,
 ): AsyncGenerator<readonly DeadLetteredMessage[]> {
   let cursor: string | null | undefined;
   while (cursor !== null) {

@@ -28,6 +28,8 @@ interface Place {
   readonly interrupted?: AbortSignal;
   /** Sees each piece of output as it is written. */
   readonly onWrite?: (text: string) => void;
+  /** Runs while a prompt is waiting for its answer. */
+  readonly onAsk?: () => Promise<void>;
   /** Runs in place of each pause, such as between two polls of `tail`. */
   readonly onWait?: () => void | Promise<void>;
 }
@@ -51,6 +53,7 @@ export class Operator {
       host = 'alpha',
       interrupted,
       onWrite,
+      onAsk,
       onWait = () => new Promise<void>(resolve => setImmediate(resolve)),
       isShared = false,
     } = this.#place;
@@ -78,6 +81,7 @@ export class Operator {
             ? null
             : async question => {
                 said.err += question;
+                await onAsk?.();
                 return left.shift() ?? '';
               },
         actor: 'ann@alpha (command line)',

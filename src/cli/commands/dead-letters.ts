@@ -1,0 +1,281 @@
+import { maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
+import {
+  previewSelection,
+  replaySelection,
+  type SelectionPreview,
+  type SelectionReplay,
+} from '../../dashboard/queries/replay-selection.ts';
+import type { BulkAnswer, DeadLetteredMessage, InboxFilter, ReplayAnswer } from '../../index.ts';
+import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
+import { explainExactNames } from '../options/job-filter.ts';
+import type { Options } from '../options/option.ts';
+import { parseTime } from '../options/parse-time.ts';
+import { databaseLabel, formatCount, formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import type { Printer } from '../output/printer.ts';
+import { styled } from '../output/span.ts';
+import { clearProgress, printProgress, runUntilStopped, type BulkRun } from './bulk-progress.ts';
+import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
+import { confirm } from './confirm.ts';
+import { printDeadLetters } from './message-tables.ts';
+
+export const consumerOption: Options = {
+  consumer: { value: 'NAME', isList: true, summary: "Selects this consumer's dead letters." },
+};
+
+const filterOptions: Options = {
+  name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
+  key: { value: 'KEY', isList: true, summary: 'Filters by ordering key. Selects only stored dead letters.' },
+  since: { value: 'TIME', summary: 'Only messages dead-lettered since this time: 30m, 2h, 1d, 13:40 or 2026-12-24.' },
+};
+
+export const replayMessages: Command = {
+  name: 'messages replay',
+  args: '[ID CONSUMER]',
+  summary: 'Replays dead letters, oldest first: received messages that failed permanently.',
+  options: { ...consumerOption, ...filterOptions },
+  examples: [
+    'messages replay 0197f3c2-0000-7000-8000-000000000001 billing',
+    'messages replay --consumer billing --since 2h',
+    'messages replay --consumer billing --key order:42',
+  ],
+  isReadOnly: false,
+  run: invocation => (invocation.values.has('consumer') ? replayMatching(invocation) : replayOne(invocation)),
+};
+
+const storedAdvice =
+  'Only a running consumer with `keepDeadLetters` replays stored messages. `messages` lists them as "replaying" until they start, and again if they fail.';
+const resetWarning =
+  "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
+const redeliveryAdvice = [
+  "A broker doesn't redeliver a rejected message by itself:",
+  '  RabbitMQ: move it from the dead letter queue back to its queue.',
+  "  NATS: recreate the durable consumer with the same name, `deliver_policy: 'by_start_time'` and an `opt_start_time` before the failure, but no earlier than you keep receipts.",
+].join('\n');
+
+async function replayMatching(invocation: Invocation): Promise<ExitCode> {
+  const { jobs, stdout, isJson, terminal } = invocation;
+  const output = previewOutputOf(invocation);
+  const { filter, preview } = await select(invocation);
+  const { stored, unstored, replaying, unreadable } = preview.counts;
+  const count = stored + unstored;
+
+  await printPreview(invocation, preview, `${formatCount(count, 'dead letter')} would be replayed, oldest first`);
+  printCounts(output, [
+    [stored, 'stored'],
+    [unstored, 'not stored'],
+    [replaying, 'skipped: replay already requested'],
+    [unreadable, 'skipped: unreadable, can only be discarded'],
+  ]);
+  if (unstored > 0) output.line(styled('yellow', '! '), resetWarning);
+
+  const nothing = { matched: preview.matched, affected: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable };
+  let run: BulkRun<SelectionReplay> = { result: nothing, isStopped: false };
+  if (count > 0) {
+    await confirm(invocation, 'many');
+    run = await withProgress(invocation, onProgress =>
+      replaySelection(jobs.inbox, filter, { actor: terminal.actor, onProgress }),
+    );
+  }
+
+  const { result, isStopped } = run;
+  if (count > 0 || isJson) printResult(invocation, run, 'released for replay');
+  if (count > 0 && !isJson) {
+    printCounts(stdout, [
+      [result.queued, 'stored: queued for the consumer'],
+      [result.resent, "not stored: queued for resending by this database's relay"],
+      [result.waitsForDelivery, 'not stored: reset, waiting for your broker'],
+      [result.unreadable, 'unreadable: unchanged'],
+    ]);
+  }
+  if (result.queued + replaying > 0) output.line(storedAdvice);
+  if (result.waitsForDelivery > 0) output.text(redeliveryAdvice);
+
+  // As for a single message, repeating a request succeeds.
+  return isStopped || result.affected + replaying === 0 ? exitCodes.problemFound : exitCodes.ok;
+}
+
+/** `messages discard --consumer`. */
+export async function discardDeadLetters(invocation: Invocation): Promise<ExitCode> {
+  const { jobs, values, isJson, terminal } = invocation;
+  const misplaced = ['destination', 'reason', 'limit'].find(option => values.has(option));
+  if (misplaced !== undefined) {
+    throw usageError(`--${misplaced} is for outgoing messages. With --consumer, use IDs, --name, --key or --since.`);
+  }
+  const output = previewOutputOf(invocation);
+  const { filter, preview } = await select(invocation);
+  const { matched, counts } = preview;
+
+  await printPreview(invocation, preview, `${formatCount(matched, 'dead letter')} would be permanently discarded`);
+  printCounts(output, [
+    [counts.stored, 'stored'],
+    [counts.replaying, 'stored, with a replay requested'],
+    [counts.unstored, 'not stored'],
+    [counts.unreadable, 'unreadable'],
+  ]);
+
+  let run: BulkRun<BulkAnswer> = { result: { matched: 0, affected: 0 }, isStopped: false };
+  if (matched > 0) {
+    output.line(styled('yellow', '! '), 'Their content and errors are erased, and a redelivery is skipped.');
+    await confirm(invocation, 'delete');
+    run = await withProgress(invocation, onProgress =>
+      jobs.inbox.discard(filter, { limit: 'all', actor: terminal.actor, onProgress }),
+    );
+  }
+  if (matched > 0 || isJson) printResult(invocation, run, 'discarded');
+
+  return run.isStopped || run.result.affected === 0 ? exitCodes.problemFound : exitCodes.ok;
+}
+
+function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
+  return isJson ? stderr : stdout;
+}
+
+/** Counts the selected dead letters. The returned filter excludes those that are dead-lettered afterwards. */
+async function select({ jobs, args, values, terminal }: Invocation) {
+  const [names, keys, since] = [values.list('name'), values.list('key'), values.text('since')];
+  const typed: InboxFilter = {
+    consumers: values.list('consumer')!,
+    ...(args.length > 0 && { ids: args }),
+    ...(names !== undefined && { names }),
+    ...(keys !== undefined && { keys }),
+    ...(since !== undefined && { since: parseTime('since', since, terminal.now()) }),
+  };
+  const preview = await previewSelection(jobs.inbox, typed);
+
+  return { filter: { ...typed, before: preview.before }, preview: { ...preview, typed } };
+}
+
+async function printPreview(
+  invocation: Invocation,
+  { matched, sample, typed }: SelectionPreview & { readonly typed: InboxFilter },
+  outcome: string,
+): Promise<void> {
+  const { jobs, values, stderr, terminal } = invocation;
+  const output = previewOutputOf(invocation);
+  const masking = { redact: 'secrets' } as const;
+
+  output.line(databaseLabel(invocation), `: ${matched === 0 ? 'no matching dead letters' : outcome}.`);
+  output.line(`Selected: ${describeFilter(typed, terminal.now())}.`);
+  printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
+  if (matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
+  if (typed.keys !== undefined) stderr.line('--key selects only stored dead letters. Select others by ID.');
+  if (matched === 0) {
+    explainExactNames(values, stderr);
+    await suggestConsumers(invocation, typed);
+  }
+}
+
+/** Describes every condition, so that a typo is noticed. */
+function describeFilter({ consumers, ids, names, keys, since }: InboxFilter, now: number): string {
+  const listOf = (values: readonly string[]) => values.map(shellQuote).join(' or ');
+
+  return [
+    consumers && `consumer ${listOf(consumers)}`,
+    ids && formatCount(new Set(ids).size, 'ID'),
+    names && `name ${listOf(names)}`,
+    keys && `key ${listOf(keys)}`,
+    since && `dead-lettered since ${formatTime(since, now)}`,
+  ]
+    .filter(part => part !== undefined)
+    .join(', ');
+}
+
+/** Names the other consumers that the filter would match, because a name may be misspelled. */
+async function suggestConsumers({ jobs, stderr }: Invocation, { consumers, ...filter }: InboxFilter): Promise<void> {
+  const { messages } = await jobs.inbox.list(filter, { limit: 200 });
+  const others = [...new Set(messages.map(({ consumer }) => consumer))].filter(name => !consumers?.includes(name));
+  if (others.length > 0) {
+    stderr.line(`Consumers with matching dead letters include: ${others.map(shellQuote).join(', ')}.`);
+  }
+}
+
+function printCounts(output: Printer, counts: ReadonlyArray<readonly [count: number, text: string]>): void {
+  counts.filter(([count]) => count > 0).forEach(([count, text]) => output.line(`  ${formatNumber(count)} ${text}`));
+}
+
+/** Shows a bulk call's progress, and lets Ctrl+C stop it between two batches. */
+async function withProgress<Progress extends BulkAnswer>(
+  { terminal }: Invocation,
+  run: (onProgress: (progress: Progress) => void) => Promise<Progress>,
+): Promise<BulkRun<Progress>> {
+  const interrupted = terminal.untilInterrupted();
+
+  return runUntilStopped(run, ({ affected }) => {
+    printProgress(terminal, affected);
+    return interrupted.aborted;
+  }).finally(() => clearProgress(terminal));
+}
+
+function printResult({ stdout, isJson }: Invocation, { result, isStopped }: BulkRun<BulkAnswer>, done: string): void {
+  if (isJson) {
+    stdout.json({ ...result, ...(isStopped && { isStopped }) });
+  } else {
+    const stopped = isStopped ? ' Stopped by Ctrl+C: the others are unchanged.' : '';
+    stdout.line(`${formatCount(result.affected, 'dead letter')} ${done}.${stopped}`);
+  }
+}
+
+async function replayOne(invocation: Invocation): Promise<ExitCode> {
+  const { jobs, args, values, stdout, stderr, isJson, terminal } = invocation;
+  const [id, consumer, ...others] = args;
+  const filter = Object.keys(filterOptions).find(option => values.has(option));
+  if (filter !== undefined) {
+    throw usageError(`--${filter} requires --consumer NAME.`);
+  }
+  if (id === undefined || consumer === undefined) {
+    throw usageError(
+      'Specify a message ID and a consumer: messages replay ID CONSUMER. For many, use --consumer NAME.',
+    );
+  }
+  rejectExtraArgs({ args: others });
+
+  const stored = await jobs.inbox.get(id, consumer);
+  const selection = { ids: [id], consumers: [consumer] };
+  previewOutputOf(invocation).line(
+    databaseLabel(invocation),
+    `: message ${id} would be replayed for consumer ${consumer}.`,
+  );
+  if (stored === null && (await jobs.inbox.list(selection)).messages.length > 0) {
+    stderr.line(styled('yellow', '! '), resetWarning);
+  }
+  await confirm(invocation, 'one');
+
+  const answer = await jobs.inbox.replay(id, consumer, { actor: terminal.actor });
+  const isSuccess = answer === 'resent' || answer === 'waits_for_delivery';
+  if (isJson) {
+    stdout.json({ id, consumer, answer, ...(stored && { stored: { isReplayable: stored.isReplayable } }) });
+  } else {
+    stdout.line(isSuccess ? styled('green', '✓ ') : styled('red', '✗ '), `${id} ${textOf(answer, consumer, stored)}.`);
+    if (answer === 'resent' && stored !== null) stderr.line(storedAdvice);
+    if (answer === 'waits_for_delivery') stderr.text(redeliveryAdvice);
+    if (answer === 'not_found') await suggestArguments(invocation, id, consumer);
+  }
+
+  return isSuccess ? exitCodes.ok : exitCodes.problemFound;
+}
+
+/** The text that follows the message's id. */
+function textOf(answer: ReplayAnswer, consumer: string, stored: DeadLetteredMessage['stored'] | null): string {
+  switch (answer) {
+    case 'resent':
+      return stored ? `is queued for consumer ${consumer}` : 'will be resent and handled as a new message';
+    case 'waits_for_delivery':
+      return 'will be handled as a new message when your broker redelivers it';
+    case 'not_found':
+      return `was not found for consumer ${consumer}`;
+    case 'not_dead_lettered':
+      if (stored?.isReplayable === false) {
+        return `can't be replayed, because consumer ${consumer} couldn't read it. View it with \`messages show\`, and erase it with \`messages discard --consumer\``;
+      }
+      return stored?.isReplaying ? 'is already being replayed' : "isn't a dead letter";
+  }
+}
+
+async function suggestArguments(invocation: Invocation, id: string, consumer: string): Promise<void> {
+  const { messages } = await invocation.jobs.inbox.list({ ids: [consumer], consumers: [id] });
+  if (messages.length > 0) {
+    invocation.stderr.line(`The ID comes first: messages replay ${shellQuote(consumer)} ${shellQuote(id)}`);
+  } else {
+    await suggestConsumers(invocation, { ids: [id], consumers: [consumer] });
+  }
+}

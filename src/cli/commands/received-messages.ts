@@ -1,0 +1,104 @@
+import { findMessages, type FoundMessages } from '../../dashboard/queries/messages.ts';
+import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
+import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
+import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
+
+export type ReceivedFilter = Pick<InboxFilter, 'names' | 'keys' | 'since'>;
+
+interface Bounds {
+  readonly limit: number;
+  /** How many messages to examine, where no index serves the filter. */
+  readonly depth: number;
+}
+
+interface Listed<List> {
+  readonly list: List;
+  /** Whether `keys` has left out messages whose key is unknown. */
+  readonly hasUnknownKeys: boolean;
+}
+
+/** Unlike `inbox.list()`, `keys` also selects unstored dead letters that have their key in this database's outbox. */
+export async function listDeadLetters(
+  jobs: Jobs,
+  filter: ReceivedFilter,
+  { limit, depth }: Bounds,
+): Promise<Listed<InboxPage> & { readonly isTooDeep: boolean }> {
+  const { keys, ...others } = filter;
+  const listed = await jobs.inbox.list(filter, { limit });
+  if (keys === undefined) {
+    return { list: listed, hasUnknownKeys: false, isTooDeep: false };
+  }
+
+  const ids: string[] = [];
+  let [examined, hasUnknownKeys, isTooDeep] = [0, false, false];
+  for await (const page of deadLetterPages(jobs.inbox, others)) {
+    isTooDeep = examined >= depth;
+    if (isTooDeep) break;
+    const unstored = await withOutboxKeys(
+      jobs,
+      page.filter(({ stored }) => stored === undefined),
+    );
+    ids.push(...unstored.filter(({ key }) => isOneOf(keys, key)).map(({ id }) => id));
+    hasUnknownKeys ||= unstored.some(({ key }) => key === undefined);
+    examined += page.length;
+    if (ids.length > limit) break;
+  }
+  if (ids.length === 0) {
+    return { list: listed, hasUnknownKeys, isTooDeep };
+  }
+
+  const both = await jobs.inbox.list({ ...others, ids: [...ids, ...listed.messages.map(({ id }) => id)] }, { limit });
+  return { list: both, hasUnknownKeys, isTooDeep };
+}
+
+/** Lists the failing receipts. `since` compares their time of arrival. */
+export async function listFailing(
+  jobs: Jobs,
+  { names, keys, since }: ReceivedFilter,
+  { limit, depth }: Bounds,
+): Promise<Listed<FoundMessages | null>> {
+  const isFiltered = keys !== undefined || since !== undefined;
+  const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
+  const found = await findMessages(jobs, query, { redact: 'secrets' });
+  if (found === null || !isFiltered) {
+    return { list: found, hasUnknownKeys: false };
+  }
+
+  let receipts = found.receipts.filter(({ receivedAt }) => since === undefined || receivedAt >= since);
+  let hasUnknownKeys = false;
+  if (keys !== undefined) {
+    // The search has masked the keys. The outbox has the originals of its own, and stored ones are compared masked.
+    const masked = keys.map(key => withoutSecrets(key, { redact: 'secrets' }));
+    const sent = await withOutboxKeys(jobs, receipts);
+    hasUnknownKeys = sent.some(({ key, stored }) => key === undefined && stored === undefined);
+    receipts = receipts.filter(({ stored }, index) => isOneOf(keys, sent[index]!.key) || isOneOf(masked, stored?.key));
+  }
+
+  const stoppedBy = receipts.length > limit ? 'limit' : found.stoppedBy === 'limit' ? 'depth' : found.stoppedBy;
+  return { list: { ...found, receipts: receipts.slice(0, limit), stoppedBy }, hasUnknownKeys };
+}
+
+function isOneOf(keys: readonly string[], key: string | null | undefined): boolean {
+  return typeof key === 'string' && keys.includes(key);
+}
+
+const idsPerRead = 200;
+
+/** `key` is undefined for a message that this database's outbox doesn't have. */
+async function withOutboxKeys<M extends { readonly id: string; readonly name: string }>(
+  { outbox }: Jobs,
+  messages: readonly M[],
+): Promise<Array<Omit<M, 'key'> & { readonly key: string | null | undefined }>> {
+  const all = [];
+  for (let start = 0; start < messages.length; start += idsPerRead) {
+    const chunk = messages.slice(start, start + idsPerRead);
+    const sent = await outbox.list({ ids: chunk.map(({ id }) => id), states: outboxStates }, { limit: idsPerRead });
+    for (const message of chunk) {
+      // Another application may use the same ids.
+      const own = sent.messages.find(({ id, name }) => id === message.id && name === message.name);
+      all.push({ ...message, key: own?.key });
+    }
+  }
+
+  return all;
+}
