@@ -3,11 +3,13 @@ import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 /** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
 export const keyHeader = 'ordering-key';
 
+const byteOrderMark = '\ufeff';
+
 /** Parses the JSON document that the outbox relay sends. @throws InvalidMessageError */
 export function readDocument(document: string): Message {
   let read: unknown;
   try {
-    read = JSON.parse(document);
+    read = JSON.parse(document.startsWith(byteOrderMark) ? document.slice(1) : document);
   } catch {
     read = null;
   }

@@ -24,7 +24,7 @@ import {
   readReceipts,
   receiptExists,
   resendSentMessage,
-  reviveReceipt,
+  reviveReceipts,
   stuckReceipts,
 } from '../sql/inbox.ts';
 import { readMessage } from '../sql/outbox.ts';
@@ -139,7 +139,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
     const now = clock.now();
 
     const answer = await atomically<ReplayAnswer>(async run => {
-      const [receipt] = await run(reviveReceipt(tables, messageId, consumer, now));
+      const [receipt] = await run(reviveReceipts(tables, [messageId], consumer, now));
       if (receipt === undefined) {
         const found = await run(receiptExists(tables, messageId, consumer));
         return found.length > 0 ? 'not_dead_lettered' : 'not_found';

@@ -1,18 +1,20 @@
 import { runDetached } from '../../core/loops/async-context.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
-import type { TraceContext } from '../../core/job/trace-context.ts';
 import type { Message } from '../../core/messages/message.ts';
+import type { Envelope } from '../../unit-of-work/broker-call.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { Answer, DeliveryHandle, FetchWindow } from '../source.ts';
 import { BatchCollector, type Batch, type BatchMembership } from './batch-collector.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
+import type { DeadLetterKeeper } from './dead-letter-keeper.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
 
-export interface Received {
-  readonly message: Message;
-  readonly key: string | null;
-  readonly trace?: Partial<TraceContext>;
+export interface Received extends Envelope {
+  /** Whether it is a stored dead letter. The database keeps its place among the replays of its key. */
+  readonly isReplay?: boolean;
+  /** Set for a broker's delivery to a consumer with `keepDeadLetters`. */
+  readonly keeper?: DeadLetterKeeper;
   /** Undefined if the message runs alone. */
   readonly batch?: Batchable | undefined;
   /** Tries to handle the message once, alone. Never rejects. */
@@ -163,7 +165,8 @@ export class HeldMessages {
 
   add(received: Received, handle: DeliveryHandle): void {
     this.#outage.fetched();
-    const known = this.#byId.get(received.message.id);
+    // A replay must not wait in the place of the broker's copy. The receipt lets only one of them take effect.
+    const known = received.isReplay ? undefined : this.#byId.get(received.message.id);
     const isKnown = known !== undefined && isSame(known.received.message, received.message);
     const held = isKnown ? known : this.#hold(received, handle);
     if (isKnown) {
@@ -199,7 +202,7 @@ export class HeldMessages {
 
   /** Requeues an open delivery with all others of its key, in order. Their messages keep their positions. */
   release(handle: DeliveryHandle): void {
-    const all = [...this.#all];
+    const all = [...this.#all].filter(({ received }) => !received.isReplay);
     const key = all.find(({ handles }) => handles.includes(handle))?.received.key ?? null;
     const ofKey = all.flatMap(({ received, handles }) => (key !== null && received.key === key ? handles : []));
     for (const each of [...ofKey, handle]) each.answer({ kind: 'requeue', afterMs: 0 });
@@ -210,7 +213,7 @@ export class HeldMessages {
     const held: Held = { received, handles: [handle], weight: 0, flagged: null, polls: null, timer: undefined };
     this.#all.add(held);
     this.#weigh(held, 1);
-    if (!this.#byId.has(message.id)) this.#byId.set(message.id, held);
+    if (!received.isReplay && !this.#byId.has(message.id)) this.#byId.set(message.id, held);
     this.#order.add(held);
 
     return held;
@@ -257,7 +260,11 @@ export class HeldMessages {
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
     for (const { flagged } of members) if (flagged !== null) await flagged;
     const received = members.map(held => held.received);
-    const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
+    const results = [...(await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([])))];
+    for (const [index, result] of results.entries()) {
+      const { keeper } = received[index]!;
+      if (result !== undefined && keeper !== undefined) results[index] = await keeper.follow(result);
+    }
 
     this.#release(false, batch);
     for (const [index, held] of members.entries()) {
@@ -270,10 +277,12 @@ export class HeldMessages {
 
   /** @param batch the batch whose only member this is */
   async #run(held: Held, isRetry: boolean, batch?: Batch<Held>): Promise<void> {
+    const { keeper, key } = held.received;
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
-    if (held.flagged !== null) await held.flagged;
-    const result = await held.received.attempt();
-    if (result.outcome === 'failed' && held.received.key === null && isOnLastDelivery(held)) await this.#flag(held);
+    if (held.flagged !== null) await held.flagged.then(() => keeper?.storeAtLimit());
+    const tried = await held.received.attempt();
+    if (tried.outcome === 'failed' && key === null && isOnLastDelivery(held)) await this.#flag(held);
+    const result = keeper === undefined ? tried : await keeper.follow(tried);
 
     this.#release(isRetry, batch);
     this.#follow(held, result);
@@ -323,7 +332,8 @@ export class HeldMessages {
   #retryLater(held: Held, result: TryResult): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
     held.polls ??= new Backoff(1000, 30_000);
-    const { kind, afterMs } = nextTryFor(result, held.received.key !== null, open, held.polls);
+    const { key, isReplay } = held.received;
+    const { kind, afterMs } = nextTryFor(result, key !== null && !isReplay, open, held.polls);
 
     if (kind === 'requeue') {
       this.#finish(held, { kind, afterMs });
@@ -358,9 +368,9 @@ export class HeldMessages {
   }
 
   #flag(held: Held): Promise<unknown> {
-    const { message } = held.received;
+    const { message, keeper } = held.received;
     if (held.flagged === null) this.#status.nearLimit(message.id);
-    return (held.flagged ??= this.#inbox.markDiscarded(message));
+    return (held.flagged ??= keeper?.storeAtLimit() ?? this.#inbox.markDiscarded(message));
   }
 
   #finish(held: Held, answer: Answer): void {

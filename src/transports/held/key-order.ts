@@ -3,7 +3,7 @@ import type { DeliveryHandle } from '../source.ts';
 
 /** A held message, as far as its order is concerned. */
 interface Keyed {
-  readonly received: { readonly message: Message; readonly key: string | null };
+  readonly received: { readonly message: Message; readonly key: string | null; readonly isReplay?: boolean };
   readonly handles: readonly DeliveryHandle[];
 }
 
@@ -45,6 +45,8 @@ interface Line<Item> {
  * - A redelivery with a position (NATS) is sorted in.
  * - RabbitMQ has no positions. A redelivery that is proven to come from a competing consumer takes turns with the
  *   messages before it, while those wait for a retry. A single active consumer never sees such a proof.
+ *
+ * A replayed dead letter goes first, once the running try has ended: the waiting messages often fail for lack of it.
  */
 export class KeyOrder<Item extends Keyed> {
   readonly #parts: KeyOrderParts<Item>;
@@ -142,7 +144,7 @@ export class KeyOrder<Item extends Keyed> {
     this.#isChecking = true;
 
     for (const line of this.#unchecked) {
-      const entries = line.entries.filter(({ isAbandoned }) => !isAbandoned);
+      const entries = line.entries.filter(({ item, isAbandoned }) => !isAbandoned && !item.received.isReplay);
       const started = await this.#parts.countStarted(entries.map(({ item }) => item.received.message));
       this.#unchecked.delete(line);
       // In an outage, the line's next retry repeats the check.
@@ -164,6 +166,8 @@ export class KeyOrder<Item extends Keyed> {
 }
 
 function insert<Item extends Keyed>(entry: Entry<Item>, entries: Array<Entry<Item>>): void {
+  if (entry.item.received.isReplay) return void entries.unshift(entry);
+
   const handle = entry.item.handles[0]!;
   const { isRedelivery, position } = handle;
   const later =

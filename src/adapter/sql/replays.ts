@@ -1,0 +1,193 @@
+import type { Micros } from '../../core/basics/clock.ts';
+import type { Delivery } from '../../core/messages/message.ts';
+import { contentKey, isListed, isReceiptOfContent, withIds } from './inbox-content.ts';
+import { Raw, sql, type Command, type Statement } from './statement.ts';
+import { names, sqlNull, unionAll, type Assignments } from './syntax.ts';
+import { namesOf, type TableRow, type TableRows } from './table-rows.ts';
+import type { Tables } from './tables.ts';
+
+/** The messages that one consumer has claimed under its fencing token. */
+export interface Claims {
+  readonly consumer: string;
+  readonly token: string;
+  readonly ids: readonly string[];
+}
+
+export type NewContentRow = Omit<TableRows['content'], 'due_at' | 'token'>;
+export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal'>;
+
+/** Statements that change nothing, but fail without the table or a privilege on it. */
+export function probeContent({ content }: Tables): Statement[] {
+  const columns = names(['message_id', 'consumer', 'ordinal', 'state', 'document']);
+
+  return [
+    sql`insert into ${content} (${columns}) select ${columns} from ${content} where 1 = 0`,
+    sql`update ${content} set token = null where 1 = 0`,
+    sql`delete from ${content} where 1 = 0`,
+  ];
+}
+
+/** A delivery that can't be read gets a dead-lettered receipt, so that it is listed like any other. */
+export function insertUnreadableReceipt(t: Tables, delivery: Delivery, error: string, now: Micros): Command {
+  const row = {
+    message_id: delivery.messageId,
+    consumer: delivery.consumer,
+    name: delivery.name,
+    version: delivery.version,
+    content_hash: delivery.contentHash,
+    state: 'dead_lettered',
+    failure_count: 1,
+    last_error: error,
+    received_at: now,
+    finished_at: now,
+  };
+
+  return t.syntax.insertNew({
+    table: t.inbox,
+    columns: namesOf(row),
+    rows: [Object.values(row)],
+    returning: ['state'],
+  });
+}
+
+/** Locks the receipt if it is listed, so that a concurrent discard can't miss the content that is inserted next. */
+export function lockListedReceipt(t: Tables, { messageId, consumer, name, version, contentHash }: Delivery) {
+  return t.syntax.update({
+    table: t.inbox,
+    alias: 'r',
+    key: contentKey,
+    set: { name },
+    where: sql`${withIds(consumer, [messageId])} and ${isListed}
+      and name = ${name} and version = ${version} and content_hash = ${contentHash}`,
+    returning: sql<TableRow<'inbox', 'received_at'>>`received_at`,
+  });
+}
+
+/** Leaves a stored row unchanged, so that a redelivery neither moves a message nor cancels its replay. */
+export function insertContent(t: Tables, row: NewContentRow): Command {
+  return t.syntax.insertNew({
+    table: t.content,
+    columns: namesOf(row),
+    rows: [Object.values(row)],
+    returning: ['state'],
+  });
+}
+
+/** Whether another replay of the key of `c` is running, or is queued before it. */
+function isBlocked({ content, syntax }: Tables): Statement {
+  const inState = (state: string) => sql`
+    select 1 from ${content} o ${syntax.useIndex('durable_inbox_content_key')}
+    where o.ordering_key = c.ordering_key and o.consumer = c.consumer and o.state = ${new Raw(`'${state}'`)}
+  `;
+  const inOrder = syntax.inIndexOrder('o.ordinal');
+
+  return sql`(
+    (${inState('queued')} and o.ordinal <= c.ordinal and (o.ordinal < c.ordinal or o.message_id < c.message_id)
+      ${inOrder} limit 1) is not null
+    or (${inState('running')} and o.message_id <> c.message_id ${inOrder} limit 1) is not null
+  )`;
+}
+
+/** Expired claims, and the first queued message of each key if it is due. `from` continues an earlier scan. */
+export function dueReplays(t: Tables, consumer: string, now: Micros, from: DueRow | null, limit: number) {
+  const position = from && t.syntax.compare(['due_at', 'ordinal'], '>=', [Number(from.due_at), Number(from.ordinal)]);
+  const statement = sql<DueRow>`
+    select message_id, due_at, ordinal from ${t.content} c ${t.syntax.useIndex('durable_inbox_content_due')}
+    where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
+      and (state = 'running' or not ${isBlocked(t)})
+    order by due_at, ordinal
+    limit ${t.syntax.limit(limit)}
+  `;
+
+  return { ...statement, isHidden: true };
+}
+
+/** The first queued message of each key, if it is due. Unlike `dueReplays`, it passes no blocked messages. */
+export function nextReplays(t: Tables, consumer: string, now: Micros, storedKeys: readonly string[]) {
+  const firstOf = (key: string) => sql<TableRow<'content', 'message_id'>>`
+    select message_id from (
+      select message_id, due_at from ${t.content} ${t.syntax.useIndex('durable_inbox_content_key')}
+      where ordering_key = ${key} and consumer = ${consumer} and state = 'queued'
+      order by ordinal, message_id
+      limit 1
+    ) as head
+    where due_at <= ${now}
+  `;
+
+  return unionAll(storedKeys.map(firstOf));
+}
+
+export function claimReplays(t: Tables, { consumer, token, ids }: Claims, until: Micros, now: Micros) {
+  const where = sql`${withIds(consumer, ids)} and (due_at <= ${now}) is true`;
+
+  return updateContent(t, where, { state: sql`'running'`, due_at: until, token });
+}
+
+export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'document'> & {
+  readonly name: string | null;
+  readonly version: string | null;
+  readonly turn: 'done' | 'blocked' | 'next';
+};
+
+/**
+ * Run it after the claim has committed: of two concurrent claims for one key, at least one then sees the other. A
+ * message without a receipt was processed and pruned.
+ */
+export function readClaimed(t: Tables, { consumer, ids }: Claims) {
+  return sql<ClaimedRow>`
+    select c.message_id, c.ordering_key, c.document, r.name, r.version,
+      case when coalesce(r.state, 'processed') = 'processed' then 'done' when ${isBlocked(t)} then 'blocked' else 'next' end
+        as turn
+    from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${withIds(consumer, ids)}) as c
+    left join ${t.inbox} r on ${isReceiptOfContent}
+    order by c.ordinal
+  `;
+}
+
+export function renewClaims(t: Tables, claims: Claims, until: Micros): Command {
+  return updateClaimed(t, claims, { due_at: until });
+}
+
+export function requeueClaims(t: Tables, claims: Claims, dueAt: Micros): Command {
+  return updateClaimed(t, claims, { state: sql`'queued'`, due_at: dueAt, token: sqlNull });
+}
+
+/** Ends the replay of messages that were dead-lettered again. That frees their keys. */
+export function abandonClaims(t: Tables, claims: Claims): Command {
+  return updateClaimed(t, claims, { state: sql`'stored'`, due_at: sqlNull, token: sqlNull });
+}
+
+function updateClaimed(t: Tables, { consumer, token, ids }: Claims, set: Assignments<TableRows['content']>): Command {
+  return updateContent(t, sql`${withIds(consumer, ids)} and token = ${token}`, set);
+}
+
+/** Content outside a replay whose receipt isn't listed, as after a `replay()` of version 1.3. Oldest first. */
+export function unlistedContent(t: Tables, consumer: string, limit: number) {
+  const ofReceipt = (value: Statement) => sql`(select ${value} from ${t.inbox} r where ${isReceiptOfContent})`;
+
+  return sql<TableRow<'content', 'message_id' | 'state'> & { readonly receipt: string | null }>`
+    select message_id, state, ${ofReceipt(sql`r.state`)} as receipt
+    from ${t.content} c ${t.syntax.useIndex('durable_inbox_content_order')}
+    where consumer = ${consumer} and due_at is null and ${ofReceipt(sql`case when ${isListed} then 1 end`)} is null
+    order by ordinal
+    limit ${t.syntax.limit(limit)}
+  `;
+}
+
+export function queueContent(t: Tables, consumer: string, ids: readonly string[]): Command {
+  return updateContent(t, sql`${withIds(consumer, ids)} and state = 'stored'`, { state: sql`'queued'`, due_at: 0 });
+}
+
+/** Lists unreadable deliveries again, because nothing would ever finish their receipts. */
+export function deadLetterReceipts(t: Tables, consumer: string, ids: readonly string[], now: Micros): Command {
+  return t.syntax.update({
+    table: t.inbox,
+    key: contentKey,
+    set: { state: sql`'dead_lettered'`, next_attempt_at: sqlNull, finished_at: now },
+    where: sql`${withIds(consumer, ids)} and state = 'failed'`,
+  });
+}
+
+function updateContent(t: Tables, where: Statement, set: Assignments<TableRows['content']>) {
+  return t.syntax.update({ table: t.content, key: contentKey, where, set });
+}

@@ -1,0 +1,95 @@
+import { isUtf8 } from 'node:buffer';
+import { sha256 } from '../../core/basics/text.ts';
+import type { Message } from '../../core/messages/message.ts';
+import type { DeadLetter, DeadLetterAccess } from '../../unit-of-work/broker-call.ts';
+import { tryResultFor, type BrokerInbox, type TryResult } from '../../unit-of-work/broker-inbox.ts';
+import type { ConsumerStatus } from './consumer-status.ts';
+
+export interface KeeperParts {
+  readonly store: DeadLetterAccess;
+  readonly inbox: Pick<BrokerInbox<never>, 'markDiscarded'>;
+  readonly status: ConsumerStatus;
+}
+
+/** Stores one received message before its broker drops it (`keepDeadLetters`). No method rejects. */
+export class DeadLetterKeeper {
+  readonly #parts: KeeperParts;
+  readonly #letter: DeadLetter;
+  readonly #body: Uint8Array;
+  #isAtLimit = false;
+  /** Whether it was stored at its delivery limit, or can't be. */
+  #isSettled = false;
+  #isReported = false;
+  /** The result with the handler's error. If storing fails, later tries only find a dead-lettered receipt. */
+  #rejection: TryResult | undefined;
+
+  constructor(parts: KeeperParts, letter: DeadLetter, body: Uint8Array) {
+    this.#parts = parts;
+    this.#letter = letter;
+    this.#body = body;
+  }
+
+  /** Lists and stores a message that is near the broker's delivery limit. `follow()` repeats it after a failure. */
+  async storeAtLimit(): Promise<void> {
+    // An unreadable delivery is stored by its first try.
+    this.#isAtLimit = this.#letter.unreadable === undefined;
+    await this.#settleAtLimit().catch(() => {});
+  }
+
+  /** Returns what to do after a try. Until the message is stored, that is a retry. */
+  async follow(result: TryResult): Promise<TryResult> {
+    try {
+      if (result.reply === 'reject') return await this.#reject(result);
+      if (result.outcome === 'failed' || result.outcome === 'snoozed') await this.#settleAtLimit();
+      // After a failure or a crash here, the sweep deletes the content.
+      if (result.reply === 'ack' && this.#isAtLimit) {
+        await this.#parts.store.delete([this.#letter.message.id]).catch(() => {});
+      }
+      return result;
+    } catch (error) {
+      return tryResultFor(error);
+    }
+  }
+
+  async #reject(result: TryResult): Promise<TryResult> {
+    if (result.outcome === 'invalid') {
+      // Its id is invalid or belongs to another message. Not listed: an operator has discarded an equal body.
+      await this.#store({ ...this.#letter, message: unreadableMessage(this.#body), unreadable: result });
+      return result;
+    }
+
+    if ('error' in result) this.#rejection = result;
+    // Not listed: an operator has replayed or discarded it since the try.
+    return (await this.#store(this.#letter)) === 'not_listed'
+      ? { outcome: 'busy', reply: 'requeue', retryAt: new Date() }
+      : (this.#rejection ?? result);
+  }
+
+  async #settleAtLimit(): Promise<void> {
+    if (!this.#isAtLimit || this.#isSettled) return;
+    if (!(await this.#parts.inbox.markDiscarded(this.#letter.message))) {
+      throw new Error('A message near its delivery limit could not be listed.');
+    }
+
+    await this.#store(this.#letter);
+    this.#isSettled = true;
+  }
+
+  async #store(letter: DeadLetter): Promise<'stored' | 'not_listed' | 'not_storable'> {
+    const stored = await this.#parts.store.store(letter);
+    if (stored.answer === 'not_storable' && !this.#isReported) {
+      this.#isReported = true;
+      this.#parts.status.notKept(letter.message.id, stored.error);
+    }
+
+    return stored.answer;
+  }
+}
+
+/** Stands for a delivery that has no receipt of its own. Equal bodies share one entry. */
+export function unreadableMessage(body: Uint8Array): Message {
+  const version = isUtf8(body) ? 'utf8' : 'base64';
+  const content = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString(version);
+
+  return { id: `unreadable:${sha256(`${version} ${content}`)}`, name: 'unreadable', version, content };
+}

@@ -1,0 +1,183 @@
+import { nextTurn, settlesWithin, WakeUp, withTimeout } from '../../core/loops/waiting.ts';
+import type { Claimed, DeadLetterAccess, Envelope } from '../../unit-of-work/broker-call.ts';
+import type { Answer, DeliveryHandle } from '../source.ts';
+import type { ConsumerStatus } from './consumer-status.ts';
+
+interface ReplaysParts {
+  readonly store: DeadLetterAccess;
+  readonly concurrency: number;
+  readonly status: ConsumerStatus;
+  readonly take: (envelope: Envelope, handle: DeliveryHandle) => void;
+}
+
+const pollMs = 5000;
+const sweepMs = 3_600_000;
+const stepTimeoutMs = 60_000;
+const releaseTimeoutMs = 3000;
+/** One statement has a subquery for each claim, and SQLite allows 500. */
+const maxClaims = 200;
+
+/**
+ * Delivers the stored dead letters that an operator has replayed, like a broker would. One loop sends all statements,
+ * each for many messages: it writes the answers, renews the open claims, and claims more.
+ */
+export class Replays {
+  readonly #parts: ReplaysParts;
+  readonly #window: number;
+  readonly #wakeUp = new WakeUp();
+  /** The unanswered claims, by message id. */
+  readonly #open = new Map<string, Claimed>();
+  /** The answers that aren't written yet. They outlast an outage. */
+  readonly #answers = new Map<Claimed, Answer>();
+  /** The keys whose next message may be due. */
+  readonly #freedKeys = new Set<string>();
+  #scanAt = 0;
+  #renewAt = 0;
+  #sweepAt = 0;
+
+  constructor(parts: ReplaysParts) {
+    this.#parts = parts;
+    this.#window = Math.min(2 * parts.concurrency, maxClaims);
+  }
+
+  /** Claims until `stopping` is aborted, and renews until `drained` resolves. Never rejects. */
+  async run(stopping: AbortSignal, drained: Promise<unknown>): Promise<void> {
+    const ended = new AbortController();
+    const loop = this.#loop(stopping, ended.signal);
+    await drained;
+    ended.abort();
+
+    const released = loop.then(() => this.#release());
+    await settlesWithin(released, releaseTimeoutMs);
+  }
+
+  async #loop(stopping: AbortSignal, ended: AbortSignal): Promise<void> {
+    let hasFailed = false;
+
+    while (!ended.aborted) {
+      this.#wakeUp.clear();
+      try {
+        await withTimeout(stepTimeoutMs, 'The database did not answer.', () => this.#step(stopping));
+        hasFailed = false;
+      } catch (error) {
+        if (!hasFailed) this.#parts.status.replaysFailed(error);
+        hasFailed = true;
+      }
+      // SQLite is synchronous: yield to the event loop.
+      await nextTurn();
+      await this.#wakeUp.wait(hasFailed ? Math.min(pollMs, this.#renewEveryMs) : this.#idleMs(stopping), ended);
+    }
+  }
+
+  get #renewEveryMs(): number {
+    return this.#parts.store.leaseMs / 3;
+  }
+
+  /** Waiting until half of the window is free lets more messages share each statement. */
+  get #hasRoom(): boolean {
+    return this.#open.size <= this.#window / 2;
+  }
+
+  #idleMs(stopping: AbortSignal): number {
+    const canClaim = this.#hasRoom && !stopping.aborted;
+    const claimAt = this.#freedKeys.size > 0 ? 0 : this.#scanAt;
+    const dueAt = Math.min(canClaim ? claimAt : Infinity, this.#open.size > 0 ? this.#renewAt : Infinity);
+
+    return Math.min(Math.max(Math.ceil(dueAt - performance.now()), 0), pollMs);
+  }
+
+  async #step(stopping: AbortSignal): Promise<void> {
+    const { store } = this.#parts;
+    await this.#writeAnswers();
+
+    if (this.#open.size === 0 || performance.now() >= this.#renewAt) {
+      const renewAt = performance.now() + this.#renewEveryMs;
+      await store.renew([...this.#open.keys()]);
+      this.#renewAt = renewAt;
+    }
+    if (performance.now() >= this.#sweepAt && !stopping.aborted) {
+      await store.sweep();
+      this.#sweepAt = performance.now() + sweepMs;
+    }
+    if (this.#hasRoom && !stopping.aborted) await this.#claim();
+  }
+
+  async #writeAnswers(): Promise<void> {
+    const { store } = this.#parts;
+    const answers = [...this.#answers];
+    const idsWith = (kind: Answer['kind']) => answers.flatMap(([{ id }, answer]) => (answer.kind === kind ? id : []));
+
+    await store.delete(idsWith('ack'));
+    await store.abandon(idsWith('reject'));
+    for (const [claimed, answer] of answers) {
+      if (answer.kind === 'requeue') await store.requeue([claimed.id], answer.afterMs);
+      this.#answers.delete(claimed);
+      if (claimed.key !== null) this.#freedKeys.add(claimed.key);
+    }
+  }
+
+  async #claim(): Promise<void> {
+    const { store } = this.#parts;
+    const room = this.#window - this.#open.size;
+    // A due scan gets half of the room, so that keys with long backlogs don't starve the others.
+    const isScanDue = performance.now() >= this.#scanAt;
+    const keys = [...this.#freedKeys].slice(0, isScanDue ? Math.floor(room / 2) : room);
+    const ids = await store.nextOf(keys);
+    keys.forEach(key => this.#freedKeys.delete(key));
+
+    if (isScanDue) {
+      const { ids: due, hasMore } = await store.scan(room - ids.length);
+      ids.push(...due);
+      this.#scanAt = hasMore ? 0 : performance.now() + pollMs;
+    }
+    // An open claim can expire while its callback holds SQLite's only connection.
+    const claimed = await store.claim([...new Set(ids)].filter(id => !this.#open.has(id)));
+    claimed.forEach(each => this.#deliver(each));
+  }
+
+  #deliver(claimed: Claimed): void {
+    this.#open.set(claimed.id, claimed);
+    switch (claimed.turn) {
+      case 'next':
+        return this.#parts.take(claimed.envelope, this.#handleOf(claimed));
+      case 'done':
+        return this.#answer(claimed, { kind: 'ack' });
+      case 'blocked':
+        // With a delay, because its key is freed at once, and the other replay may still be running.
+        return this.#answer(claimed, { kind: 'requeue', afterMs: 1000 });
+      case 'undecodable':
+        this.#parts.status.rejected(claimed.id, claimed.error);
+        return this.#answer(claimed, { kind: 'reject' });
+    }
+  }
+
+  #handleOf(claimed: Claimed): DeliveryHandle {
+    const open = this.#open;
+
+    return {
+      get isOpen() {
+        return open.get(claimed.id) === claimed;
+      },
+      // Like retries, replays get at most half of the concurrency slots.
+      isRedelivery: true,
+      canDelay: true,
+      isNearLimit: false,
+      isLast: false,
+      answer: answer => this.#answer(claimed, answer),
+    };
+  }
+
+  #answer(claimed: Claimed, answer: Answer): void {
+    if (this.#open.get(claimed.id) !== claimed) return;
+
+    this.#open.delete(claimed.id);
+    this.#answers.set(claimed, answer);
+    if (this.#hasRoom) this.#wakeUp.notify();
+  }
+
+  /** Returns the unfinished replays, so that another process needn't wait for their claims to expire. */
+  async #release(): Promise<void> {
+    await this.#writeAnswers();
+    await this.#parts.store.requeue([...this.#open.keys()], 0);
+  }
+}
