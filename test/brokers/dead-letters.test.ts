@@ -1,0 +1,233 @@
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { z } from 'zod';
+import { defineMessage, jobEntities, messageBatchHandler, RetryAfterError } from '../../src/index.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { createOrm, drivers, dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
+import { Billing, bodyOf, fail, readWith, type Options } from './support/billing.ts';
+import { rawServers, type RawServer } from './support/raw-queues.ts';
+import { brokerAt } from './support/topic-clients.ts';
+
+let server: RawServer;
+let orm: TestOrm;
+let billing: Billing;
+
+for (const broker of rawServers) {
+  const isNats = broker.title === 'NATS';
+
+  describeWith(broker.program, broker.find() !== null)(`keepDeadLetters on ${broker.title}`, () => {
+    beforeAll(async () => void (server = await broker.start(broker.find()!)), 120_000);
+    afterAll(() => server.stop());
+
+    describe.each(drivers)('with %s', driver => {
+      beforeAll(async () => void (orm = await createOrm(driver, jobEntities)));
+      afterEach(() => billing.stop());
+      afterAll(() => dropOrm(orm));
+
+      test('a rejected message is stored with its key, and its replay needs no delivery', async () => {
+        await service();
+        await billing.send(['paid'], 'order 42/ä');
+        await billing.reject(1);
+
+        expect(await billing.get('paid')).toMatchObject({ content: '{"of":"paid"}', key: 'order 42/ä' });
+        expect(await billing.replay('paid')).toBe('resent');
+        await billing.start();
+        await billing.untilNoContent();
+        expect(billing.handled).toEqual([JSON.parse(bodyOf('paid'))]);
+        expect(await billing.states('message')).toEqual({ paid: 'processed' });
+      });
+
+      test('each key is replayed in the order of sending, not of ids', async () => {
+        await service();
+        const ids = ['9', '8', '7', '6', '5', '4', '3', '2', '1'];
+        await billing.send(ids);
+        await billing.reject(ids.length);
+        await billing.replayAll();
+        await billing.start();
+
+        await billing.untilNoContent();
+        expect(billing.ids).toEqual(ids);
+      });
+
+      test('the broker hears nothing until the message is stored, and other keys keep moving', async () => {
+        await service();
+        await billing.start(id => id === 'bad' && fail());
+        await withoutTable(async () => {
+          await billing.send(['bad']);
+          await billing.log.until('message_not_handled');
+          await billing.send(['good'], 'order:43');
+          await eventually(() => billing.ids.includes('good'));
+
+          expect(billing.queue.rejected()).toBe(0);
+        });
+
+        await billing.untilRejected(1);
+        expect(await billing.states()).toEqual({ bad: 'stored' });
+        expect(billing.log.of('message_rejected')).toMatchObject([{ error: { message: 'a bad deployment' } }]);
+      });
+
+      test('different unreadable bodies are stored separately, and equal ones once', async () => {
+        await service();
+        const texts = ['<order/>', '{"no":"id"}', '{"no":"name"}', '{}', '', bodyOf('\0')];
+        for (const body of [...texts, '<order/>', Buffer.from([255, 0])]) await billing.queue.send(body);
+        await billing.reject(texts.length + 2);
+
+        const stored = await Promise.all((await billing.listed()).map(({ id }) => billing.get(id)));
+        const expected = [...texts.map(text => `utf8 ${text}`), 'base64 /wA='];
+        expect(stored.map(each => `${each!.version} ${each!.content}`).sort()).toEqual(expected.sort());
+        expect(await billing.replayAll()).toEqual({ matched: 7, affected: 0 });
+      });
+
+      test('a message that reuses an id is stored by its body, and leaves the first one unchanged', async () => {
+        await service();
+        await billing.send(['paid']);
+        await billing.queue.send(bodyOf('paid', 'other'), { 'ordering-key': 'order:42' });
+        await billing.reject(2);
+
+        const reused = (await billing.listed()).find(({ name }) => name === 'unreadable')!;
+        expect(reused.lastError).toContain('MessageContractError');
+        expect(await billing.get(reused.id)).toMatchObject({ content: bodyOf('paid', 'other'), key: 'order:42' });
+        expect(await billing.get('paid')).toMatchObject({ content: '{"of":"paid"}' });
+      });
+
+      test('an invalid member of a batch is stored', async () => {
+        await service();
+        const schema = z.object({ of: z.string().refine(id => id !== 'bad') });
+        const changed = defineMessage({ name: 'order.changed', schema, key: null });
+        const sizes: number[] = [];
+        await billing.send(['a', 'b', 'c', 'bad', 'd', 'e', 'f'], null);
+        await billing.consume(messageBatchHandler(changed, { size: 7 }, async (_, all) => void sizes.push(all.length)));
+
+        await billing.untilRejected(1);
+        expect(await billing.states()).toEqual({ bad: 'stored' });
+        await eventually(() => sizes.some(size => size > 1));
+      });
+
+      test('a message that the broker drops at its delivery limit is stored, and can be replayed', async () => {
+        await service({ unitOfWork: { maxFailures: 100 } }, isNats ? 1 : 17);
+        await billing.send(['paid'], null);
+        const consumer = await billing.start(() => Promise.reject(new RetryAfterError('1ms')));
+        await billing.untilRejected(1);
+        await consumer.stop();
+
+        expect(await billing.replay('paid')).toBe('resent');
+        await billing.start();
+        await billing.untilNoContent();
+        expect(billing.ids).toEqual(['paid']);
+      });
+
+      test('a message that succeeds at its delivery limit leaves no content', async () => {
+        const deliveries = isNats ? 2 : 17;
+        await service({ unitOfWork: { maxFailures: 100 } }, deliveries);
+        await billing.send(['paid'], null);
+        let tries = 0;
+        await billing.start(() => ++tries < deliveries && Promise.reject(new RetryAfterError('1ms')));
+
+        await eventually(() => billing.ids.length > 0);
+        await billing.untilNoContent();
+        expect(billing.log.of('message_near_delivery_limit')).not.toEqual([]);
+      });
+
+      test('redelivering a dead letter from before the option stores it', async () => {
+        await service();
+        await billing.send(['paid']);
+        await billing.reject(1, { keepDeadLetters: false });
+        expect(await billing.states()).toEqual({});
+
+        await billing.send(['paid']);
+        await billing.reject(2);
+        expect(await billing.states()).toEqual({ paid: 'stored' });
+      });
+
+      test.each([
+        ['a function', { tenant: () => 'acme' }],
+        ['an instance of a class', { tenants: new Map([['acme', new (class Tenant {})()]]) }],
+      ])('a message to which `read` has added %s is logged and rejected', async (_, added) => {
+        await service();
+        await billing.send(['paid']);
+        await billing.reject(1, { read: readWith(() => added) });
+
+        expect(billing.log.of('dead_letter_not_kept')).toMatchObject([{ level: 'error', messageId: 'paid' }]);
+        expect(await billing.states()).toEqual({});
+        expect(await billing.replay('paid')).toBe('waits_for_delivery');
+      });
+
+      test('a message above the limit is logged and rejected, and one below it is stored', async () => {
+        await service();
+        const limit = (isMysql(driver) ? 4 : 32) * 2 ** 20;
+        const sizes: Record<string, number> = { below: 3 * 2 ** 20, above: limit / 2 };
+        await billing.send(['below', 'above']);
+        await billing.reject(2, {
+          read: readWith(id => ({ content: (id === 'above' ? 'é' : '?').repeat(sizes[id]!) })),
+        });
+
+        expect(billing.log.of('dead_letter_not_kept')).toMatchObject([{ messageId: 'above' }]);
+        expect((await billing.get('below'))!.content).toHaveLength(sizes.below!);
+      });
+
+      test('without the table, only a consumer with the option is refused', async () => {
+        await service();
+        await withoutTable(async () => {
+          await expect(billing.start()).rejects.toMatchObject({ code: 'SCHEMA_MISSING' });
+
+          await billing.send(['paid']);
+          await billing.reject(1, { keepDeadLetters: undefined });
+        });
+      });
+    });
+
+    describe('received input', () => {
+      beforeAll(async () => void (orm = await createOrm(drivers[0]!, jobEntities)));
+      afterEach(() => billing.stop());
+      afterAll(() => dropOrm(orm));
+
+      test('the option must be a boolean, and needs the library’s own unit of work', async () => {
+        await service();
+        const wrapper = { unitOfWork: { consume: billing.jobs.unitOfWork.consume.bind(billing.jobs.unitOfWork) } };
+        const source = { ...billing.queue.source, keepDeadLetters: true };
+
+        await expect(billing.start(fail, { keepDeadLetters: 'true' })).rejects.toThrow(/`keepDeadLetters`.*boolean/);
+        await expect(brokerAt(server.url).consume(wrapper, source as never, fail)).rejects.toThrow(/own `unitOfWork`/);
+      });
+
+      test.each([
+        ['the relay’s format', undefined],
+        ['`read`', readWith(() => ({}))],
+      ])('a body that is not UTF-8 is logged with %s, unlike a real replacement character', async (_, read) => {
+        await service();
+        await billing.queue.send(Buffer.from(bodyOf('latin1', 'Köln'), 'latin1'));
+        await billing.queue.send(bodyOf('utf8', 'K\ufffdln'));
+        await billing.start(() => {}, { read, keepDeadLetters: false });
+
+        await eventually(() => billing.ids.length === 2);
+        expect(billing.log.of('message_not_utf8')).toMatchObject([{ level: 'warn', messageId: 'latin1' }]);
+      });
+
+      test('an envelope may begin with a byte order mark', async () => {
+        await service();
+        await billing.queue.send(`\ufeff${bodyOf('paid')}`);
+        await billing.start();
+
+        await eventually(() => billing.ids.includes('paid'));
+      });
+
+      test('an ordering key may be a number or bytes', async () => {
+        await service();
+        await billing.send(['number'], null, { 'ordering-key': 42 });
+        await billing.send(['bytes'], null, { 'ordering-key': Buffer.from('order:42') });
+        await billing.reject(2);
+
+        expect([(await billing.get('number'))!.key, (await billing.get('bytes'))!.key]).toEqual(['42', 'order:42']);
+      });
+    });
+  });
+}
+
+async function service(options?: Options, deliveries?: number): Promise<void> {
+  billing = await new Billing(server, orm, options).declare(deliveries);
+}
+
+async function withoutTable(work: () => Promise<void>): Promise<void> {
+  await billing.sql('alter table durable_inbox_content rename to moved');
+  await work().finally(() => billing.sql('alter table moved rename to durable_inbox_content'));
+}

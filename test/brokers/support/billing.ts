@@ -1,0 +1,122 @@
+import { Jobs, PermanentError, type JobsOptions, type Message } from '../../../src/index.ts';
+import type { HandleMessage } from '../../../src/transports/message-handler.ts';
+import { Log } from '../../executor/support/log.ts';
+import { eventually } from '../../processes/support/wait.ts';
+import type { TestOrm } from '../../support/orm.ts';
+import type { RawQueue, RawServer } from './raw-queues.ts';
+import { brokerAt } from './topic-clients.ts';
+
+export type Options = Partial<JobsOptions<TestOrm['em']>>;
+
+let count = 0;
+
+/** A service with one queue, whose replicas use `keepDeadLetters`. Its messages' ids are their names. */
+export class Billing {
+  readonly name = `billing-${++count}`;
+  readonly log = new Log();
+  /** The messages whose handlers have returned. */
+  readonly handled: Message[] = [];
+  readonly jobs: Jobs;
+  readonly #server: RawServer;
+  readonly #orm: TestOrm;
+  readonly #consumers: Array<{ stop(): Promise<void> }> = [];
+  queue!: RawQueue;
+
+  constructor(server: RawServer, orm: TestOrm, options: Options = {}) {
+    this.#server = server;
+    this.#orm = orm;
+    this.jobs = new Jobs({ orm, logger: this.log, notifications: false, ...options });
+  }
+
+  get ids(): string[] {
+    return this.handled.map(({ id }) => id);
+  }
+
+  async declare(deliveries?: number): Promise<this> {
+    this.queue = await this.#server.declare(this.name, deliveries);
+    return this;
+  }
+
+  /** Starts a replica, which looks for replays at once. */
+  start(before: (id: string) => unknown = () => {}, options: object = {}) {
+    return this.consume(async (_, message) => {
+      await before(message.id);
+      this.handled.push(message);
+    }, options);
+  }
+
+  async consume(handle: HandleMessage<any>, options: object = {}) {
+    const source = { ...this.queue.source, keepDeadLetters: true, ...options };
+    const consumer = await brokerAt(this.#server.url, this.log).consume(this.jobs, source as never, handle);
+    this.#consumers.push(consumer);
+
+    return consumer;
+  }
+
+  async send(ids: readonly string[], key: string | null = 'order:42', headers: object = {}): Promise<void> {
+    for (const id of ids) {
+      await this.queue.send(bodyOf(id), { ...(key !== null && { 'ordering-key': key }), ...headers });
+    }
+  }
+
+  /** Runs a bad deployment until it has rejected this many messages in total. */
+  async reject(total: number, options: object = {}): Promise<void> {
+    const consumer = await this.start(fail, options);
+    await this.untilRejected(total);
+    await consumer.stop();
+  }
+
+  async untilRejected(total: number): Promise<void> {
+    await eventually(() => this.queue.rejected() >= total);
+  }
+
+  replayAll() {
+    return this.jobs.inbox.replayAll!({ consumers: [this.name] }, { limit: 'all' });
+  }
+
+  replay(id: string) {
+    return this.jobs.inbox.replay(id, this.name);
+  }
+
+  get(id: string) {
+    return this.jobs.inbox.get!(id, this.name);
+  }
+
+  async listed() {
+    return (await this.jobs.inbox.list({ consumers: [this.name] })).messages;
+  }
+
+  /** The state of each message in the table of contents, or in that of receipts. */
+  async states(table: 'content' | 'message' = 'content'): Promise<Record<string, string>> {
+    const rows = await this.sql(`select message_id, state from durable_inbox_${table} where consumer = ?`, [this.name]);
+    return Object.fromEntries(rows.map(row => [row.message_id, row.state]));
+  }
+
+  async untilNoContent(): Promise<void> {
+    await eventually(async () => Object.keys(await this.states()).length === 0);
+  }
+
+  sql(text: string, values: unknown[] = []): Promise<any[]> {
+    return this.#orm.em.fork().execute(text, values);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#consumers.splice(0).map(consumer => consumer.stop()));
+  }
+}
+
+export function bodyOf(id: string, content = `{"of":"${id}"}`): string {
+  return JSON.stringify({ id, name: 'order.changed', version: '1', content });
+}
+
+export function fail(): never {
+  throw new PermanentError('a bad deployment');
+}
+
+/** Reads the relay's format on either broker, and adds properties. */
+export function readWith(added: (id: string) => object) {
+  return (delivery: { data?: Uint8Array; content?: Uint8Array }) => {
+    const message = JSON.parse(Buffer.from((delivery.data ?? delivery.content)!).toString());
+    return { ...message, ...added(message.id) };
+  };
+}
