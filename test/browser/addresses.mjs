@@ -24,6 +24,7 @@ export const addresses = {
   recurring: 'page=recurring',
   messages: 'page=messages',
   'messages-received': 'page=messages&view=received',
+  'messages-discard': 'page=bulk-messages&do=discard-all-dead-letters',
   'messages-failing': 'page=messages&view=failing',
   'messages-found': 'page=jobs&text=0197f3c2',
   message: 'page=message&id=0197f3c2-5b1e-7c3a-9d10-6f0e8a7b5c11',

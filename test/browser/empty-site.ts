@@ -5,13 +5,16 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
 import { jobMigrations } from '../../migrations/index.ts';
-import { createDashboard } from '../../src/dashboard/index.ts';
+import { createDashboard, type DashboardAccess } from '../../src/dashboard/index.ts';
 import { defineJob, jobEntities, Jobs, type Submission } from '../../src/index.ts';
 
 export const note = defineJob<unknown>()({ name: 'note' });
 
 /** A dashboard for one test. No executor runs, so only the test changes the data. */
-export async function openEmptySite(test: TestContext): Promise<{ address: string; jobs: Jobs; orm: MikroORM }> {
+export async function openEmptySite(
+  test: TestContext,
+  access: Partial<DashboardAccess> = {},
+): Promise<{ address: string; jobs: Jobs; orm: MikroORM }> {
   const orm = await MikroORM.init({
     dbName: ':memory:',
     entities: jobEntities,
@@ -32,6 +35,7 @@ export async function openEmptySite(test: TestContext): Promise<{ address: strin
       maySignal: true,
       mayRunAgain: true,
       scopes: 'all',
+      ...access,
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

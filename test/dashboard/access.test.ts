@@ -35,6 +35,7 @@ const addresses: Readonly<Record<PageName, Fields>> = {
   failed: {},
   messages: {},
   message: { id: 'order-1:paid' },
+  'bulk-messages': { do: 'replay-all-dead-letters' },
   queues: {},
   limits: {},
   recurring: {},
@@ -68,6 +69,9 @@ const needs: Readonly<
   'resend-message': { permission: 'messages', form: { id: 'order-1:placed' } },
   'discard-message': { permission: 'messages', form: { id: 'order-1:placed' } },
   'replay-message': { permission: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
+  'discard-dead-letter': { permission: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
+  'replay-all-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
+  'discard-all-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
   'run-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
   'pause-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
   'resume-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
@@ -85,7 +89,7 @@ describe.each(Object.keys(pages) as PageName[])('the page %s', page => {
     expect(await openTo(everything)).toBe(200);
     expect(await openTo({ actor: 'eve', may: 'act', scopes: ['acme'] })).toBe(pageRules[page] === 'scopes' ? 200 : 403);
     expect(await openTo({ actor: 'eve', may: 'read', scopes: 'all' })).toBe(
-      ['edit', 'bulk'].includes(page) ? 403 : 200,
+      ['edit', 'bulk', 'bulk-messages'].includes(page) ? 403 : 200,
     );
     expect(await rowsOf()).toEqual(before);
   });

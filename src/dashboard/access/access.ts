@@ -162,6 +162,7 @@ export const pageRules = {
   recurring: 'scopes',
   messages: 'all',
   message: 'all',
+  'bulk-messages': 'all',
   executors: 'all',
   audit: 'all',
 } as const satisfies Readonly<Record<string, ScopeAccess>>;
@@ -190,6 +191,9 @@ export const actionRules = {
   'resend-message': { permission: 'messages', scopeAccess: 'all' },
   'discard-message': { permission: 'messages', scopeAccess: 'all' },
   'replay-message': { permission: 'messages', scopeAccess: 'all' },
+  'discard-dead-letter': { permission: 'messages', scopeAccess: 'all' },
+  'replay-all-dead-letters': { permission: 'messages', scopeAccess: 'all' },
+  'discard-all-dead-letters': { permission: 'messages', scopeAccess: 'all' },
   'run-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'pause-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'resume-recurring': { permission: 'recurring', scopeAccess: 'scopes' },

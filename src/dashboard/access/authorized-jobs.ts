@@ -14,6 +14,7 @@ import type {
   JobKey,
   JobPage,
   JobSnapshot,
+  KeptDeadLetters,
   LimitControl,
   OutboxControl,
   PageOptions,
@@ -29,7 +30,7 @@ import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 export interface DashboardJobs {
   readonly admin: Admin;
   readonly deadLetters: DeadLetters;
-  readonly inbox: InboxControl;
+  readonly inbox: InboxControl & Partial<KeptDeadLetters>;
   /** Without it, the Limits page is unavailable. */
   readonly limits?: LimitControl;
   readonly outbox: OutboxControl;
@@ -89,6 +90,28 @@ export class AuthorizedJobs {
     }
 
     return limits;
+  }
+
+  /** Whether `inbox` has the methods for stored dead letters. One that lacks them may also ignore their filters. */
+  hasKeptDeadLetters(): boolean {
+    const { inbox } = this.#jobs;
+    return inbox.get !== undefined && inbox.replayAll !== undefined && inbox.discard !== undefined;
+  }
+
+  /**
+   * The inbox with those methods.
+   *
+   * @throws ForbiddenError if the user may see only some scopes
+   */
+  keptDeadLetters(): InboxControl & KeptDeadLetters {
+    const { inbox } = this.allScopes();
+    if (!this.hasKeptDeadLetters()) {
+      throw new NotFoundError(
+        'The `jobs` option of this dashboard has no `inbox.discard()`. Pass the `Jobs` instance.',
+      );
+    }
+
+    return inbox as InboxControl & KeptDeadLetters;
   }
 
   /** @param scope null: all scopes */

@@ -1,8 +1,9 @@
 import type { ActionName } from '../access/access.ts';
 import type { Action } from './action.ts';
 import { bulkCancel, bulkPurge, bulkRetry } from './bulk.ts';
+import { discardAllDeadLetters, replayAllDeadLetters } from './bulk-messages.ts';
 import { clearKey, limitKey, pauseKey, resumeKey } from './limits.ts';
-import { discardMessage, replayMessage, resendMessage } from './messages.ts';
+import { discardDeadLetter, discardMessage, replayMessage, resendMessage } from './messages.ts';
 import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
 import { pauseRecurring, resumeRecurring, runRecurring } from './recurring.ts';
 import { repair } from './repair.ts';
@@ -33,6 +34,9 @@ export const actions: Readonly<Record<ActionName, Action>> = {
   'resend-message': resendMessage,
   'discard-message': discardMessage,
   'replay-message': replayMessage,
+  'discard-dead-letter': discardDeadLetter,
+  'replay-all-dead-letters': replayAllDeadLetters,
+  'discard-all-dead-letters': discardAllDeadLetters,
   'run-recurring': runRecurring,
   'pause-recurring': pauseRecurring,
   'resume-recurring': resumeRecurring,

@@ -2,6 +2,7 @@ import { applyBulkAction, countsOf, planForList, planForSelection, type BulkPlan
 import { parseTimestamp, listFields } from '../queries/job-list.ts';
 import { previewOf } from '../pages/bulk.ts';
 import type { Context } from '../pages/page.ts';
+import { isMistyped, mistypedText } from '../components/confirmation.ts';
 import type { BulkName } from '../components/job/bulk-buttons.ts';
 import { BadRequestError } from '../http/http-errors.ts';
 import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
@@ -38,8 +39,8 @@ function bulkAction(name: BulkName, notices: Readonly<Record<'one' | 'done' | 'p
       if (form.get('confirmed') !== 'yes') {
         return previewOf(context, plan);
       }
-      if (form.has('count') && form.get('typed')?.trim() !== form.get('count')) {
-        return previewOf(context, plan, 'The number you typed doesn’t match. Nothing was changed.');
+      if (isMistyped(form)) {
+        return previewOf(context, plan, mistypedText);
       }
       if (form.has('most') && (await countsOf(context, plan)).count > Number(form.get('most'))) {
         return previewOf(context, plan, 'More jobs match now than in the preview. Nothing was changed.');

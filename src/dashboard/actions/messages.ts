@@ -1,5 +1,6 @@
 import { BadRequestError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
+import { activeFilters } from '../queries/dead-letters.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const unchanged = warningNotice('The message is no longer in a state that allows this action. Nothing was changed.');
@@ -12,6 +13,7 @@ export const discardMessage = outboxAction(
 
 export const replayMessage: Action = {
   notices: {
+    queued: successNotice('The message will be replayed. Its consumer runs it within seconds.'),
     resent: successNotice('The message will be resent and handled again.'),
     waits_for_delivery: successNotice(
       'The message will be handled on its next delivery. Redeliver it from your broker, for example from the dead-letter queue.',
@@ -20,12 +22,27 @@ export const replayMessage: Action = {
     not_found: warningNotice('The message no longer exists.'),
   },
   run: async ({ authorized, access, query }, form) => {
-    const consumer = requiredField(form, 'consumer');
-    const code = await authorized
-      .allScopes()
-      .inbox.replay(requiredField(form, 'id'), consumer, { actor: access.actor });
+    const { inbox } = authorized.allScopes();
+    const [consumer, id] = [requiredField(form, 'consumer'), requiredField(form, 'id')];
+    // `replay()` answers `resent` for a stored message too.
+    const listed = authorized.hasKeptDeadLetters() ? await inbox.list({ ids: [id], consumers: [consumer] }) : null;
+    const answer = await inbox.replay(id, consumer, { actor: access.actor });
+    const code = answer === 'resent' && listed?.messages[0]?.stored ? 'queued' : answer;
 
     return { to: pageAfter(query, form, 'received'), code: `replay-message.${code}` };
+  },
+};
+
+export const discardDeadLetter: Action = {
+  notices: { done: successNotice('The dead letter was discarded.'), unchanged },
+  run: async ({ authorized, access, query }, form) => {
+    const filter = { ids: [requiredField(form, 'id')], consumers: [requiredField(form, 'consumer')] };
+    const { affected } = await authorized.keptDeadLetters().discard(filter, { limit: 1, actor: access.actor });
+
+    return {
+      to: pageAfter(query, form, 'received'),
+      code: `discard-dead-letter.${affected === 1 ? 'done' : 'unchanged'}`,
+    };
   },
 };
 
@@ -49,7 +66,9 @@ function outboxAction(change: 'resend' | 'discard', done: string): Action {
 
 /** A form on a message's page or in search results leads to that message, and any other to the tab `view`. */
 function pageAfter(query: URLSearchParams, form: URLSearchParams, view: string | null): Query {
-  return query.has('id') || query.has('text') ? { page: 'message', id: form.get('id') } : { page: 'messages', view };
+  return query.has('id') || query.has('text')
+    ? { page: 'message', id: form.get('id') }
+    : { page: 'messages', view, ...activeFilters(query) };
 }
 
 function requiredField(form: URLSearchParams, name: string): string {

@@ -1,5 +1,6 @@
 import type { Access, ActionName } from '../access/access.ts';
-import { html, type Content, type Html } from '../html.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { linkWith } from '../links.ts';
 
 interface ActionForm {
   readonly access: Access;
@@ -55,4 +56,25 @@ export function field({
     ${input} ${error !== undefined && html`<span class="error">${error}</span>`}
     ${hint !== undefined && html`<span class="hint">${hint}</span>`}
   </label>`;
+}
+
+/** An input that shows the query parameter of its name. */
+export function filterInput(name: string, query: URLSearchParams, attributes?: Html): Html {
+  return html`<input name="${name}" value="${query.get(name)}" maxlength="1000" autocomplete="off" ${attributes} />`;
+}
+
+/** A free-text input with suggestions. Listing every possible value would require reading every row. */
+export function inputWithSuggestions(name: string, query: URLSearchParams, known: readonly string[]): Html {
+  const choices = [...new Set(known)].sort().map(value => html`<option value="${value}"></option>`);
+  return html`${filterInput(name, query, html`list="known-${name}"`)}
+    <datalist id="known-${name}">${choices}</datalist>`;
+}
+
+/** An active filter, as a link that removes it. */
+export function filterChip(query: URLSearchParams, name: string, label: string, text: string): Html {
+  const href = linkWith(query, { [name]: null, cursor: null, told: null });
+
+  return html`<a class="chip" href="${href}" title="Remove this filter"
+    ><span class="quiet">${label}</span> ${untrustedText(text)} <span aria-hidden="true">✕</span></a
+  >`;
 }

@@ -3,6 +3,7 @@ import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../..
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
+import { kindOf, type DeadLetterKind } from '../queries/replay-selection.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
 import { actionButton, actionForm } from './form.ts';
 import { age } from './time.ts';
@@ -88,10 +89,34 @@ export function deadLetterTable(context: Context, messages: readonly DeadLettere
     rows: messages,
     columns: [
       ...receivedColumns,
-      { label: 'Failed', kind: 'small', cell: ({ deadLetteredAt }) => age(deadLetteredAt, context.now) },
-      { label: 'Actions', kind: 'actions', cell: message => replayButton(context, message) },
+      failedColumn(context),
+      { label: 'Actions', kind: 'actions', cell: message => deadLetterButtons(context, message) },
     ],
   }); // prettier-ignore
+}
+
+export function deadLetterSample(context: Context, messages: readonly DeadLetteredMessage[]): Html {
+  const columns = [...receivedColumns, failedColumn(context)];
+  return html`<section><h2 class="over">Most recent matches</h2>${table({ caption: 'Sample of the dead letters', rows: messages, columns })}</section>`; // prettier-ignore
+}
+
+function failedColumn(context: Context): Column<DeadLetteredMessage> {
+  const cell = (message: DeadLetteredMessage) =>
+    html`${age(message.deadLetteredAt, context.now)} <div>${storageBadge(context, message)}</div>`; // prettier-ignore
+
+  return { label: 'Failed', kind: 'small', cell };
+}
+
+const storageBadges: Readonly<Record<DeadLetterKind, Content>> = {
+  stored: null,
+  replaying: badge('replay requested', 'good'),
+  unstored: badge('not stored'),
+  unreadable: badge('unreadable', 'warn'),
+};
+
+/** An inbox without the methods for stored dead letters doesn't say which are stored. */
+function storageBadge({ authorized }: Context, message: Received): Content {
+  return authorized.hasKeptDeadLetters() && storageBadges[kindOf(message)];
 }
 
 export function receiptTable(context: Context, receipts: readonly ReceiptSnapshot[]): Html {
@@ -100,30 +125,54 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
     rows: receipts,
     columns: [
       ...receivedColumns,
-      { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context.now) },
-      { label: 'Actions', kind: 'actions', cell: receipt => receipt.state === 'dead_lettered' && replayButton(context, receipt) },
+      { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context) },
+      { label: 'Actions', kind: 'actions', cell: receipt => receipt.state === 'dead_lettered' && deadLetterButtons(context, receipt) },
     ],
   }); // prettier-ignore
 }
 
-function receiptState({ state, failureCount, nextAttemptAt, finishedAt }: ReceiptSnapshot, now: Date): Content {
+function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
+  const { state, failureCount, nextAttemptAt, finishedAt, stored } = receipt;
+  const { now } = context;
   const described = (label: Html, detail: Content) => html`${label} <span class="sub">${detail}</span>`;
   if (finishedAt !== null) {
     return described(
-      state === 'processed' ? badge('processed', 'good') : badge('dead letter', 'bad'),
+      state === 'processed'
+        ? badge('processed', 'good')
+        : html`${badge('dead letter', 'bad')} ${storageBadge(context, receipt)}`,
       age(finishedAt, now),
     );
   }
 
   const label = failureCount > 0 ? badge('failing', 'warn') : badge('unfinished');
   if (nextAttemptAt === null || nextAttemptAt <= now) {
-    return described(label, html`Redelivery due ${age(nextAttemptAt ?? now, now)}`);
+    return described(
+      label,
+      html`${stored?.isReplaying ? 'Replay' : 'Redelivery'} due ${age(nextAttemptAt ?? now, now)}`,
+    );
   }
   return described(label, state === 'processing' ? 'Being processed' : html`Next attempt ${age(nextAttemptAt, now)}`);
 }
 
-function replayButton({ access }: Context, { id, consumer }: Received): Content {
-  return actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } });
+function deadLetterButtons({ access, authorized }: Context, message: Received): Content {
+  const { id, consumer } = message;
+  const isReplayable = ['stored', 'unstored'].includes(kindOf(message));
+
+  return access.mayDo('discard-dead-letter') && html`<div class="row">
+    ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } })}
+    ${authorized.hasKeptDeadLetters() && dropdown(
+      'Discard…',
+      'plain',
+      actionForm({
+        access,
+        action: 'discard-dead-letter',
+        className: 'stack',
+        fields: { id, consumer },
+        content: html`<p>Its error and stored content are permanently erased. This consumer will never handle it, even if the broker redelivers it.</p>
+          <button class="button danger">Discard dead letter</button>`,
+      }),
+    )}
+  </div>`; // prettier-ignore
 }
 
 function messageName(message: Received | OutboxMessageSnapshot, route: Content): Html {

@@ -1,6 +1,7 @@
 import type { PageName } from '../access/access.ts';
 import { auditPage } from './audit.ts';
 import { bulkPage } from './bulk.ts';
+import { bulkMessagesPage } from './bulk-messages.ts';
 import { editPage } from './edit.ts';
 import { executorsPage } from './executors.ts';
 import { failedPage } from './failed.ts';
@@ -27,6 +28,7 @@ export const pages: Readonly<Record<PageName, Page>> = {
   recurring: recurringPage,
   messages: messagesPage,
   message: messagePage,
+  'bulk-messages': bulkMessagesPage,
   executors: executorsPage,
   audit: auditPage,
 };

@@ -4,32 +4,22 @@ import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
 import { jobsText, notice, stateBadge, table } from '../components/elements.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
-import { actionForm, field } from '../components/form.ts';
+import { confirmationForm, previewedAction } from '../components/confirmation.ts';
 import { filterText } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
-import { BadRequestError, ForbiddenError } from '../http/http-errors.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a bulk action before anything is changed. */
 export const bulkPage: Page = {
   menu: null,
   show: async context => {
-    const name = context.query.get('do') ?? '';
-    if (!Object.hasOwn(bulkLabels, name)) {
-      throw new BadRequestError('Unknown action.');
-    }
-    if (!context.access.mayDo(name as BulkName)) {
-      throw new ForbiddenError();
-    }
-
+    const name = previewedAction(context, bulkLabels);
     const until = parseTimestamp(context.query.get('until') ?? undefined) ?? context.now;
-    return previewOf(context, await planForList(context, name as BulkName, until));
+    return previewOf(context, await planForList(context, name, until));
   },
 };
 
 const sampleSize = 5;
-/** Above this many jobs, the user must type the count to confirm. */
-const typedConfirmationThreshold = 100;
 
 /** @param error why the submitted form was rejected */
 export async function previewOf(context: Context, plan: BulkPlan, error?: string): Promise<View> {
@@ -118,24 +108,15 @@ function confirmation(
   { count, isMore }: BulkCounts,
   label: string,
 ): Html {
-  const requiresTypedCount = name === 'bulk-purge' || count > typedConfirmationThreshold;
-
-  return actionForm({
+  return confirmationForm({
     access: context.access,
     action: name,
-    className: 'card stack',
-    fields: {
-      until: until.toISOString(),
-      next,
-      most: isMore ? null : count,
-      count: requiresTypedCount ? count : null,
-      confirmed: 'yes',
-    },
-    content: html` ${selected.map(job => html`<input type="hidden" name="job" value="${job}" />`)}
-      ${requiresTypedCount && field({ label: `To confirm, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
-      <div class="row">
-        <button class="button ${name === 'bulk-retry' ? 'primary' : 'danger'}">${label}</button> ${backLink(context)}
-      </div>`,
+    count,
+    isMore,
+    isPermanent: name === 'bulk-purge',
+    fields: { until: until.toISOString(), next },
+    buttons: html`${selected.map(job => html`<input type="hidden" name="job" value="${job}" />`)}
+      <button class="button ${name === 'bulk-retry' ? 'primary' : 'danger'}">${label}</button> ${backLink(context)}`,
   });
 }
 

@@ -1,12 +1,14 @@
 import { byFinishTime } from '../../core/input/message-search.ts';
 import type { OutboxFilter } from '../../index.ts';
-import { html, type Html } from '../html.ts';
+import { html, type Content, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { linkTo, linkWith } from '../links.ts';
+import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
 import { empty } from '../components/elements.ts';
 import { messageResults } from '../components/message-results.ts';
 import { deadLetterTable, outgoingTable } from '../components/message-tables.ts';
-import { maskedForList, withKeys } from '../queries/messages.ts';
+import { displayedDeadLetters, inboxFilterOf } from '../queries/dead-letters.ts';
+import { maskedForList } from '../queries/messages.ts';
 import type { Context, Page, View } from './page.ts';
 
 const sent = { states: ['sent'], [byFinishTime]: true } as const;
@@ -27,38 +29,48 @@ export const messagesPage: Page = {
   description: 'Outbox messages and inbox failures',
   show: async context => {
     const { query, authorized, options } = context;
-    const { inbox, outbox } = authorized.allScopes();
+    const { outbox } = authorized.allScopes();
     const requestedView = query.get('view') ?? '';
     const text = query.get('text')?.trim() || null;
     if (text !== null || requestedView === failing) {
       return searchView(context, text);
     }
+    if (requestedView === received) {
+      return deadLetterView(context);
+    }
 
     const view = Object.hasOwn(outgoing, requestedView) ? (requestedView as keyof typeof outgoing) : 'stopped';
-    const cursor = query.get('cursor');
-    const from = cursor === null ? {} : { cursor };
+    const { messages, next } = await outbox.list(outgoing[view].filter, pageOf(query));
+    const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options));
 
-    const [rows, next] = await (async () => {
-      if (requestedView === received) {
-        const { messages, next } = await inbox.list({}, from);
-        const letters = maskedForList(await withKeys(authorized.allScopes(), messages, options), options);
-        return [messages.length === 0 ? noneReceived : deadLetterTable(context, letters), next] as const;
-      }
-      const { messages, next } = await outbox.list(outgoing[view].filter, from);
-      return [
-        messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options)),
-        next,
-      ] as const;
-    })();
-
-    return {
-      title: 'Messages',
-      body: html`${tabs(requestedView === received ? received : view)}
-        <div data-live="messages">${rows}</div>
-        ${next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`}`, // prettier-ignore
-    };
+    return { title: 'Messages', body: html`${tabs(view)} ${paged(query, rows, next)}` };
   },
 };
+
+async function deadLetterView(context: Context): Promise<View> {
+  const { query, authorized } = context;
+  const filter = await inboxFilterOf(context);
+  const { messages, next } = await authorized.allScopes().inbox.list(filter, pageOf(query));
+  const letters = await displayedDeadLetters(context, messages);
+  const none = Object.keys(filter).length === 0 ? noneReceived : noneFiltered;
+
+  return {
+    title: 'Messages',
+    tools: html`<div class="row" data-live="buttons">${letters.length > 0 && selectionLinks(context)}</div>`,
+    body: html`${tabs(received)} ${deadLetterFilterForm(context, letters)}
+    ${paged(query, letters.length === 0 ? none : deadLetterTable(context, letters), next)}`,
+  };
+}
+
+function pageOf(query: URLSearchParams): { readonly cursor?: string } {
+  const cursor = query.get('cursor');
+  return cursor === null ? {} : { cursor };
+}
+
+function paged(query: URLSearchParams, rows: Content, next: string | null): Html {
+  return html`<div data-live="messages">${rows}</div>
+    ${next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`}`; // prettier-ignore
+}
 
 /** @param text null for the failing receipts */
 async function searchView(context: Context, text: string | null): Promise<View> {
@@ -122,4 +134,9 @@ const noneFailing = empty({
 const noneReceived = empty({
   title: 'No dead letters',
   text: 'Received messages appear here when their handler rejects them or exhausts its retries.',
+});
+
+const noneFiltered = empty({
+  title: 'No matching dead letters',
+  text: 'Filters match whole values. A key matches only stored messages, unless it is masked.',
 });

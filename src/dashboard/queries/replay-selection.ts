@@ -15,6 +15,8 @@ export function kindOf({ stored }: Pick<DeadLetteredMessage, 'stored'>): DeadLet
 
 export interface SelectionPreview {
   readonly matched: number;
+  /** Whether the counts leave out older matches. */
+  readonly isMore: boolean;
   readonly counts: Readonly<Record<DeadLetterKind, number>>;
   /** The most recent few. Not masked. */
   readonly sample: readonly DeadLetteredMessage[];
@@ -24,19 +26,25 @@ export interface SelectionPreview {
 
 const sampleSize = 3;
 
-/** Counts the matching dead letters by kind. */
-export async function previewSelection(inbox: Pick<Inbox, 'list'>, filter: InboxFilter): Promise<SelectionPreview> {
+/** Counts the matching dead letters by kind, and stops once there are more than `upTo`. */
+export async function previewSelection(
+  inbox: Pick<Inbox, 'list'>,
+  filter: InboxFilter,
+  upTo = Infinity,
+): Promise<SelectionPreview> {
   const counts = { stored: 0, replaying: 0, unstored: 0, unreadable: 0 };
   const sample: DeadLetteredMessage[] = [];
-  let matched = 0;
+  let [matched, isMore] = [0, false];
   for await (const page of deadLetterPages(inbox, filter)) {
+    isMore = matched >= upTo;
+    if (isMore) break;
     page.forEach(letter => counts[kindOf(letter)]++);
     sample.push(...page.slice(0, sampleSize - sample.length));
     matched += page.length;
   }
 
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
-  return { matched, counts, sample, before: new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1) };
+  return { matched, isMore, counts, sample, before: new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1) };
 }
 
 export interface SelectionReplay extends BulkAnswer {
@@ -52,6 +60,8 @@ export interface SelectionReplay extends BulkAnswer {
 
 interface ReplayOptions {
   readonly actor?: string;
+  /** The most messages to replay. Another call continues with the next oldest. */
+  readonly limit?: number;
   /** Called with the running totals. If it throws, the replay stops and rejects with that error. */
   readonly onProgress?: (soFar: SelectionReplay) => void;
 }
@@ -62,7 +72,7 @@ export async function replaySelection(
   filter: InboxFilter,
   options: ReplayOptions,
 ): Promise<SelectionReplay> {
-  const { onProgress, ...by } = options;
+  const { onProgress, limit = Infinity, ...by } = options;
   const total = { matched: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable: 0 };
   const soFar = () => ({ ...total, affected: total.queued + total.resent + total.waitsForDelivery });
 
@@ -79,17 +89,18 @@ export async function replaySelection(
   // The relay resends each message at once, so this order is their keys' order. The sort is stable: messages that were
   // received in the same millisecond stay in the order in which they failed. Unstored messages go before stored ones,
   // because they usually predate `keepDeadLetters`.
-  for (const { id, consumer } of singles.reverse().sort((a, b) => a.at - b.at)) {
+  singles.reverse().sort((a, b) => a.at - b.at);
+  for (const { id, consumer } of singles.slice(0, limit)) {
     const answer = await inbox.replay(id, consumer, by);
     if (answer === 'resent') total.resent++;
     if (answer === 'waits_for_delivery') total.waitsForDelivery++;
     onProgress?.(soFar());
   }
 
-  if (inbox.replayAll && total.matched > singles.length + total.unreadable) {
+  if (inbox.replayAll && singles.length < limit && total.matched > singles.length + total.unreadable) {
     const { affected } = await inbox.replayAll(filter, {
       ...by,
-      limit: 'all',
+      limit: limit === Infinity ? 'all' : limit - singles.length,
       onProgress: ({ affected }) => {
         total.queued = affected;
         onProgress?.(soFar());

@@ -1,10 +1,9 @@
 import { failureReasons, type JobSnapshot } from '../../../index.ts';
 import { html, untrustedPlainText, untrustedText, type Content, type Html } from '../../html.ts';
 import { listFields, periods, type JobList, type ListField } from '../../queries/job-list.ts';
-import { linkWith } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { guardPrefix } from '../../version-guard.ts';
-import { field } from '../form.ts';
+import { field, filterChip, filterInput, inputWithSuggestions } from '../form.ts';
 import { reasonText } from './job-summary.ts';
 
 /** The filter form, and the active filters, each with a link that removes it. */
@@ -61,12 +60,7 @@ function valueOf(query: URLSearchParams, name: ListField): string {
 
 /** An active filter, as a link that removes it. */
 export function chip(query: URLSearchParams, name: ListField): Html {
-  const text = valueOf(query, name);
-  const href = linkWith(query, { [name]: null, cursor: null, told: null });
-
-  return html`<a class="chip" href="${href}" title="Remove this filter"
-    ><span class="quiet">${labels[name]}</span> ${untrustedText(text)} <span aria-hidden="true">✕</span></a
-  >`;
+  return filterChip(query, name, labels[name], valueOf(query, name));
 }
 
 function fieldsOf(
@@ -83,8 +77,8 @@ function fieldsOf(
     <input type="hidden" name="view" value="${current}" />
     <input type="hidden" name="before" value="${guardPrefix}${query.get('before')}" />
     ${['from', 'recurring', 'batch', 'group'].map(name => query.get(name) && html`<input type="hidden" name="${name}" value="${query.get(name)}" />`)}
-    ${field({ label: 'Text', hint: 'Any text, or a field such as orderId=77', input: input('text', query) })}
-    ${field({ label: 'Subject', hint: 'The whole subject, such as order:77', input: input('subject', query) })}
+    ${field({ label: 'Text', hint: 'Any text, or a field such as orderId=77', input: filterInput('text', query) })}
+    ${field({ label: 'Subject', hint: 'The whole subject, such as order:77', input: filterInput('subject', query) })}
     ${field({ label: 'Queue', input: inputWithSuggestions('queue', query, queues) })}
     ${field({ label: 'Definition', input: inputWithSuggestions('name', query, names) })}
     ${
@@ -98,8 +92,8 @@ function fieldsOf(
         ),
       })
     }
-    ${access.scopes === 'all' ? field({ label: 'Scope', input: input('scope', query) }) : html`<input type="hidden" name="scope" value="${scope}" />`}
-    ${field({ label: 'Metadata', hint: 'For example orderId=77', input: input('label', query, html`pattern="[^=]+=.*" title="key=value"`) })}
+    ${access.scopes === 'all' ? field({ label: 'Scope', input: filterInput('scope', query) }) : html`<input type="hidden" name="scope" value="${scope}" />`}
+    ${field({ label: 'Metadata', hint: 'For example orderId=77', input: filterInput('label', query, html`pattern="[^=]+=.*" title="key=value"`) })}
     ${field({
       label: 'Time range',
       input: select(
@@ -110,16 +104,6 @@ function fieldsOf(
     })}
     ${access.scopes === 'all' && html`<label class="check"><input type="checkbox" name="unscoped" value="yes" ${scope === '' && html`checked`} /> Only jobs without a scope</label>`}
   `;
-}
-
-function input(name: ListField, query: URLSearchParams, attributes?: Html): Html {
-  return html`<input name="${name}" value="${query.get(name)}" maxlength="1000" autocomplete="off" ${attributes} />`;
-}
-
-/** A free-text input with suggestions. Listing every possible name would require reading every job. */
-function inputWithSuggestions(name: ListField, query: URLSearchParams, known: readonly string[]): Html {
-  const choices = [...new Set(known)].sort().map(value => html`<option value="${value}"></option>`);
-  return html`${input(name, query, html`list="known-${name}"`)} <datalist id="known-${name}">${choices}</datalist>`;
 }
 
 function select(

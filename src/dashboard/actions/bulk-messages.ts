@@ -1,0 +1,86 @@
+import type { InboxFilter } from '../../index.ts';
+import { maxBatchSize } from '../bulk-plan.ts';
+import { isMistyped, mistypedText } from '../components/confirmation.ts';
+import type { SelectionAction } from '../components/dead-letter-filter.ts';
+import { selectionOf, selectionView } from '../pages/bulk-messages.ts';
+import type { Context } from '../pages/page.ts';
+import { activeFilters, deadLetterList, inboxFilterOf } from '../queries/dead-letters.ts';
+import { parseTimestamp } from '../queries/job-list.ts';
+import { replaySelection } from '../queries/replay-selection.ts';
+import { successNotice, warningNotice, type Action } from './action.ts';
+
+const none = warningNotice('Nothing was changed: the dead letters have changed since the preview.');
+const remaining = '{left} remaining: continue below.';
+const redeliver = 'Those that aren’t stored wait for you to redeliver them from your broker.';
+
+export const replayAllDeadLetters: Action = {
+  notices: {
+    none,
+    done: {
+      ...successNotice('{n} messages will be replayed. Their consumers start within seconds.'),
+      singular: 'The message will be replayed. Its consumer runs it within seconds.',
+    },
+    done_waiting: {
+      ...warningNotice(`{n} messages will be replayed. ${redeliver}`),
+      singular: 'The message isn’t stored, so it waits for you to redeliver it from your broker.',
+    },
+    part: warningNotice(`{n} messages will be replayed. ${remaining}`),
+    part_waiting: warningNotice(`{n} messages will be replayed. ${redeliver} ${remaining}`),
+  },
+  run: confirmed('replay-all-dead-letters', async ({ authorized, access }, filter, limit) => {
+    const options = { actor: access.actor, limit };
+    const { affected, waitsForDelivery } = await replaySelection(authorized.keptDeadLetters(), filter, options);
+
+    return { affected, isWaiting: waitsForDelivery > 0 };
+  }),
+};
+
+export const discardAllDeadLetters: Action = {
+  notices: {
+    none,
+    done: { ...successNotice('{n} dead letters were discarded.'), singular: 'The dead letter was discarded.' },
+    part: warningNotice(`{n} dead letters were discarded. ${remaining}`),
+  },
+  run: confirmed('discard-all-dead-letters', ({ authorized, access }, filter, limit) => {
+    const options = { actor: access.actor, limit };
+    return authorized.keptDeadLetters().discard(filter, options);
+  }),
+};
+
+type Change = (
+  context: Context,
+  filter: InboxFilter,
+  limit: number,
+) => Promise<{ readonly affected: number; readonly isWaiting?: boolean }>;
+
+/** Applies a change to the dead letters that a preview has shown, or else shows the preview. */
+function confirmed(action: SelectionAction, change: Change): Action['run'] {
+  return async (context, form) => {
+    const [since, before] = ['since', 'until'].map(name => parseTimestamp(form.get(name) ?? undefined));
+    const filter = { ...(await inboxFilterOf(context)), ...(since && { since }), ...(before && { before }) };
+    const selection = await selectionOf(context, action, filter);
+    if (form.get('confirmed') !== 'yes' || before === undefined) {
+      return selectionView(context, selection);
+    }
+    if (isMistyped(form)) {
+      return selectionView(context, selection, mistypedText);
+    }
+    if (form.has('most') && selection.count > Number(form.get('most'))) {
+      return selectionView(context, selection, 'More dead letters match now than in the preview. Nothing was changed.');
+    }
+
+    const limit = selection.isMore ? maxBatchSize : Math.min(selection.count, maxBatchSize);
+    const { affected: n, isWaiting } = limit === 0 ? { affected: 0 } : await change(context, filter, limit);
+    if (n === 0) {
+      return { to: deadLetterList(context.query), code: `${action}.none` };
+    }
+
+    const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter);
+    const suffix = isWaiting ? '_waiting' : '';
+    const bounds = { since: filter.since?.toISOString(), until: before.toISOString() };
+    const nextStep = { page: 'bulk-messages', do: action, ...activeFilters(context.query), ...bounds } as const;
+    return left.count > 0 || left.isMore
+      ? { to: nextStep, code: `${action}.part${suffix}`, n, left }
+      : { to: deadLetterList(context.query), code: `${action}.done${suffix}`, n };
+  };
+}

@@ -1,0 +1,120 @@
+import type { BoundedCount, InboxFilter } from '../../index.ts';
+import { maxBatchSize } from '../bulk-plan.ts';
+import { confirmationForm, previewedAction } from '../components/confirmation.ts';
+import { filterLabels, selectionVerbs, type SelectionAction } from '../components/dead-letter-filter.ts';
+import { notice, numberText } from '../components/elements.ts';
+import { deadLetterSample } from '../components/message-tables.ts';
+import { time } from '../components/time.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { linkTo } from '../links.ts';
+import {
+  activeFilters,
+  deadLetterFields,
+  deadLetterList,
+  displayedDeadLetters,
+  inboxFilterOf,
+} from '../queries/dead-letters.ts';
+import { parseTimestamp } from '../queries/job-list.ts';
+import { previewSelection, type DeadLetterKind, type SelectionPreview } from '../queries/replay-selection.ts';
+import type { Context, Page, View } from './page.ts';
+
+/** Previews a replay or a discard of all matching dead letters, before anything is changed. */
+export const bulkMessagesPage: Page = {
+  menu: null,
+  show: async context => {
+    const action = previewedAction(context, selectionVerbs);
+    const before = parseTimestamp(context.query.get('until') ?? undefined);
+    const filter = { ...(await inboxFilterOf(context)), ...(before && { before }) };
+    return selectionView(context, await selectionOf(context, action, filter));
+  },
+};
+
+/** `count` is the number of dead letters that the action would change. */
+export interface Selection extends SelectionPreview, BoundedCount {
+  readonly action: SelectionAction;
+  readonly filter: InboxFilter;
+}
+
+const maxCounted = 10_000;
+
+export async function selectionOf(context: Context, action: SelectionAction, filter: InboxFilter): Promise<Selection> {
+  const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted);
+  const { matched, counts } = preview;
+  const count = action === 'replay-all-dead-letters' ? counts.stored + counts.unstored : matched;
+
+  return { ...preview, action, filter, count };
+}
+
+/** @param error why the submitted form was rejected */
+export async function selectionView(context: Context, selection: Selection, error?: string): Promise<View> {
+  const { query, access } = context;
+  const { action, filter, count, isMore, before } = selection;
+  const isDiscard = action === 'discard-all-dead-letters';
+  const back = html`<a class="button quiet" href="${linkTo(deadLetterList(query))}">Back to dead letters</a>`;
+  const summary = html`<p>${filterText(query, filter)}</p>
+    <ul class="bare">
+      ${(isDiscard ? discardEffects : replayEffects)(selection).map(text => text && html`<li>${text}</li>`)}
+    </ul>`;
+  const view = { within: 'messages', refresh: 0, status: error === undefined ? 200 : 422 };
+  if (count === 0 && !isMore) {
+    const body = html`<div class="stack">${!isDiscard && summary}<p>${back}</p></div>`; // prettier-ignore
+    return { ...view, title: `No dead letters to ${selectionVerbs[action].toLowerCase()}`, body };
+  }
+
+  const label = `${selectionVerbs[action]} ${numberText(count, isMore)} dead letter${count === 1 && !isMore ? '' : 's'}`;
+  const sample = await displayedDeadLetters(context, selection.sample);
+  return {
+    ...view,
+    title: `${label}?`,
+    body: html`<div class="stack">
+      ${error !== undefined && notice({ kind: 'bad', text: error })} ${summary}
+      ${(isMore || count > maxBatchSize) && notice({ kind: 'plain', text: batchText })}
+      ${deadLetterSample(context, sample)}
+      ${confirmationForm({
+        access,
+        action,
+        count,
+        isMore,
+        isPermanent: isDiscard,
+        // `since` may be a duration, whose start would move past the oldest messages.
+        fields: { since: filter.since?.toISOString(), until: before.toISOString() },
+        buttons: html`<button class="button ${isDiscard ? 'danger' : 'primary'}">${label}</button> ${back}`,
+      })}
+    </div>`,
+  };
+}
+
+const batchText = `Each confirmation changes up to ${numberText(maxBatchSize)} messages. The command line changes any number at once.`;
+
+function filterText(query: URLSearchParams, { since }: InboxFilter): Html {
+  const active = activeFilters(query);
+  const parts = deadLetterFields
+    .filter(name => name in active)
+    .map(name => html` · ${filterLabels[name]} <strong>${name === 'since' ? time(since!) : untrustedText(active[name]!)}</strong>`); // prettier-ignore
+
+  return html`Inbox dead letters ${parts.length === 0 ? '· no filter' : parts}`;
+}
+
+const replayTexts: Readonly<Record<DeadLetterKind, readonly [label: string, effect: string]>> = {
+  stored: ['stored', 'each is run by its consumer within seconds, oldest first for each key.'],
+  unstored: ['not stored', 'each waits for you to redeliver it from your broker, unless this outbox can resend it.'],
+  replaying: ['already requested', 'unchanged. They run when a consumer with keepDeadLetters is running.'],
+  unreadable: ['unreadable', 'unchanged. They can only be discarded.'],
+};
+
+function replayEffects({ counts, count, isMore }: Selection): Content[] {
+  return [
+    ...Object.entries(replayTexts).map(([kind, [label, effect]]) => {
+      const n = counts[kind as DeadLetterKind];
+      return n > 0 && html`<strong>${numberText(n, isMore)} ${label}:</strong> ${effect}`;
+    }),
+    count > 0 && 'Deploy your fix first. A message is replayed even if a newer one with its key has been processed.',
+  ];
+}
+
+function discardEffects({ counts: { replaying }, isMore }: Selection): Content[] {
+  return [
+    'Their errors and stored content are permanently erased. They will never be handled, even if the broker redelivers them.',
+    replaying > 0 && html`<strong>${numberText(replaying, isMore)} with a requested replay:</strong> it is cancelled.`,
+  ];
+}

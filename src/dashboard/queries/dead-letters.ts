@@ -1,0 +1,58 @@
+import { parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
+import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
+import { invalidValue, NotFoundError } from '../http/http-errors.ts';
+import type { Query } from '../links.ts';
+import type { Context } from '../pages/page.ts';
+import { maskedForList, withKeys, type DeadLetter } from './messages.ts';
+
+export const deadLetterFields = ['consumer', 'name', 'key', 'since'] as const;
+export type DeadLetterField = (typeof deadLetterFields)[number];
+
+/** The filters in a URL that have a value. */
+export function activeFilters(query: URLSearchParams): Partial<Record<DeadLetterField, string>> {
+  const entries = deadLetterFields.map(field => [field, query.get(field)?.trim()] as const);
+  return Object.fromEntries(entries.filter(([, value]) => value));
+}
+
+/** The first page of the dead letters, with the filters of a URL. */
+export function deadLetterList(query: URLSearchParams): Query {
+  return { page: 'messages', view: 'received', ...activeFilters(query) };
+}
+
+/** @throws HttpError for a filter that can't be applied, because ignoring it would make a bulk action change more */
+export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
+  const { query, authorized, now } = context;
+  const { consumer, name, key, since } = activeFilters(query);
+  if ((key ?? since) !== undefined && !authorized.hasKeptDeadLetters()) {
+    throw new NotFoundError('The `jobs` option of this dashboard can’t filter by key or time. Pass the `Jobs` instance.'); // prettier-ignore
+  }
+
+  return {
+    ...(consumer !== undefined && { consumers: [consumer] }),
+    ...(name !== undefined && { names: [name] }),
+    ...(key !== undefined && { keys: (await isVisibleKey(context, key)) ? [key] : [] }),
+    ...(since !== undefined && { since: parseSince(since, now) }),
+  };
+}
+
+/** A masked key must match nothing, or a user could confirm a guess of the secret in it. */
+async function isVisibleKey(context: Context, key: string): Promise<boolean> {
+  const { messages } = await context.authorized.keptDeadLetters().list({ keys: [key] }, { limit: 10 });
+  return (await displayedDeadLetters(context, messages)).some(letter => letter.key === key);
+}
+
+export async function displayedDeadLetters(
+  { authorized, options }: Context,
+  messages: readonly DeadLetteredMessage[],
+): Promise<DeadLetter[]> {
+  return maskedForList(await withKeys(authorized.allScopes(), messages, options), options);
+}
+
+function parseSince(text: string, now: Date): Date {
+  const at = parseIsoTimestamp(text) ?? new Date(Math.max(now.getTime() - parseDuration(text), 0));
+  if (Number.isNaN(at.getTime())) {
+    throw invalidValue('time', text, 'Use a duration such as 30m or 2h, or ISO 8601, such as 2026-12-24T14:00Z.');
+  }
+
+  return at;
+}
