@@ -179,7 +179,8 @@ function checkedFilter(filter: InboxFilter): InboxFilter {
   const { consumers, names, ids, keys, since, before } = checkKnown(filter, conditions);
   Object.entries({ consumers, names, ids }).forEach(([field, values]) => checkedList(field, values));
   // A key may be any string: one that the database can't store is looked up by its hash.
-  checkedList('keys', Array.isArray(keys) ? keys.map(key => (typeof key === 'string' ? storable(key) : key)) : keys);
+  const areTexts = Array.isArray(keys) && keys.every(key => typeof key === 'string');
+  checkedList('keys', areTexts ? keys.map(storable) : keys);
   Object.entries({ since, before }).forEach(([field, at]) => at !== undefined && checkedInstant(field, at));
 
   const given = conditions.filter(field => filter[field] !== undefined);
