@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Jobs, PermanentError, type InboxFilter, type JobsEvent } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
+import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { search, useDeadLetters, type DeadLetter } from './support/dead-letters.ts';
@@ -182,7 +183,8 @@ forEachDriver(driver => {
 
         expect(first).toEqual(oldestFirst.slice(0, 260));
         expect(rest).toEqual(oldestFirst.slice(260));
-        expect(progress).toEqual([250, 340]);
+        expect(progress[0]).toBeLessThanOrEqual(250);
+        expect(progress.at(-1)).toBe(340);
       },
     );
 
@@ -278,18 +280,32 @@ forEachDriver(driver => {
     });
 
     test('leaves out messages that fail while it runs, and so ends', async () => {
-      await add(...many(300));
-      let failing: Promise<unknown> | undefined;
-      // The statement is sent before the next batch is read, and that batch ends the call.
-      const onProgress = () => {
-        failing ??= execute(`update durable_inbox_message set finished_at = 999000000 where message_id = 'm-0299'`);
-      };
-      await add(...many(250, index => ({ id: `z-${index}`, at: 1, ordinal: 0 })));
+      await add(...many(3));
+      const { inbox } = adapterOf(on.orm.em, on.clock).stores;
+      const selection = await inbox.select({}, method === 'discard' ? 'discard' : 'replay');
+      const failAgain = (id: string) =>
+        execute(`update durable_inbox_message set finished_at = 999000000 where message_id = '${id}'`);
+      const changed: string[] = [];
 
-      const totals = await on.jobs.inbox[method]({}, { ...all, onProgress });
-      await failing;
+      await add({ id: 'later' });
+      await failAgain('m-0001');
+      for await (const batch of selection.batches(() => 10)) {
+        await failAgain('m-0002');
+        changed.push(...(await selection.change(batch, {})));
+      }
 
-      expect(totals).toEqual({ matched: 550, affected: 549 });
+      expect(changed).toEqual(['m-0000']);
+    });
+
+    test('reaches every match beyond one index range, although positions tie and whole ranges have no match', async () => {
+      const position = (index: number) => 1 + (index < 700 ? 0 : Math.floor(index / 3));
+      const name = (index: number) => (index < 800 || index >= 1900 ? 'sought' : 'other');
+      const receipt = (index: number) => (index % 10 === 0 ? 'failed' : 'dead_lettered');
+      await add(...many(2000, i => ({ at: position(i), ordinal: position(i), name: name(i), receipt: receipt(i) })));
+      await add({ id: 'z', consumer: 'shipping', name: 'sought', ordinal: 0 });
+
+      expect(await on.jobs.inbox[method]({ names: ['sought'] }, all)).toEqual({ matched: 901, affected: 901 });
+      expect(await stored('stored')).toHaveLength(1100);
     });
 
     test('two concurrent calls change each message once', async () => {

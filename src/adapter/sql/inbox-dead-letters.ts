@@ -1,7 +1,7 @@
 import { instantOf, type Micros } from '../../core/basics/clock.ts';
 import type { DeadLetterBatch, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
-import { contentKey, isListed, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
+import { contentKey, isContentOf, isListed, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
 import type { TextFunctions } from './search/filters.ts';
 import { Raw, sql, type Selected, type Statement } from './statement.ts';
 import { sqlNull, unionAll } from './syntax.ts';
@@ -12,8 +12,13 @@ import type { Tables } from './tables.ts';
 export interface DeadLetterScope extends InboxFilter {
   /** Dead-lettered at or before this time. */
   readonly until?: Micros;
-  /** Set to check `keys` while scanning in order, instead of looking them up and sorting all their messages. */
+  /** Set to check `keys` while scanning in order, instead of looking them up. */
   readonly scansKeys?: boolean;
+}
+
+/** Whether the messages are found by their ids or keys, instead of by a scan. */
+export function isLookup({ ids, keys, scansKeys }: DeadLetterScope): boolean {
+  return ids !== undefined || (keys !== undefined && !scansKeys);
 }
 
 export type ReceiptKey = TableRow<'inbox', 'message_id' | 'consumer'>;
@@ -21,39 +26,56 @@ export type ReceiptKey = TableRow<'inbox', 'message_id' | 'consumer'>;
 const deadLetterColumns = columnsOf('inbox', [
   'message_id', 'consumer', 'name', 'version', 'state', 'failure_count', 'last_error', 'received_at', 'finished_at',
 ]); // prettier-ignore
-const positionColumns = columnsOf('inbox', ['message_id', 'consumer', 'finished_at']);
+const listedStates = ['dead_lettered', 'failed', 'processing'].map(state => new Raw(`'${state}'`));
 
 /** Dead-lettered messages and those that their broker discards (see `markDiscarded`), the most recent first. */
 export function listDeadLettered(t: Tables, filter: InboxFilter, after: MessagePosition | null, limit: number) {
-  return inOrder<Selected<typeof deadLetterColumns>>(t, deadLetterColumns, filter, 'desc', after, limit);
-}
-
-/** The next dead letters to discard, in the order in which they failed. */
-export function oldestDeadLettered(t: Tables, scope: DeadLetterScope, after: MessagePosition | null, limit: number) {
-  return inOrder<Selected<typeof positionColumns>>(t, positionColumns, scope, 'asc', after, limit);
-}
-
-function inOrder<R>(
-  t: Tables,
-  columns: Raw,
-  scope: DeadLetterScope,
-  direction: 'asc' | 'desc',
-  after: MessagePosition | null,
-  limit: number,
-) {
-  const order = new Raw(`order by finished_at ${direction}, message_id ${direction}, consumer ${direction}`);
-  const sign = direction === 'asc' ? '>' : '<';
   // Not every database derives an index range from a row comparison.
   const position =
     after === null
       ? sql``
-      : sql`and r.finished_at ${new Raw(`${sign}=`)} ${after.at}
-          and (r.finished_at, r.message_id, r.consumer) ${new Raw(sign)} (${after.at}, ${after.id}, ${after.consumer})`;
-  const pages = sourcesOf(t, scope, position).map(source => {
-    return sql`select * from (select ${columns} ${source} ${order} limit ${t.syntax.limit(limit)}) as page`;
+      : sql`and finished_at <= ${after.at} and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
+  const newest = sql`order by finished_at desc, message_id desc, consumer desc limit ${limit}`;
+  const pages = sourcesOf(t, filter, position).map(source => {
+    return sql`select * from (select ${deadLetterColumns} ${source} ${newest}) as page`;
   });
 
-  return sql<R>`${unionAll(pages)} ${order} limit ${limit}`;
+  return sql<Selected<typeof deadLetterColumns>>`${unionAll(pages)} ${newest}`;
+}
+
+/**
+ * A range of an indexed column, from just after one value up to another. A bulk call reads range by range, because with
+ * a `limit` PostgreSQL may sort all remaining rows for each batch, and because values can tie. Null is unbounded.
+ */
+export interface Range {
+  readonly after: number | null;
+  readonly upTo: number | null;
+}
+
+function within(column: string, { after, upTo }: Range): Statement {
+  const name = new Raw(column);
+  return sql`${after === null ? sql`` : sql`and ${name} > ${after}`} ${upTo === null ? sql`` : sql`and ${name} <= ${upTo}`}`;
+}
+
+export type RangeEnd = { readonly up_to: Numeric | null };
+
+/** The `finished_at` up to which no state has more than `count` dead letters. Null if that is true of all the rest. */
+export function finishedRangeEnd(t: Tables, scope: DeadLetterScope, after: number | null, count: number) {
+  const { since, before, until } = scope;
+  const ends = sourcesOf(t, { since, before, until }, within('r.finished_at', { after, upTo: null })).map(source => {
+    return sql`select * from (select finished_at ${source} order by finished_at limit 1 offset ${t.syntax.limit(count)}) as last`;
+  });
+
+  return sql<RangeEnd>`select min(finished_at) as up_to from (${unionAll(ends)}) as ends`;
+}
+
+/** The dead letters in a range of `finished_at`, in the order in which they failed. */
+export function deadLetteredWithin(t: Tables, scope: DeadLetterScope, range: Range) {
+  const matches = sourcesOf(t, scope, within('r.finished_at', range)).map(source => {
+    return sql`select message_id, consumer, finished_at ${source}`;
+  });
+
+  return sql<ReceiptKey>`${unionAll(matches)} order by finished_at, message_id, consumer`;
 }
 
 /** For each consumer: how many dead letters match, the time of the newest, and how many a replay would change. */
@@ -87,7 +109,7 @@ function sourcesOf(t: Tables, scope: DeadLetterScope, more: Statement = sql``): 
         where (${isListed} ${conditions} ${keyCheck}) is true ${oneOf(sql`r.message_id`, ids)}`,
     ];
   }
-  if (keys !== undefined && !scope.scansKeys) {
+  if (isLookup(scope)) {
     // SQLite keeps the order of a cross join.
     return [
       sql`from (
@@ -99,9 +121,9 @@ function sourcesOf(t: Tables, scope: DeadLetterScope, more: Statement = sql``): 
     ];
   }
 
-  return ['dead_lettered', 'failed', 'processing'].map(state => {
+  return listedStates.map(state => {
     return sql`from ${inbox} r
-      where r.state = ${new Raw(`'${state}'`)} and r.finished_at is not null ${conditions} ${keyCheck}`;
+      where r.state = ${state} and r.finished_at is not null ${conditions} ${keyCheck}`;
   });
 }
 
@@ -132,35 +154,37 @@ function isDeadLetter({ inbox, syntax }: Tables, scope: DeadLetterScope): Statem
 /** Content is `running` beside a listed receipt if its consumer crashed just after the replay had failed. */
 const acceptsReplay = sql`c.state in ('stored', 'running')`;
 
-export type ReplayPosition = TableRow<'content', 'message_id' | 'ordinal'>;
+/** The `ordinal` after a consumer's next `count` stored messages. No row if it has no more than those. */
+export function ordinalRangeEnd({ content, syntax }: Tables, consumer: string, after: number | null, count: number) {
+  // With `consumer = ?` and no statistics, PostgreSQL would expect few rows, and sort them all.
+  const isNext =
+    after === null ? sql`consumer >= ${consumer}` : syntax.compare(['consumer', 'ordinal'], '>', [consumer, after]);
 
-/** The next messages of one consumer that a replay would change, oldest first. */
-export function oldestReplayable(
-  t: Tables,
-  scope: DeadLetterScope,
-  consumer: string,
-  after: ReplayPosition | null,
-  limit: number,
-) {
-  const { content, syntax } = t;
-  const hasId = oneOf(sql`c.message_id`, scope.ids);
+  return sql<RangeEnd>`
+    select ordinal as up_to from (
+      select consumer, ordinal from ${content} ${syntax.useIndex('durable_inbox_content_order')}
+      where ${isNext} order by consumer, ordinal limit 1 offset ${syntax.limit(count)}
+    ) as last
+    where consumer = ${consumer}
+  `;
+}
+
+/** A consumer's messages in a range of `ordinal` that a replay would change, oldest first. */
+export function replayableWithin(t: Tables, scope: DeadLetterScope, consumer: string, range: Range) {
   const hasKey = oneOf(sql`c.ordering_key`, scope.keys?.map(storedKey));
-  const ordinal = after && Number(after.ordinal);
-  const isNext = sql`and c.consumer = ${consumer} ${
-    after ? sql`and c.ordinal >= ${ordinal} and (c.ordinal > ${ordinal} or c.message_id > ${after.message_id})` : sql``
-  }`;
-  const select = (index: string, indexed: Statement, checked: Statement, order: Statement) => sql<ReplayPosition>`
-    select message_id, ordinal from ${content} c ${syntax.useIndex(index)}
+  const isInRange = sql`and c.consumer = ${consumer} ${within('c.ordinal', range)}`;
+  const select = (index: string, indexed: Statement, checked: Statement) => sql<ReceiptKey>`
+    select message_id, consumer from ${t.content} c ${t.syntax.useIndex(index)}
     where (${acceptsReplay} ${checked}) is true ${indexed} and ${isDeadLetter(t, scope)}
-    order by ${order}, c.message_id limit ${syntax.limit(limit)}
+    order by c.ordinal, c.message_id
   `;
 
   if (scope.ids !== undefined) {
-    return select('primary', hasId, sql`${hasKey} ${isNext}`, sql`c.ordinal`);
+    return select('primary', sql`and ${isContentOf(t, [consumer], scope.ids)}`, sql`${hasKey} ${isInRange}`);
   }
-  return scope.keys === undefined || scope.scansKeys
-    ? select('durable_inbox_content_order', isNext, hasKey, sql`c.ordinal`)
-    : select('durable_inbox_content_key', hasKey, isNext, sql`c.ordinal`);
+  return isLookup(scope)
+    ? select('durable_inbox_content_key', hasKey, isInRange)
+    : select('durable_inbox_content_order', isInRange, hasKey);
 }
 
 /** Leaves the receipts alone: the consumer resets each one when it claims the replay. */
@@ -170,7 +194,7 @@ export function requestReplays(t: Tables, { consumer, ids }: DeadLetterBatch, sc
     alias: 'c',
     key: contentKey,
     set: { state: sql`'queued'`, due_at: sql`0`, token: sqlNull },
-    where: sql`${withKeys('c', consumer, ids)} and (${acceptsReplay}) is true and ${isDeadLetter(t, scope)}`,
+    where: sql`${isContentOf(t, [consumer], ids)} and (${acceptsReplay}) is true and ${isDeadLetter(t, scope)}`,
   });
 }
 
@@ -195,19 +219,17 @@ export function discardReceipts(t: Tables, { consumer, ids }: DeadLetterBatch, s
   });
 }
 
-/** `is true` keeps the lookup on the primary key, because other indexes of the content begin with the consumer. */
-function withKeys(alias: string, consumer: string, ids: readonly string[]): Statement {
-  return sql`(${new Raw(alias)}.consumer = ${consumer}) is true ${oneOf(sql`${new Raw(alias)}.message_id`, ids)}`;
+/** Not `syntax.delete()`, whose join on the consumer PostgreSQL may plan as a scan for each id. */
+export function discardContent(t: Tables, { consumer, ids }: DeadLetterBatch): Statement {
+  return sql`delete from ${t.content} where ${isContentOf(t, [consumer], ids)}`;
 }
 
 /** May have more rows, of other combinations of the ids and consumers. */
-function contentOfReceipts({ content, syntax }: Tables, receipts: readonly ReceiptKey[]): Statement {
+function contentOfReceipts(t: Tables, receipts: readonly ReceiptKey[]): Statement {
   const distinct = (column: keyof ReceiptKey) => [...new Set(receipts.map(receipt => receipt[column]))];
+  const isSought = isContentOf(t, distinct('consumer'), distinct('message_id'));
 
-  return sql`
-    from ${content} ${syntax.useIndex('primary')}
-    where (1 = 1 ${oneOf(sql`consumer`, distinct('consumer'))}) is true ${oneOf(sql`message_id`, distinct('message_id'))}
-  `;
+  return sql`from ${t.content} ${t.syntax.useIndex('primary')} where ${isSought}`;
 }
 
 export function contentStates(t: Tables, receipts: readonly ReceiptKey[]) {

@@ -1,32 +1,34 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type {
-  DeadLetterBatch,
-  DeadLetterSelection,
-  InboxFilter,
-  MessagePosition,
-} from '../../core/contracts/messages.ts';
+import type { DeadLetterBatch, DeadLetterSelection, InboxFilter } from '../../core/contracts/messages.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
-import { deleteContent } from '../sql/inbox-content.ts';
 import {
   contentStates,
   countDeadLettered,
+  deadLetteredWithin,
+  discardContent,
   discardReceipts,
-  oldestDeadLettered,
-  oldestReplayable,
+  finishedRangeEnd,
+  isLookup,
+  ordinalRangeEnd,
+  replayableWithin,
   requestReplays,
   type DeadLetterScope,
+  type Range,
+  type RangeEnd,
   type ReceiptKey,
-  type ReplayPosition,
 } from '../sql/inbox-dead-letters.ts';
 import type { Run } from '../sql/statement.ts';
+import type { Numeric } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { canReadContent } from './stored-content.ts';
 
-/** No index has the messages of several keys in order, so each batch sorts them again. Beyond this many, a scan is used. */
-const maxSortedByKey = 5000;
+/** No index has the messages of several keys in order, so a lookup reads all their ids at once. More need a scan. */
+const maxLookedUp = 5000;
+const rowsPerRange = 500;
 
 /** The dead letters of `inbox.replayAll()`. Only the positions of one consumer are comparable. */
 export async function selectForReplay(deps: StoreDeps, filter: InboxFilter): Promise<DeadLetterSelection> {
@@ -38,13 +40,11 @@ export async function selectForReplay(deps: StoreDeps, filter: InboxFilter): Pro
     changeable: counts.reduce((sum, { replayable }) => sum + Number(replayable), 0),
     async *batches(nextSize) {
       for (const { consumer } of counts.filter(({ replayable }) => Number(replayable) > 0)) {
-        let after: ReplayPosition | null = null;
-        do {
-          const size = nextSize();
-          const page: ReplayPosition[] = await read(oldestReplayable(tables, scope, consumer, after, size));
-          if (page.length > 0) yield { consumer, ids: page.map(row => row.message_id) };
-          after = page[size - 1] ?? null;
-        } while (after !== null);
+        yield* inBatches(nextSize, {
+          endAfter: async after =>
+            isLookup(scope) ? [] : read(ordinalRangeEnd(tables, consumer, after, rowsPerRange)),
+          rowsWithin: range => read(replayableWithin(tables, scope, consumer, range)),
+        });
       }
     },
     change: (batch, by) => queueReplays(deps, batch, by, scope),
@@ -77,19 +77,11 @@ export async function selectForDiscard(deps: StoreDeps, filter: InboxFilter): Pr
   return {
     matched,
     changeable: matched,
-    async *batches(nextSize) {
-      let after: MessagePosition | null = null;
-      do {
-        const size = nextSize();
-        const page: Array<ReceiptKey & { finished_at: unknown }> = await read(
-          oldestDeadLettered(tables, scope, after, size),
-        );
-        for (const consumer of new Set(page.map(row => row.consumer))) {
-          yield { consumer, ids: page.filter(row => row.consumer === consumer).map(row => row.message_id) };
-        }
-        const last = page[size - 1];
-        after = last ? { at: Number(last.finished_at), id: last.message_id, consumer: last.consumer } : null;
-      } while (after !== null);
+    batches: nextSize => {
+      return inBatches(nextSize, {
+        endAfter: async after => (isLookup(scope) ? [] : read(finishedRangeEnd(tables, scope, after, rowsPerRange))),
+        rowsWithin: range => read(deadLetteredWithin(tables, scope, range)),
+      });
     },
     change: (batch, by) => discard(deps, batch, by, scope),
   };
@@ -120,7 +112,7 @@ async function eraseContent(deps: StoreDeps, run: Run, consumer: string, receipt
   // Dead letters that aren't stored need no DELETE privilege.
   const ids = (await run(contentStates(tables, receipts))).map(row => row.message_id);
   if (ids.length > 0) {
-    await run(deleteContent(tables, consumer, ids)).catch((error: unknown) => {
+    await run(discardContent(tables, { consumer, ids })).catch((error: unknown) => {
       throw isPermissionDenied(error) ? missingGrants(deps) : error;
     });
   }
@@ -136,6 +128,30 @@ function missingGrants({ session }: StoreDeps): SchemaMissingError {
   return new SchemaMissingError({ grants: [`select, delete on ${session.tables.content.sql}`] });
 }
 
+interface Ranges {
+  endAfter(after: number | null): Promise<readonly RangeEnd[]>;
+  rowsWithin(range: Range): Promise<ReceiptKey[]>;
+}
+
+async function* inBatches(nextSize: () => number, ranges: Ranges): AsyncGenerator<DeadLetterBatch> {
+  let after: number | null = null;
+  do {
+    const end: Numeric | null = (await ranges.endAfter(after))[0]?.up_to ?? null;
+    const upTo: number | null = end === null ? null : Number(end);
+    const left = await ranges.rowsWithin({ after, upTo });
+
+    while (left.length > 0) {
+      const rows = left.splice(0, nextSize());
+      for (const consumer of new Set(rows.map(row => row.consumer))) {
+        yield { consumer, ids: rows.filter(row => row.consumer === consumer).map(row => row.message_id) };
+      }
+    }
+    after = upTo;
+    // SQLite is synchronous: yield to the event loop, also after a range without matches.
+    await nextTurn();
+  } while (after !== null);
+}
+
 async function count(deps: StoreDeps, filter: InboxFilter, { countsReplayable }: { countsReplayable: boolean }) {
   const { tables, read } = deps.bulkSearching ?? deps.session;
   const hasContent = await canReadContent(deps, read);
@@ -147,7 +163,7 @@ async function count(deps: StoreDeps, filter: InboxFilter, { countsReplayable }:
   // Not the current time, because this process's clock may lag behind the consumers'.
   const until = counts.reduce((newest, row) => Math.max(newest, Number(row.newest)), 0);
 
-  return { counts, matched, scope: { ...filter, until, scansKeys: matched > maxSortedByKey } };
+  return { counts, matched, scope: { ...filter, until, scansKeys: matched > maxLookedUp } };
 }
 
 function noteFor(action: 'replay_message' | 'discard_message', { message_id, consumer }: ReceiptKey, answer: string) {
