@@ -1,6 +1,8 @@
 // What a shop leaves in its database when its process is killed: rows in every state. For scripts/keep-release.mjs.
 import { setTimeout as wait } from 'node:timers/promises';
 import { defineJob, Jobs, PermanentError, SnoozeError } from '../dist/index.mjs';
+import { nats } from '../dist/nats.mjs';
+import { rawServers } from '../test/brokers/support/raw-queues.ts';
 
 export const shop = 'shop/Zürich 🛍';
 const work = defineJob()({ name: 'order.work', retry: { base: '5m', jitter: 0 } });
@@ -34,6 +36,7 @@ export async function fill(orm) {
   await awaitSome(submit);
   await claimAndDie(jobs, submit);
   await relayMessages(jobs, orm);
+  await keepDeadLetters(jobs);
   await exchangeMessages(jobs);
 }
 
@@ -140,6 +143,30 @@ async function crash(jobs, submit, queue, options) {
 
   const running = (await jobs.store.running({ limit: 100 })).filter(attempt => attempt.queue === queue);
   await jobs.store.progress(running.map(attempt => ({ ...attempt, value: 25, message: 'at work …' })));
+}
+
+/** Dead letters that are stored, waiting for their replay, and unreadable. On NATS, their `ordinal` isn't a time. */
+async function keepDeadLetters(jobs) {
+  const { find, start } = rawServers.find(({ title }) => title === 'NATS');
+  const server = await start(find());
+  const queue = await server.declare('billing');
+  const headers = { 'ordering-key': 'order:1/ü', traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01` };
+  for (const id of ['stored', 'replaying']) {
+    const content = JSON.stringify({ order: `${id} ü` });
+    await queue.send(JSON.stringify({ id, name: 'order.paid', version: '1', content }), headers);
+  }
+  await queue.send('{}');
+
+  const read = delivery => ({ ...delivery.json(), tenant: Buffer.from('acme') });
+  const broker = nats({ connection: { servers: server.url }, logger: silent });
+  const consumer = await broker.consume(jobs, { ...queue.source, read, keepDeadLetters: true }, () => {
+    throw new PermanentError('no such order');
+  });
+  await until(() => queue.rejected() === 3);
+  await consumer.stop();
+  await broker.close();
+  await server.stop();
+  await jobs.inbox.replay('replaying', 'billing');
 }
 
 /** Receipts in each state, and messages that wait for a relay. */
