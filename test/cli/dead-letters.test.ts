@@ -211,6 +211,14 @@ forEachDriver(driver => {
       expect(await changed()).toEqual(ids);
     });
 
+    test('names the IDs and values that probably select nothing', async () => {
+      await add({ id: 'a', stored: 'stored' }, { id: 'b', stored: 'stored' });
+      const { err } = await operator.types(...command, 'a', 'b\r', '--consumer', 'mail,shipping');
+
+      expect(err.match(/has the ID .*/g)).toEqual(["has the ID $'b\\x0d'."]);
+      expect(err).toContain('Pass one name per --consumer');
+    });
+
     test("changes only what it previewed, even if the consumer's clock differs", async () => {
       await add({ id: 'previewed', stored: 'stored', failed: -hour });
       const onAsk = () => add({ id: 'late', stored: 'stored', failed: -hour + 1000 }, { id: 'late too' });
@@ -234,6 +242,7 @@ forEachDriver(driver => {
     await addEachKind();
     await execute(`update durable_outbox_message set state = 'pending', finished_at = null`);
 
+    expect((await operator.types('messages', 'discard', 'stored')).err).toContain('add --consumer');
     expect(await operator.types(...discard, '--yes')).toMatchObject({
       code: 2,
       out: expect.stringContaining('shop: 5 dead letters would be permanently discarded.'),

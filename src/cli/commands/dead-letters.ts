@@ -1,5 +1,6 @@
 import { maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
 import {
+  deadLetterPages,
   previewSelection,
   replaySelection,
   type SelectionPreview,
@@ -159,10 +160,16 @@ async function printPreview(
   printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
   if (matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
   if (typed.keys !== undefined) stderr.line('--key selects only stored dead letters. Select others by ID.');
-  if (matched === 0) {
-    explainExactNames(values, stderr);
-    await suggestConsumers(invocation, typed);
-  }
+  // One mistyped value among several would otherwise go unnoticed.
+  explainExactNames(values, stderr);
+  if (typed.ids !== undefined) await reportMissingIds(invocation, typed, typed.ids);
+  if (matched === 0) await suggestConsumers(invocation, typed);
+}
+
+async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilter, ids: readonly string[]) {
+  const missing = new Set(ids);
+  for await (const page of deadLetterPages(jobs.inbox, filter)) page.forEach(({ id }) => missing.delete(id));
+  missing.forEach(id => stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`));
 }
 
 /** Describes every condition, so that a typo is noticed. */
