@@ -34,7 +34,7 @@ export const replayMessage: Action = {
 };
 
 export const discardDeadLetter: Action = {
-  notices: { done: successNotice('The dead letter was discarded.'), unchanged },
+  notices: { done: successNotice('The dead letter was discarded. It counts as processed from now on.'), unchanged },
   run: async ({ authorized, access, query }, form) => {
     const filter = { ids: [requiredField(form, 'id')], consumers: [requiredField(form, 'consumer')] };
     const { affected } = await authorized.keptDeadLetters().discard(filter, { limit: 1, actor: access.actor });

@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { jetstreamManager } from '@nats-io/jetstream';
+import { connect } from '@nats-io/transport-node';
+import { PermanentError } from '../../src/index.ts';
+import { nats } from '../../src/transports/nats/index.ts';
+import { NatsServer } from '../brokers/support/nats-server.ts';
+import { until } from '../support/until.ts';
+import { openEmptySite } from './empty-site.ts';
+import { accessibilityProblems, fits } from './layout.mjs';
+import { options, visit } from './visit.mjs';
+
+const programs = NatsServer.find();
+const markup = '<img src=x onerror=alert(1)>';
+const skip = options.skip || (programs === null && !process.env.REQUIRE_SERVERS);
+
+test(
+  "an operator reads another service's failed message, and repairs a bad deployment",
+  { ...options, skip },
+  async t => {
+    const { address, jobs } = await openEmptySite(t, { mayReadMessages: true });
+    const server = await NatsServer.start(programs);
+    const client = await connect({ servers: server.url });
+    const broker = nats({
+      connection: { servers: server.url },
+      logger: { info() {}, warn() {}, error: console.error },
+    });
+    const handled = [];
+    let isFixed = false;
+    let consumer;
+
+    try {
+      const manager = await jetstreamManager(client);
+      await manager.streams.add({ name: 'events', subjects: ['order.*'] });
+      await manager.consumers.add('events', { durable_name: 'billing', ack_policy: 'explicit' });
+      const source = { stream: 'events', durable: 'billing', keepDeadLetters: true };
+      consumer = await broker.consume(jobs, source, async (_, { id }) => {
+        if (!isFixed) throw new PermanentError('unknown currency');
+        handled.push(id);
+      });
+      await broker.publish(
+        [
+          outgoing('m-1', 'order.paid', 'order:42'),
+          outgoing('m-2', 'order.paid', 'order:42'),
+          outgoing('m-3', 'order.tested', markup),
+        ],
+        new AbortController().signal,
+      );
+      await until(async () => (await jobs.inbox.list()).messages.filter(({ stored }) => stored).length === 3);
+      isFixed = true;
+
+      await visit(address, repair, { reducedMotion: 'reduce' });
+
+      await until(() => handled.length === 2);
+      assert.deepEqual(handled, ['m-1', 'm-2']);
+      assert.deepEqual((await jobs.inbox.list()).messages, []);
+    } finally {
+      await consumer?.stop();
+      await Promise.all([broker.close(), client.close()]);
+      await server.stop();
+    }
+  },
+);
+
+function outgoing(id, name, key) {
+  const message = { id, name, version: '1', content: JSON.stringify({ note: markup, token: 'tok_4711' }), key };
+  const unset = { destination: null, correlationId: null, traceParent: null, traceState: null };
+
+  return { ...message, ...unset, document: JSON.stringify(message) };
+}
+
+async function repair(page, open) {
+  await open('');
+  await page.getByRole('searchbox').fill('order 42');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'm-1' }).click();
+  assert.match(
+    await page.locator('pre.json').textContent(),
+    /"note": "<img src=x onerror=alert\(1\)>",\s+"token": "‹hidden/,
+  );
+  await check(page, 'the message');
+
+  await open('');
+  await page.locator('a[href*="view=received"]').click();
+  await check(page, 'the list');
+  await page.locator('summary', { hasText: 'Filter' }).click();
+  await page.getByLabel('Message name').fill('order.paid');
+  await page.getByLabel('Failed since').fill('2h');
+  await page.getByRole('button', { name: 'Apply' }).click();
+  await page.getByRole('link', { name: 'Replay all' }).click();
+  await page.getByText('2 stored:').waitFor();
+  await check(page, 'the preview');
+  await page.getByRole('button', { name: 'Replay 2 dead letters' }).click();
+  await page.getByText('2 messages will be replayed.').waitFor();
+
+  await page.getByRole('link', { name: 'order.paid' }).click();
+  const row = page.getByRole('row').filter({ hasText: markup });
+  await row.locator('summary', { hasText: 'Discard' }).click();
+  await row.getByRole('button', { name: 'Discard dead letter' }).click();
+  await page.getByText('The dead letter was discarded.').waitFor();
+}
+
+async function check(page, name) {
+  await page.waitForLoadState();
+  assert.equal(await page.locator('img').count(), 0, name);
+  for (const width of [360, 1280]) {
+    await page.setViewportSize({ width, height: 740 });
+    await fits(page, `${name} at ${width} px`);
+  }
+  assert.deepEqual(await accessibilityProblems(page), [], name);
+}
