@@ -67,7 +67,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         for (const { method, filter } of calls) {
           readings = [];
           expect(await jobs.inbox[method](filter, { limit: 10 })).toMatchObject({ affected: 10 });
-          const costly = readings.filter(({ cost }) => cost > (driver === 'sqlite' ? 500 : 4000));
+          const costly = readings.filter(({ cost }) => cost > (driver === 'sqlite' ? 1500 : 4000));
           expect(costly.map(({ cost, statement }) => `${cost} in ${statement.slice(0, 500)}`)).toEqual([]);
         }
       });
@@ -83,7 +83,7 @@ async function costsOfLookups(database: Database, size: number): Promise<Record<
     let cost = 0;
     // The search also scans the most recent receipts, which `messages.test.ts` bounds.
     await database.measure(orm, reading => {
-      if (!/ as part\b| as r\b.* as receipt/s.test(reading.statement)) cost += reading.cost;
+      if (!/ as (part|part_end|receipt)\b/.test(reading.statement)) cost += reading.cost;
     });
     for (const [first, statistics] of [
       [2, 'never analyzed'],

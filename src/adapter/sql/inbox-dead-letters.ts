@@ -110,11 +110,12 @@ function sourcesOf(t: Tables, scope: DeadLetterScope, more: Statement = sql``): 
     ];
   }
   if (isLookup(scope)) {
-    // SQLite keeps the order of a cross join.
+    // The join must begin with the keys. The limit, which cuts nothing off, tells PostgreSQL, and `cross` tells SQLite.
     return [
       sql`from (
           select message_id as stored_id, consumer as stored_consumer
           from ${content} c ${syntax.useIndex('durable_inbox_content_key')} where 1 = 1 ${hasKey}
+          limit ${syntax.limit(2 ** 31 - 1)}
         ) as found
         cross join ${inbox} r ${syntax.useIndex('primary')}
         where r.message_id = stored_id and r.consumer = stored_consumer and (${isListed} ${conditions}) is true`,
