@@ -9,6 +9,7 @@ export function addContent(schema?: string): string[] {
       message_id varchar(255) ${binary} not null,
       consumer varchar(255) ${binary} not null,
       ordering_key varchar(255) ${binary},
+      ordered tinyint(1) not null,
       ordinal bigint not null,
       state varchar(16) ${binary} not null,
       due_at bigint,

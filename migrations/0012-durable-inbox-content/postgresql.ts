@@ -8,6 +8,7 @@ export function addContent(schema?: string): string[] {
       "message_id" varchar(255) not null,
       "consumer" varchar(255) not null,
       "ordering_key" varchar(255) null,
+      "ordered" boolean not null,
       "ordinal" bigint not null,
       "state" varchar(16) not null,
       "due_at" bigint null,

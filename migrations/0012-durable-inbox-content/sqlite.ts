@@ -8,6 +8,7 @@ export function addContent(): string[] {
       "message_id" text not null,
       "consumer" text not null,
       "ordering_key" text null,
+      "ordered" integer not null,
       "ordinal" bigint not null,
       "state" text not null,
       "due_at" bigint null,

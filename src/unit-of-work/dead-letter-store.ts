@@ -95,6 +95,7 @@ export class DeadLetterStore implements DeadLetterAccess {
           message_id: message.id,
           consumer: this.#consumer,
           ordering_key: key === null ? null : storedKey(key),
+          ordered: letter.isOrdered,
           // The receipt has the time of an earlier delivery, but only to the millisecond.
           ordinal: letter.position ?? Math.min(letter.arrivedAt, Number(receipt.received_at) + 1000),
           state: unreadable ? 'unreadable' : 'stored',
@@ -185,11 +186,13 @@ function idsOf(rows: ReadonlyArray<{ readonly message_id: string }>): string[] {
   return rows.map(row => row.message_id);
 }
 
-function toClaimed({ message_id: id, ordering_key: key, turn, name, version, document }: ClaimedRow): Claimed {
+function toClaimed({ message_id: id, ordered, turn, name, version, document, ...row }: ClaimedRow): Claimed {
+  const key = ordered ? row.ordering_key : null;
   if (turn !== 'next') return { id, key, turn };
 
   try {
-    return { id, key, turn, envelope: envelopeOf({ id, name: name!, version: version! }, document) };
+    const envelope = envelopeOf({ id, name: name!, version: version! }, document);
+    return { id, key, turn, envelope: ordered ? envelope : { ...envelope, key: null } };
   } catch (error) {
     return { id, key, turn: 'undecodable', error };
   }

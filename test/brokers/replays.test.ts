@@ -83,6 +83,17 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect(billing.ids).toEqual(['healthy']);
     });
 
+    test('without an order, the sender’s key finds a message, but blocks no replay', async () => {
+      await service();
+      await billing.send(['paid', 'placed']);
+      await billing.reject(2, { key: () => null });
+      const filter = { consumers: [billing.name], keys: ['order:42'] };
+      expect(await billing.jobs.inbox.replayAll!(filter, { limit: 'all' })).toEqual({ matched: 2, affected: 2 });
+      await billing.start(id => id === 'paid' && Promise.reject(new RetryAfterError('1h')), { key: () => null });
+
+      await eventually(() => billing.ids.includes('placed'));
+    });
+
     test('a replay goes before a live message that waits for it, even if the broker redelivers it behind that one', async () => {
       await deadLetters(['placed']);
       await billing.start(id => id === 'paid' && Promise.reject(new SnoozeError('1h')));

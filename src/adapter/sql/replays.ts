@@ -18,7 +18,7 @@ export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal'>;
 
 /** Statements that change nothing, but fail without the table or a privilege on it. */
 export function probeContent({ content }: Tables): Statement[] {
-  const columns = names(['message_id', 'consumer', 'ordinal', 'state', 'document']);
+  const columns = names(['message_id', 'consumer', 'ordered', 'ordinal', 'state', 'document']);
 
   return [
     sql`insert into ${content} (${columns}) select ${columns} from ${content} where 1 = 0`,
@@ -81,11 +81,11 @@ function isBlocked({ content, syntax }: Tables): Statement {
   `;
   const inOrder = syntax.inIndexOrder('o.ordinal');
 
-  return sql`(
+  return sql`(c.ordered and (
     (${inState('queued')} and o.ordinal <= c.ordinal and (o.ordinal < c.ordinal or o.message_id < c.message_id)
       ${inOrder} limit 1) is not null
     or (${inState('running')} and o.message_id <> c.message_id ${inOrder} limit 1) is not null
-  )`;
+  ))`;
 }
 
 /** Expired claims, and the first queued message of each key if it is due. `from` continues an earlier scan. */
@@ -123,7 +123,7 @@ export function claimReplays(t: Tables, { consumer, token, ids }: Claims, until:
   return updateContent(t, where, { state: sql`'running'`, due_at: until, token });
 }
 
-export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'document'> & {
+export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'ordered' | 'document'> & {
   readonly name: string | null;
   readonly version: string | null;
   readonly turn: 'done' | 'blocked' | 'next';
@@ -135,7 +135,7 @@ export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'do
  */
 export function readClaimed(t: Tables, { consumer, ids }: Claims) {
   return sql<ClaimedRow>`
-    select c.message_id, c.ordering_key, c.document, r.name, r.version,
+    select c.message_id, c.ordering_key, c.ordered, c.document, r.name, r.version,
       case when coalesce(r.state, 'processed') = 'processed' then 'done' when ${isBlocked(t)} then 'blocked' else 'next' end
         as turn
     from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${withIds(consumer, ids)}) as c
