@@ -8,6 +8,7 @@ export function addContent(schema?: string): string[] {
     `create table if not exists ${qualified(schema)} (
       message_id varchar(255) ${binary} not null,
       consumer varchar(255) ${binary} not null,
+      source varchar(255) ${binary} not null,
       ordering_key varchar(255) ${binary},
       ordered tinyint(1) not null,
       ordinal bigint not null,

@@ -7,6 +7,7 @@ export function addContent(schema?: string): string[] {
     `create table ${table} (
       "message_id" varchar(255) not null,
       "consumer" varchar(255) not null,
+      "source" varchar(255) not null,
       "ordering_key" varchar(255) null,
       "ordered" boolean not null,
       "ordinal" bigint not null,

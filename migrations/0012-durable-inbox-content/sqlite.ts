@@ -7,6 +7,7 @@ export function addContent(): string[] {
     `create table "durable_inbox_content" (
       "message_id" text not null,
       "consumer" text not null,
+      "source" text not null,
       "ordering_key" text null,
       "ordered" integer not null,
       "ordinal" bigint not null,

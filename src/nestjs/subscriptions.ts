@@ -32,10 +32,7 @@ export interface Subscription {
  * @throws InvalidOptionError
  */
 export function subscriptionsOf(methods: readonly Method[], logger: Logger): Subscription[] {
-  const groups = groupedByQueue(methods);
-  refuseSharedReplays(groups);
-
-  return groups.flatMap(group => {
+  return groupedByQueue(methods).flatMap(group => {
     if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group, logger);
 
     if (group.length > 1) {
@@ -72,29 +69,6 @@ function isSameQueue(a: Method, b: Method): boolean {
 function queueOf({ metadata }: Method): string | undefined {
   const { queue, stream, durable } = metadata.options;
   return queue ?? (durable === undefined ? undefined : `${stream}/${durable}`);
-}
-
-function consumerOf({ metadata }: Method): string | undefined {
-  const { consumer, queue, durable } = metadata.options;
-  return consumer ?? queue ?? durable;
-}
-
-/** A stored dead letter has the name of its consumer, but not its queue, so any consumer of that name may replay it. */
-function refuseSharedReplays(groups: readonly Method[][]): void {
-  const byConsumer = new Map<string | undefined, readonly Method[]>();
-  for (const group of groups) {
-    const keeping = group.find(({ metadata }) => metadata.options.keepDeadLetters === true);
-    if (keeping === undefined) continue;
-
-    const consumer = consumerOf(keeping);
-    const other = byConsumer.get(consumer);
-    if (other !== undefined && namesOf(other) !== namesOf(group)) {
-      throw new InvalidOptionError('consumer', 'differ between queues that have `keepDeadLetters`', consumer, {
-        advice: `${namesOf(other)} and ${namesOf(group)} would get each other's replays. Give one queue another \`consumer\`.`,
-      });
-    }
-    byConsumer.set(consumer, group);
-  }
 }
 
 function routed(group: readonly Method[], logger: Logger): Subscription {
@@ -161,7 +135,8 @@ function plainHandler(method: Method, logger: Logger): HandleMessage<EntityManag
 }
 
 function batchOf(method: Method, logger: Logger): Method['metadata']['batch'] {
-  return tenantSafeBatching(method, { consumer: consumerOf(method) }, logger);
+  const { consumer, queue, durable } = method.metadata.options;
+  return tenantSafeBatching(method, { consumer: consumer ?? queue ?? durable }, logger);
 }
 
 function batchCallbackOf({ call }: Method): BatchCallback<EntityManager, Message> {

@@ -20,11 +20,12 @@ import {
   type ClaimedRow,
   type Claims,
   type DueRow,
+  type Owner,
 } from '../adapter/sql/replays.ts';
 import type { Session } from '../adapter/sql/session.ts';
 import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import { errorText } from '../core/basics/error-text.ts';
-import { InvalidOptionError, isJobsError } from '../core/basics/errors.ts';
+import { isJobsError, SchemaMissingError } from '../core/basics/errors.ts';
 import { checkedDelivery } from '../core/messages/message.ts';
 import type { Claimed, DeadLetter, DeadLetterAccess, Stored } from './broker-call.ts';
 import { documentOf, envelopeOf } from './dead-letter-format.ts';
@@ -49,16 +50,22 @@ export class DeadLetterStore implements DeadLetterAccess {
   readonly #clock: Clock;
   readonly #maxBytes: number;
   readonly #consumer: string;
+  readonly #owner: Owner;
   readonly #token = randomUUID();
   /** Where the next scan continues, so that it doesn't pass the same blocked messages again. */
   #scanFrom: DueRow | null = null;
 
-  constructor({ session, clock, leaseMs, maxBytes = 32 * 2 ** 20 }: DeadLetterStoreParts, consumer: string) {
+  constructor(
+    { session, clock, leaseMs, maxBytes = 32 * 2 ** 20 }: DeadLetterStoreParts,
+    consumer: string,
+    source: string,
+  ) {
     this.leaseMs = leaseMs;
     this.#session = session;
     this.#clock = clock;
     this.#maxBytes = maxBytes;
     this.#consumer = consumer;
+    this.#owner = { consumer, source: storedKey(source) };
   }
 
   async check(): Promise<void> {
@@ -66,10 +73,14 @@ export class DeadLetterStore implements DeadLetterAccess {
     try {
       for (const probe of probeContent(tables)) await write(probe);
     } catch (error) {
-      if (isJobsError(error) && error.code === 'SCHEMA_MISSING') throw error;
       if (isPermissionDenied(error)) {
-        const advice = `Grant SELECT, INSERT, UPDATE and DELETE on ${tables.content.sql}.`;
-        throw new InvalidOptionError('keepDeadLetters', 'be used with privileges on its table', true, { advice });
+        throw new SchemaMissingError({
+          grants: [`select, insert, update, delete on ${tables.content.sql}`],
+          cause: error,
+        });
+      }
+      if (isJobsError(error) && error.code === 'SCHEMA_MISSING') {
+        throw new SchemaMissingError({ missing: ['durable_inbox_content'], cause: error });
       }
     }
   }
@@ -93,7 +104,7 @@ export class DeadLetterStore implements DeadLetterAccess {
       await run(
         insertContent(tables, {
           message_id: message.id,
-          consumer: this.#consumer,
+          ...this.#owner,
           ordering_key: key === null ? null : storedKey(key),
           ordered: letter.isOrdered,
           // The receipt has the time of an earlier delivery, but only to the millisecond.
@@ -127,7 +138,7 @@ export class DeadLetterStore implements DeadLetterAccess {
 
   async scan(limit: number): Promise<{ readonly ids: string[]; readonly hasMore: boolean }> {
     const { read, tables } = this.#session;
-    const rows = await read(dueReplays(tables, this.#consumer, this.#after(0), this.#scanFrom, limit));
+    const rows = await read(dueReplays(tables, this.#owner, this.#after(0), this.#scanFrom, limit));
     this.#scanFrom = rows[limit - 1] ?? null;
 
     return { ids: idsOf(rows), hasMore: this.#scanFrom !== null };
@@ -137,7 +148,7 @@ export class DeadLetterStore implements DeadLetterAccess {
     const { read, tables } = this.#session;
     if (keys.length === 0) return [];
 
-    return idsOf(await read(nextReplays(tables, this.#consumer, this.#after(0), keys.map(storedKey))));
+    return idsOf(await read(nextReplays(tables, this.#owner, this.#after(0), keys.map(storedKey))));
   }
 
   async claim(ids: readonly string[]): Promise<Claimed[]> {

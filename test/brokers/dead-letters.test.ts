@@ -168,7 +168,7 @@ for (const broker of rawServers) {
       test('without the table, only a consumer with the option is refused', async () => {
         await service();
         await withoutTable(async () => {
-          await expect(billing.start()).rejects.toMatchObject({ code: 'SCHEMA_MISSING' });
+          await expect(billing.start()).rejects.toThrow('not found: durable_inbox_content');
 
           await billing.send(['paid']);
           await billing.reject(1, { keepDeadLetters: undefined });

@@ -94,6 +94,18 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await eventually(() => billing.ids.includes('placed'));
     });
 
+    test('only the queue that received a message replays it, although another has the same consumer name', async () => {
+      await deadLetters(['placed']);
+      const refunds = await new Billing(server, orm).declare();
+      await refunds.send(['refunded']);
+      await refunds.reject(1, { consumer: billing.name });
+      await billing.replayAll();
+      await refunds.start(() => {}, { consumer: billing.name });
+
+      await eventually(async () => !(await billing.states()).refunded).finally(() => refunds.stop());
+      expect([refunds.ids, await billing.states()]).toEqual([['refunded'], { placed: 'queued' }]);
+    });
+
     test('a replay goes before a live message that waits for it, even if the broker redelivers it behind that one', async () => {
       await deadLetters(['placed']);
       await billing.start(id => id === 'paid' && Promise.reject(new SnoozeError('1h')));
@@ -281,7 +293,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
         const limited = await openOrm(driver, jobEntities, { dbName: dbNameOf(orm), clientUrl: url.href } as never);
 
         try {
-          await expect((await new Billing(server, limited).declare()).start()).rejects.toThrow(/Grant .*DELETE/);
+          await expect((await new Billing(server, limited).declare()).start()).rejects.toThrow(/Grant it .*delete/);
         } finally {
           await limited.close();
           await billing.sql(`drop owned by ${role}; drop role ${role}`);

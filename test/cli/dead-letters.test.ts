@@ -67,12 +67,12 @@ forEachDriver(driver => {
       ]),
     );
     await insert(
-      'durable_inbox_content (message_id, consumer, ordering_key, ordinal, state, due_at, document)',
+      'durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, due_at, document)',
       all
         .filter(({ stored }) => stored)
         .map(({ id, consumer, key, received, stored, content }) => {
           const dueAt = stored === 'queued' ? 0 : null;
-          return [id, consumer, key, now + received, stored, dueAt, JSON.stringify({ content, key })];
+          return [id, consumer, consumer, true, key, now + received, stored, dueAt, JSON.stringify({ content, key })];
         }),
     );
     for (const { id, name, version, content, key } of all.filter(({ isOwn }) => isOwn)) {

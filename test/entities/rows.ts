@@ -78,6 +78,8 @@ export function anInboxContent(row: Row = {}): Row {
   return {
     message_id: 'message-1',
     consumer: 'billing',
+    source: 'billing',
+    ordered: true,
     ordinal: now,
     state: 'stored',
     document: '{"content":"{}","key":null}',

@@ -31,7 +31,7 @@ const tables = {
   durable_inbox_message:
     'message_id consumer name version content_hash state token lease_until failure_count next_attempt_at last_error ' +
     'received_at finished_at',
-  durable_inbox_content: 'message_id consumer ordering_key ordered ordinal state due_at token document',
+  durable_inbox_content: 'message_id consumer source ordering_key ordered ordinal state due_at token document',
   durable_outbox_message:
     'id destination name version document document_sha256 state lock_token lease_until lease_epoch send_count ' +
     'failure_count next_send_at send_deadline stop_code receipt correlation_id trace_parent trace_state created_at ' +

@@ -48,7 +48,7 @@ describe('docs/messages.md', () => {
 });
 
 test('the samples of docs/inbox.md store one payment each', async () => {
-  await run('docs/inbox.md', ['bookPayment', 'replay(', 'prune(', 'const plain', 'execute(']);
+  await run('docs/inbox.md', ['bookPayment', 'prune(', 'const plain', 'execute(']);
 
   expect(await shop.em.count(Payment)).toBe(3);
   expect(await pendingKeys()).toEqual([null, null]);

@@ -189,41 +189,6 @@ describe('several methods on one queue', () => {
     await shop.close().catch(() => {});
   });
 
-  describe('with `keepDeadLetters` on two streams', () => {
-    const on = (stream: string, more = {}) =>
-      ConsumeMessage({ stream, durable: 'stock', keepDeadLetters: true, ...more });
-    class Returns {
-      received(): void {}
-    }
-    decorate(Returns, 'received', on('returns'));
-
-    test('different methods may not share a consumer name, which selects the replays', async () => {
-      const started = shop.start([Returns, ...providersWith(on('orders'))], { broker: new Broker() });
-
-      await expect(started).rejects.toThrow(/Returns.received .* and Stock.refunded .* would get each other's replays/);
-      await shop.close().catch(() => {});
-    });
-
-    test('they start with different names, or with the option on only one', async () => {
-      const broker = new Broker();
-      const others = [on('orders', { consumer: 'orders' }), on('audit', { keepDeadLetters: false })];
-
-      await shop.start([Returns, ...providersWith(...others)], { broker });
-
-      expect(broker.log).toHaveLength(3);
-    });
-
-    test('one method may consume both under one name', async () => {
-      const broker = new Broker();
-      class Both extends Returns {}
-      decorate(Both, 'received', on('orders'), on('returns'));
-
-      await shop.start([Both], { broker });
-
-      expect(broker.log).toHaveLength(2);
-    });
-  });
-
   test('`@ConsumeMessage` refuses a missing definition or missing options', () => {
     expect(() => ConsumeMessage(undefined as never, queue)).toThrow('`defineMessage`');
     expect(() => ConsumeMessage(placed as never)).toThrow('`queue`');

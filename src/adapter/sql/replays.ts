@@ -6,6 +6,12 @@ import { names, sqlNull, unionAll, type Assignments } from './syntax.ts';
 import { namesOf, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
+/** The consumer of one queue. */
+export interface Owner {
+  readonly consumer: string;
+  readonly source: string;
+}
+
 /** The messages that one consumer has claimed under its fencing token. */
 export interface Claims {
   readonly consumer: string;
@@ -18,7 +24,7 @@ export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal'>;
 
 /** Statements that change nothing, but fail without the table or a privilege on it. */
 export function probeContent({ content }: Tables): Statement[] {
-  const columns = names(['message_id', 'consumer', 'ordered', 'ordinal', 'state', 'document']);
+  const columns = names(['message_id', 'consumer', 'source', 'ordered', 'ordinal', 'state', 'document']);
 
   return [
     sql`insert into ${content} (${columns}) select ${columns} from ${content} where 1 = 0`,
@@ -78,6 +84,7 @@ function isBlocked({ content, syntax }: Tables): Statement {
   const inState = (state: string) => sql`
     select 1 from ${content} o ${syntax.useIndex('durable_inbox_content_key')}
     where o.ordering_key = c.ordering_key and o.consumer = c.consumer and o.state = ${new Raw(`'${state}'`)}
+      and o.source = c.source
   `;
   const inOrder = syntax.inIndexOrder('o.ordinal');
 
@@ -89,12 +96,12 @@ function isBlocked({ content, syntax }: Tables): Statement {
 }
 
 /** Expired claims, and the first queued message of each key if it is due. `from` continues an earlier scan. */
-export function dueReplays(t: Tables, consumer: string, now: Micros, from: DueRow | null, limit: number) {
+export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, from: DueRow | null, limit: number) {
   const position = from && t.syntax.compare(['due_at', 'ordinal'], '>=', [Number(from.due_at), Number(from.ordinal)]);
   const statement = sql<DueRow>`
     select message_id, due_at, ordinal from ${t.content} c ${t.syntax.useIndex('durable_inbox_content_due')}
     where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
-      and (state = 'running' or not ${isBlocked(t)})
+      and source = ${source} and (state = 'running' or not ${isBlocked(t)})
     order by due_at, ordinal
     limit ${t.syntax.limit(limit)}
   `;
@@ -103,11 +110,11 @@ export function dueReplays(t: Tables, consumer: string, now: Micros, from: DueRo
 }
 
 /** The first queued message of each key, if it is due. Unlike `dueReplays`, it passes no blocked messages. */
-export function nextReplays(t: Tables, consumer: string, now: Micros, storedKeys: readonly string[]) {
+export function nextReplays(t: Tables, { consumer, source }: Owner, now: Micros, storedKeys: readonly string[]) {
   const firstOf = (key: string) => sql<TableRow<'content', 'message_id'>>`
     select message_id from (
       select message_id, due_at from ${t.content} ${t.syntax.useIndex('durable_inbox_content_key')}
-      where ordering_key = ${key} and consumer = ${consumer} and state = 'queued'
+      where ordering_key = ${key} and consumer = ${consumer} and state = 'queued' and source = ${source}
       order by ordinal, message_id
       limit 1
     ) as head

@@ -84,6 +84,7 @@ function contentRow({ id, consumer, content, key, ordinal, state }: Complete) {
   return {
     ...{ message_id: id, consumer, ordering_key: key === undefined ? null : storedKey(key), ordinal, state },
     ...{ due_at: state === 'queued' || state === 'running' ? 1 : null, token: state === 'running' ? 'token' : null },
+    ...{ source: consumer, ordered: true },
     document: JSON.stringify({ content, key: key ?? null }),
   };
 }
