@@ -116,6 +116,7 @@ const onOneDatabase = [
 
 /** Slow files of `rest` that prove the same rules on each database, and whose SQL the conformance tests cover. */
 const onPostgresql = [
+  'test/brokers/dead-letters.',
   'test/brokers/three-services.',
   'test/conformance/comments.',
   'test/examples/domain-events.',
@@ -141,6 +142,7 @@ const withoutDatabase = [
 /** What runs on MikroORM at all: `npm test -- --suite v6-all`. */
 const ofMikroOrm = [
   'test/adapter/',
+  'test/brokers/{dead-letters,replays}.test.ts',
   'test/cli/configuration.test.ts',
   'test/cli/doctor.test.ts',
   'test/cli/read-commands.test.ts',
@@ -175,6 +177,7 @@ const ofMajor = [
   'test/adapter/store/{deadlocks,limited-claims,partial-writes,refused-updates,sqlite-file}.test.ts',
   'test/adapter/store/{statements,step-deletion,stored-rows,texts}.test.ts',
   'test/adapter/tables/',
+  'test/brokers/replays.test.ts',
   'test/cli/{configuration,doctor,read-commands}.test.ts',
   'test/conformance/mikro-orm.test.ts',
   'test/control/{bulk,inbox,reads,text-search}.test.ts',
@@ -205,6 +208,7 @@ const ofMajor = [
 
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
 const aboveTheDriver = [
+  'test/brokers/replays.',
   'test/adapter/rolled-back-changes.',
   'test/adapter/staging/invalid-submissions.',
   'test/adapter/staging/same-request.',
@@ -291,6 +295,7 @@ const onMysql = {
       'test/cli/read-commands.test.ts',
       'test/control/inbox.test.ts',
       'test/dashboard/message-search.test.ts',
+      'test/brokers/replays.test.ts',
       'test/examples/domain-events.test.ts',
       'test/control/watch.test.ts',
       'test/limits/ordered.test.ts',

@@ -17,7 +17,7 @@ export function addContent(schema?: string): string[] {
       token varchar(36) ${binary},
       document mediumtext ${binary} not null,
       primary key (message_id, consumer),
-      index durable_inbox_content_due (consumer, due_at, ordinal),
+      index durable_inbox_content_due (consumer, due_at, ordinal, message_id),
       index durable_inbox_content_key (ordering_key, consumer, state, ordinal),
       index durable_inbox_content_order (consumer, ordinal)
     ) default character set utf8mb4 engine = InnoDB row_format = dynamic`,

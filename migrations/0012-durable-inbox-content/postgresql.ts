@@ -17,7 +17,7 @@ export function addContent(schema?: string): string[] {
       "document" text not null,
       primary key ("message_id", "consumer")
     )`,
-    `create index "durable_inbox_content_due" on ${table} (consumer, due_at, ordinal) where due_at is not null`,
+    `create index "durable_inbox_content_due" on ${table} (consumer, due_at, ordinal, message_id) where due_at is not null`,
     `create index "durable_inbox_content_key" on ${table} (ordering_key, consumer, state, ordinal)`,
     `create index "durable_inbox_content_order" on ${table} (consumer, ordinal)`,
   ];

@@ -17,7 +17,7 @@ export function addContent(): string[] {
       "document" text not null,
       primary key ("message_id", "consumer")
     )`,
-    `create index "durable_inbox_content_due" on "durable_inbox_content" (consumer, due_at, ordinal) where due_at is not null`,
+    `create index "durable_inbox_content_due" on "durable_inbox_content" (consumer, due_at, ordinal, message_id) where due_at is not null`,
     `create index "durable_inbox_content_key" on "durable_inbox_content" (ordering_key, consumer, state, ordinal)`,
     `create index "durable_inbox_content_order" on "durable_inbox_content" (consumer, ordinal)`,
   ].map(oneLine);

@@ -39,6 +39,7 @@ export interface DeadLetterStoreParts {
 }
 
 const sweptPerRead = 500;
+const longestScan = 1000;
 
 /**
  * The stored dead letters of one consumer, and the queue of those that are replayed. A claim only orders the replays
@@ -53,7 +54,8 @@ export class DeadLetterStore implements DeadLetterAccess {
   readonly #owner: Owner;
   readonly #token = randomUUID();
   /** Where the next scan continues, so that it doesn't pass the same blocked messages again. */
-  #scanFrom: DueRow | null = null;
+  #scanAfter: DueRow | null = null;
+  #isPassingBlocked = false;
 
   constructor(
     { session, clock, leaseMs, maxBytes = 32 * 2 ** 20 }: DeadLetterStoreParts,
@@ -138,10 +140,17 @@ export class DeadLetterStore implements DeadLetterAccess {
 
   async scan(limit: number): Promise<{ readonly ids: string[]; readonly hasMore: boolean }> {
     const { read, tables } = this.#session;
-    const rows = await read(dueReplays(tables, this.#owner, this.#after(0), this.#scanFrom, limit));
-    this.#scanFrom = rows[limit - 1] ?? null;
+    const size = this.#isPassingBlocked ? longestScan : 2 * limit;
+    const rows = await read(dueReplays(tables, this.#owner, this.#after(0), this.#scanAfter, size));
+    // Two messages of a key can have equal ordinals. Claimed together, they would block each other forever.
+    const found = rows
+      .filter(row => Number(row.is_next) === 1)
+      .filter(isFirstOfKey)
+      .slice(0, limit);
+    this.#scanAfter = found[limit - 1] ?? rows[size - 1] ?? null;
+    this.#isPassingBlocked = found.length === 0 && this.#scanAfter !== null;
 
-    return { ids: idsOf(rows), hasMore: this.#scanFrom !== null };
+    return { ids: idsOf(found), hasMore: this.#scanAfter !== null };
   }
 
   async nextOf(keys: readonly string[]): Promise<string[]> {
@@ -195,6 +204,10 @@ export class DeadLetterStore implements DeadLetterAccess {
 
 function idsOf(rows: ReadonlyArray<{ readonly message_id: string }>): string[] {
   return rows.map(row => row.message_id);
+}
+
+function isFirstOfKey({ ordering_key: key }: DueRow, index: number, rows: readonly DueRow[]): boolean {
+  return key === null || rows.findIndex(row => row.ordering_key === key) === index;
 }
 
 function toClaimed({ message_id: id, ordered, turn, name, version, document, ...row }: ClaimedRow): Claimed {

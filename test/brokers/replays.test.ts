@@ -106,6 +106,15 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect([refunds.ids, await billing.states()]).toEqual([['refunded'], { placed: 'queued' }]);
     });
 
+    test('messages with equal positions, as from a recreated stream, are all replayed', async () => {
+      const ids = Array.from({ length: 5 }, (_, index) => `m-${index}`);
+      await deadLetters(ids);
+      await update('content', 'ordinal = 1', ids);
+      await replayAll();
+
+      expect(billing.ids.toSorted()).toEqual(ids);
+    });
+
     test('a replay goes before a live message that waits for it, even if the broker redelivers it behind that one', async () => {
       await deadLetters(['placed']);
       await billing.start(id => id === 'paid' && Promise.reject(new SnoozeError('1h')));

@@ -49,7 +49,8 @@ forEachDriver(driver => {
     await unitOfWork.consume({ id, name, version, content }, consumer, reject).catch(() => {});
     if (state !== null) {
       await execute(
-        'insert into durable_inbox_content (message_id, consumer, ordering_key, ordinal, state, document) values (?, ?, ?, ?, ?, ?)',
+        `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, document)
+         values (?, ?, 'billing', true, ?, ?, ?, ?)`,
         [id, consumer, key, on.clock.now(), state, JSON.stringify({ content, key })],
       );
     }
@@ -63,8 +64,8 @@ forEachDriver(driver => {
       insert into durable_inbox_message (message_id, consumer, name, version, content_hash, state, failure_count, received_at, finished_at)
       values ${rows(n => `'n-${n}', 'billing', 'order.paid', '1', '${'0'.repeat(64)}', 'dead_lettered', 1, ${now}, ${now + n}`)}`);
     await execute(`
-      insert into durable_inbox_content (message_id, consumer, ordinal, state, document)
-      values ${rows(n => `'n-${n}', 'billing', ${n}, 'stored', '{"content":"{}","key":null}'`)}`);
+      insert into durable_inbox_content (message_id, consumer, source, ordered, ordinal, state, document)
+      values ${rows(n => `'n-${n}', 'billing', 'billing', true, ${n}, 'stored', '{"content":"{}","key":null}'`)}`);
     on.clock.advance(1000);
   }
 

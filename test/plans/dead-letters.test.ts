@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { Jobs, type InboxFilter } from '../../src/index.ts';
+import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { search } from '../control/support/dead-letters.ts';
 import { Log } from '../executor/support/log.ts';
 import { dropOrm, type TestOrm } from '../support/orm.ts';
@@ -74,6 +75,44 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     },
     timeoutMs,
   );
+
+  describe.each([
+    ['600 keys', 'ordering_key'],
+    ['one key', `'order:1'`],
+  ])('with %s', (_, orderingKey) => {
+    test.each(['never', 'before the request', 'freshly'])(
+      'analyzed %s: no statement of a replay reads the backlog',
+      async when => {
+        await withDeadLetters(database, 6000, 0, async (orm, jobs) => {
+          const update = (set: string) => orm.em.execute(`update durable_inbox_content set ${set}`);
+          await update(`ordering_key = ${orderingKey}`);
+          if (when === 'before the request') await database.analyze(orm);
+          // The older half has failed again.
+          await update(`state = 'queued', due_at = 0 where ordinal > 3000`);
+          if (when === 'freshly') await database.analyze(orm);
+          const costly: string[] = [];
+          await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
+            if (rows > 600) costly.push(`${rows} in ${plan} ${statement.slice(0, 400)}`);
+          });
+
+          const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
+          const store = inbox.deadLettersOf('billing', 'billing');
+          const { ids } = await store.scan(20);
+          await store.scan(20);
+          const claimed = await store.claim(ids);
+          await store.renew(ids);
+          await store.requeue(ids, 0);
+          await store.abandon(ids);
+          await store.delete(ids);
+
+          expect(claimed.map(({ turn }) => turn)).toEqual(ids.map(() => 'next'));
+          expect(await store.nextOf(claimed.map(({ key }) => key!))).toHaveLength(Math.max(ids.length, 1));
+          expect(costly).toEqual([]);
+        });
+      },
+      timeoutMs,
+    );
+  });
 });
 
 async function costsOfLookups(database: Database, size: number): Promise<Record<string, number>> {
@@ -119,7 +158,7 @@ async function withDeadLetters(
       ...{ failure_count: 1, last_error: `'refused'`, received_at: 'i', finished_at: 'i' },
     });
     await insert(orm, 'durable_inbox_content', count, {
-      ...{ ...key, ordering_key: orderingKey, ordinal: 'i', state: `'stored'` },
+      ...{ ...key, source: `'billing'`, ordered: 'true', ordering_key: orderingKey, ordinal: 'i', state: `'stored'` },
       document: `'{"content":"${'x'.repeat(500)}","key":"' || ${orderingKey} || '"}'`,
     });
     await work(orm, new Jobs({ orm, logger: new Log(), notifications: false }) as unknown as Jobs);

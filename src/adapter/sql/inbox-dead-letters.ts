@@ -220,11 +220,6 @@ export function discardReceipts(t: Tables, { consumer, ids }: DeadLetterBatch, s
   });
 }
 
-/** Not `syntax.delete()`, whose join on the consumer PostgreSQL may plan as a scan for each id. */
-export function discardContent(t: Tables, { consumer, ids }: DeadLetterBatch): Statement {
-  return sql`delete from ${t.content} where ${isContentOf(t, [consumer], ids)}`;
-}
-
 /** May have more rows, of other combinations of the ids and consumers. */
 function contentOfReceipts(t: Tables, receipts: readonly ReceiptKey[]): Statement {
   const distinct = (column: keyof ReceiptKey) => [...new Set(receipts.map(receipt => receipt[column]))];

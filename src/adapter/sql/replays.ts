@@ -1,9 +1,9 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { Delivery } from '../../core/messages/message.ts';
-import { contentKey, isListed, isReceiptOfContent, withIds } from './inbox-content.ts';
+import { contentKey, isContentOf, isListed, isReceiptOfContent, withIds } from './inbox-content.ts';
 import { Raw, sql, type Command, type Statement } from './statement.ts';
 import { names, sqlNull, unionAll, type Assignments } from './syntax.ts';
-import { namesOf, type TableRow, type TableRows } from './table-rows.ts';
+import { namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The consumer of one queue. */
@@ -20,7 +20,9 @@ export interface Claims {
 }
 
 export type NewContentRow = Omit<TableRows['content'], 'due_at' | 'token'>;
-export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal'>;
+export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal' | 'ordering_key'> & {
+  readonly is_next: Numeric;
+};
 
 /** Statements that change nothing, but fail without the table or a privilege on it. */
 export function probeContent({ content }: Tables): Statement[] {
@@ -79,43 +81,64 @@ export function insertContent(t: Tables, row: NewContentRow): Command {
   });
 }
 
-/** Whether another replay of the key of `c` is running, or is queued before it. */
-function isBlocked({ content, syntax }: Tables): Statement {
-  const inState = (state: string) => sql`
-    select 1 from ${content} o ${syntax.useIndex('durable_inbox_content_key')}
-    where o.ordering_key = c.ordering_key and o.consumer = c.consumer and o.state = ${new Raw(`'${state}'`)}
-      and o.source = c.source
+/** Whether another replay of the key of `c` is running, or is queued before it. Equal ordinals have no order. */
+function isBlocked(t: Tables): Statement {
+  const first = (state: string, more: Statement) => sql`
+    select o.ordinal ${ofKey(t, state, { key: sql`c.ordering_key`, consumer: sql`c.consumer`, source: sql`c.source` }, more)}
+    limit 1
   `;
-  const inOrder = syntax.inIndexOrder('o.ordinal');
 
   return sql`(c.ordered and (
-    (${inState('queued')} and o.ordinal <= c.ordinal and (o.ordinal < c.ordinal or o.message_id < c.message_id)
-      ${inOrder} limit 1) is not null
-    or (${inState('running')} and o.message_id <> c.message_id ${inOrder} limit 1) is not null
+    ((${first('queued', sql``)}) < c.ordinal) is true
+    or (${first('running', sql`and o.message_id <> c.message_id`)}) is not null
   ))`;
 }
 
-/** Expired claims, and the first queued message of each key if it is due. `from` continues an earlier scan. */
-export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, from: DueRow | null, limit: number) {
-  const position = from && t.syntax.compare(['due_at', 'ordinal'], '>=', [Number(from.due_at), Number(from.ordinal)]);
+/** A key's rows in one state, oldest first. Without `state` in the order, another index could serve a frequent key. */
+function ofKey(
+  { content, syntax }: Tables,
+  state: string,
+  { key, consumer, source }: Record<'key' | keyof Owner, string | Statement>,
+  more: Statement = sql``,
+): Statement {
+  return sql`
+    from ${content} o ${syntax.useIndex('durable_inbox_content_key')}
+    where o.ordering_key = ${key} and o.consumer = ${consumer} and ${syntax.seek('o.state', new Raw(`'${state}'`))}
+      and o.source = ${source} ${more}
+    ${syntax.inIndexOrder('o.state, o.ordinal')}
+  `;
+}
+
+/**
+ * Reads the next due messages, and marks those that can be claimed: expired claims, and the first queued message of each
+ * key. Filtering instead would let one statement read a whole blocked backlog.
+ */
+export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, after: DueRow | null, limit: number) {
+  const order = ['due_at', 'ordinal', 'message_id'];
+  const position =
+    after && t.syntax.compare(order, '>', [Number(after.due_at), Number(after.ordinal), after.message_id]);
   const statement = sql<DueRow>`
-    select message_id, due_at, ordinal from ${t.content} c ${t.syntax.useIndex('durable_inbox_content_due')}
-    where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
-      and source = ${source} and (state = 'running' or not ${isBlocked(t)})
-    order by due_at, ordinal
-    limit ${t.syntax.limit(limit)}
+    select message_id, due_at, ordinal,
+      case when source = ${source} and (state = 'running' or not ${isBlocked(t)}) then 1 else 0 end as is_next,
+      case when ordered then ordering_key end as ordering_key
+    from (
+      select message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at
+      from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
+      where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
+      order by ${names(order)}
+      limit ${t.syntax.limit(limit)}
+    ) as c
+    order by ${names(order)}
   `;
 
   return { ...statement, isHidden: true };
 }
 
 /** The first queued message of each key, if it is due. Unlike `dueReplays`, it passes no blocked messages. */
-export function nextReplays(t: Tables, { consumer, source }: Owner, now: Micros, storedKeys: readonly string[]) {
+export function nextReplays(t: Tables, owner: Owner, now: Micros, storedKeys: readonly string[]) {
   const firstOf = (key: string) => sql<TableRow<'content', 'message_id'>>`
     select message_id from (
-      select message_id, due_at from ${t.content} ${t.syntax.useIndex('durable_inbox_content_key')}
-      where ordering_key = ${key} and consumer = ${consumer} and state = 'queued' and source = ${source}
-      order by ordinal, message_id
+      select message_id, due_at ${ofKey(t, 'queued', { key, ...owner })}
       limit 1
     ) as head
     where due_at <= ${now}
@@ -125,7 +148,7 @@ export function nextReplays(t: Tables, { consumer, source }: Owner, now: Micros,
 }
 
 export function claimReplays(t: Tables, { consumer, token, ids }: Claims, until: Micros, now: Micros) {
-  const where = sql`${withIds(consumer, ids)} and (due_at <= ${now}) is true`;
+  const where = sql`${isContentOf(t, [consumer], ids)} and (due_at <= ${now}) is true`;
 
   return updateContent(t, where, { state: sql`'running'`, due_at: until, token });
 }
@@ -145,7 +168,7 @@ export function readClaimed(t: Tables, { consumer, ids }: Claims) {
     select c.message_id, c.ordering_key, c.ordered, c.document, r.name, r.version,
       case when coalesce(r.state, 'processed') = 'processed' then 'done' when ${isBlocked(t)} then 'blocked' else 'next' end
         as turn
-    from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${withIds(consumer, ids)}) as c
+    from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${isContentOf(t, [consumer], ids)}) as c
     left join ${t.inbox} r on ${isReceiptOfContent}
     order by c.ordinal
   `;
@@ -165,7 +188,7 @@ export function abandonClaims(t: Tables, claims: Claims): Command {
 }
 
 function updateClaimed(t: Tables, { consumer, token, ids }: Claims, set: Assignments<TableRows['content']>): Command {
-  return updateContent(t, sql`${withIds(consumer, ids)} and token = ${token}`, set);
+  return updateContent(t, sql`${isContentOf(t, [consumer], ids)} and token = ${token}`, set);
 }
 
 /** Content outside a replay whose receipt isn't listed, as after a `replay()` of version 1.3. Oldest first. */
@@ -182,7 +205,10 @@ export function unlistedContent(t: Tables, consumer: string, limit: number) {
 }
 
 export function queueContent(t: Tables, consumer: string, ids: readonly string[]): Command {
-  return updateContent(t, sql`${withIds(consumer, ids)} and state = 'stored'`, { state: sql`'queued'`, due_at: 0 });
+  return updateContent(t, sql`${isContentOf(t, [consumer], ids)} and (state = 'stored') is true`, {
+    state: sql`'queued'`,
+    due_at: 0,
+  });
 }
 
 /** Lists unreadable deliveries again, because nothing would ever finish their receipts. */

@@ -4,11 +4,11 @@ import type { DeadLetterBatch, DeadLetterSelection, InboxFilter } from '../../co
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
+import { deleteContent } from '../sql/inbox-content.ts';
 import {
   contentStates,
   countDeadLettered,
   deadLetteredWithin,
-  discardContent,
   discardReceipts,
   finishedRangeEnd,
   isLookup,
@@ -112,7 +112,7 @@ async function eraseContent(deps: StoreDeps, run: Run, consumer: string, receipt
   // Dead letters that aren't stored need no DELETE privilege.
   const ids = (await run(contentStates(tables, receipts))).map(row => row.message_id);
   if (ids.length > 0) {
-    await run(discardContent(tables, { consumer, ids })).catch((error: unknown) => {
+    await run(deleteContent(tables, consumer, ids)).catch((error: unknown) => {
       throw isPermissionDenied(error) ? missingGrants(deps) : error;
     });
   }
