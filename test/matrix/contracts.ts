@@ -13,7 +13,7 @@ import type * as library from './worker/library.ts';
 export interface Role {
   /** Whether its items are workflows that obey `App.hasExtraStep`. */
   readonly hasSteps?: boolean;
-  /** Whether it is a setup for several replicas, which only the rolling restart tests. */
+  /** Whether the rolling restart of three replicas applies to it. */
   readonly hasReplicas?: boolean;
   readonly name: string;
   /** False if `sample.test.ts` names its cells instead. @default true */
@@ -61,6 +61,8 @@ export interface Role {
   add(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promise<void>;
   /** Repairs items with a lasting flaw. Only needed if they stay pending until then. */
   readonly repair?: (cell: Cell, ids: readonly string[]) => Promise<void>;
+  /** Replays the failed items after the fault, once none is pending, and returns every violation of safety. */
+  readonly replay?: (cell: Cell) => Promise<string[]>;
   /** The state of each item. An item that is left out was lost. */
   states(cell: Cell): Promise<Map<string, ItemState>>;
   /** Every violation of safety, once all processes have stopped. */

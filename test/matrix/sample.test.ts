@@ -37,6 +37,12 @@ if (drivers.includes('postgresql')) {
     expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
   }, 600_000);
 
+  test('a kill loses no dead letter while it is stored, and repeats or reorders no replay', async () => {
+    const cells = ['(storing dead letters of RabbitMQ quorum|replaying dead letters of NATS) on postgresql: SIGKILL$'];
+
+    expect(await runMatrix(cells)).toMatch(/^2 passed, 0 failed/m);
+  }, 300_000);
+
   test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);

@@ -86,6 +86,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
     // Failed jobs wait for an operator; they don't make the process unhealthy.
     await expectAlarm(cell, 0, ['health()']);
   }
+  check('Safety', (await cell.role.replay?.(cell)) ?? []);
   await expectAllClear(cell);
   for (const worker of cell.running) await expectStop(cell, worker);
 

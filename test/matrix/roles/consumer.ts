@@ -76,7 +76,7 @@ export function consumerOf(broker: QueueBroker): Role {
       const { cause, restore } = await breakBroker(cell, outage);
       const refill = async () => {
         await restore();
-        await publish(cell, [...cell.items.keys()]);
+        await cell.role.add(cell, [...cell.items.keys()], null);
       };
       // The messages went with their queue, so their sender repeats all of them.
       return { cause, restore: outage === 'queue deleted' ? refill : restore };
@@ -114,7 +114,13 @@ function exemptionOn(broker: QueueBroker, database: Database, fault: Fault): str
     : "the queue's type doesn't matter; it runs with a quorum queue";
 }
 
-async function handle(app: App, { em, signal }: Unit<TestOrm['em']>, { id, content }: Message): Promise<void> {
+async function handle(app: App, unit: Unit<TestOrm['em']>, message: Message): Promise<void> {
+  await work(app, unit, message);
+  await unit.em.execute('insert into effect (item, attempt) values (?, 0)', [message.id]);
+}
+
+/** Takes the message's time, and acts out its flaw. */
+export async function work(app: App, { em, signal }: Unit<TestOrm['em']>, { id, content }: Message): Promise<void> {
   const { flaw, seconds, padding } = JSON.parse(content) as Content;
   app.recordStart(id, 0);
 
@@ -124,21 +130,19 @@ async function handle(app: App, { em, signal }: Unit<TestOrm['em']>, { id, conte
   if (flaw === 'hangs without a timeout') await app.hang();
   if (seconds > 0) await delay(seconds * 1000, undefined, { signal });
   if (flaw === 'kills') process.kill(process.pid, 'SIGKILL');
-
-  await em.execute('insert into effect (item, attempt) values (?, 0)', [id]);
 }
 
-function publish(cell: Cell, ids: readonly string[]): Promise<void> {
+export function publish(cell: Cell, ids: readonly string[], key = (id: string) => keyOf(cell, id)): Promise<void> {
   const incoming = (id: string): Incoming => ({
     id,
-    key: keyOf(cell, id),
+    key: key(id),
     document: JSON.stringify(messageOf(cell, id)),
   });
 
   return (cell.receiver as Queue).publish(ids.map(incoming));
 }
 
-function messageOf(cell: Cell, id: string): Message {
+export function messageOf(cell: Cell, id: string): Message {
   const flaw = cell.items.get(id)!;
   const seconds = flaw === 'slow' ? 150 : flaw === null ? 2 + (numberOf(id) % 3) : 0.5;
   const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
@@ -182,11 +186,22 @@ async function states(cell: Cell): Promise<Map<string, ItemState>> {
 }
 
 async function audit(cell: Cell): Promise<string[]> {
+  const starts = withoutSplitStarts(cell.starts).map(({ id }) => id);
+  // The order of a key holds within one process. Each message is placed at its last start, the one that was committed.
+  const committed = cell.workers.length === 1 ? [...new Set(starts.toReversed())].reverse() : [];
+
+  return [
+    ...(await auditEffects(cell)),
+    ...overtakers(committed, id => keyOf(cell, id)).map(id => `${id} overtook an earlier message of its key`),
+  ];
+}
+
+export async function auditEffects(cell: Cell): Promise<string[]> {
   const effects = await cell.sql<{ item: string }>('select item from effect');
-  const stateOf = await states(cell);
+  const stateOf = await cell.role.states(cell);
   const starts = withoutSplitStarts(cell.starts).map(({ id }) => id);
 
-  const violations = [...cell.items.keys()].flatMap(id => {
+  return [...cell.items.keys()].flatMap(id => {
     const count = effects.filter(({ item }) => item === id).length;
     const failedStarts = starts.filter(start => start === id).length - count;
     return [
@@ -194,11 +209,4 @@ async function audit(cell: Cell): Promise<string[]> {
       ...(failedStarts > maxFailedStarts ? [`${id} failed ${failedStarts} times`] : []),
     ];
   });
-  // The order of a key holds within one process. Each message is placed at its last start, the one that was committed.
-  const committed = cell.workers.length === 1 ? [...new Set(starts.toReversed())].reverse() : [];
-
-  return [
-    ...violations,
-    ...overtakers(committed, id => keyOf(cell, id)).map(id => `${id} overtook an earlier message of its key`),
-  ];
 }

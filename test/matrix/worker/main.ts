@@ -26,7 +26,8 @@ let blocksAfterWrite = false;
 const failuresByMinute = new Map<number, number>();
 database.watch({
   sent: sql => {
-    if (!role.hasCheckpoint && write.test(sql)) checkpoint();
+    // A check of privileges writes no row.
+    if (!role.hasCheckpoint && write.test(sql) && !sql.includes('where 1 = 0')) checkpoint();
   },
   uses: (socket, expectsReply) => sockets.follow(socket, expectsReply),
   waited: ms => void (time.now += ms),
