@@ -15,6 +15,8 @@ const forbiddenEvents = [
   'batch_limited',
   'jobs_set_aside',
   'clock_contradicted',
+  'dead_letter_not_kept',
+  'message_not_utf8',
   'message_stopped',
   'message_rejected',
 ];

@@ -158,7 +158,7 @@ async function report(minutes: number): Promise<void> {
   const { problems, ...found } = await audit(em, {
     fleet,
     samples: monitor.samples,
-    hasBroker: broker !== null,
+    broker: options.broker,
     isLong,
   });
 

@@ -1,7 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { EntityManager } from '@mikro-orm/core';
 import * as library from '../../../src/index.ts';
-import type { HandleMessage } from '../../../src/transports/rabbitmq/index.ts';
 import { record, unbooked, type Effect, type Em } from './ledger.ts';
 import { chance, destination, requeue, type Shop } from './shop.ts';
 
@@ -9,7 +7,7 @@ import { chance, destination, requeue, type Shop } from './shop.ts';
 export const hasSharedTransactions = 'transactionalBatch' in library;
 
 /** A job or a message. Its subject in the ledger is `<key>/<position>`. */
-interface Member {
+export interface Member {
   readonly key: string;
   readonly position: number;
 }
@@ -19,7 +17,7 @@ const positions = [0, 1, 2];
 
 /** The part of the application that handles several jobs or messages in one transaction. */
 export function sharedTransactions({ jobs, fork, hasBroker }: Shop) {
-  const { defineJob, defineMessage, messageBatchHandler, routeMessages, transactionalBatch } = library;
+  const { defineJob, defineMessage, messageBatchHandler, transactionalBatch } = library;
   const key = (member: Member) => member.key;
   const definitions = [
     defineJob<Member>()({ name: 'batched.job', ...requeue }),
@@ -32,7 +30,7 @@ export function sharedTransactions({ jobs, fork, hasBroker }: Shop) {
 
   return {
     handlers: definitions.map(definition => jobs.handler(definition, transactionalBatch<Member, Em>({}, bookAll))),
-    route: (otherwise: HandleMessage<EntityManager>) => routeMessages([handlerOf(relayed)], { otherwise }),
+    messageHandler: handlerOf(relayed),
 
     /** Enqueues enough at once for batches to form. */
     burst: (request: string) =>
@@ -75,7 +73,7 @@ async function bookAll(em: Em, batch: ReadonlyArray<{ name: string; payload: Mem
   if (batch.some(() => chance(0.02))) throw new Error('a planned failure');
 }
 
-function effectOf(kind: string, { key, position }: Member): Effect {
+export function effectOf(kind: string, { key, position }: Member): Effect {
   return [kind, `${key}/${position}`];
 }
 

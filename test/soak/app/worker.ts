@@ -6,11 +6,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { EntityManager } from '@mikro-orm/core';
+import * as library from '../../../src/index.ts';
 import { jobEntities, Jobs, type JobsEvent, type LogFields, type Message, type Unit } from '../../../src/index.ts';
 import { brokerAt } from '../../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { trailSchema } from '../../support/trail.entity.ts';
 import { baseFeatures, ship } from './base-features.ts';
+import { deadLetters, hasDeadLetters, isPlannedDeadLetter } from './dead-letters.ts';
 import { book, type Em } from './ledger.ts';
 import { LiveJobs } from './live-jobs.ts';
 import { hasSharedTransactions, sharedTransactions } from './shared-transactions.ts';
@@ -38,6 +40,7 @@ export type Report =
 const maxPendingCommands = 20;
 const retention = '1m';
 const settings = JSON.parse(process.argv[2]!) as WorkerSettings;
+const logger = { info: () => {}, warn: log, error: log };
 const live = new LiveJobs(settings.liveFolder);
 
 // A top-level await would deadlock with a chunk of the bundle that imports this one.
@@ -45,9 +48,12 @@ void main();
 
 async function main(): Promise<void> {
   const terminated = once(process, 'SIGTERM');
-  const broker = settings.brokerUrl === null ? null : brokerAt(settings.brokerUrl);
+  const broker =
+    settings.brokerUrl === null
+      ? null
+      : brokerAt(settings.brokerUrl, { logger, ...(hasDeadLetters && { keepDeadLetters: true }) });
   const orm = await retry(() => openOrm(settings.driver, [...jobEntities, trailSchema], { dbName: settings.dbName }));
-  const jobs = new Jobs<Em>({ orm, logger: { info: () => {}, warn: log, error: log } });
+  const jobs = new Jobs<Em>({ orm, logger });
   jobs.events.subscribe(reportAttempt);
 
   const shop: Shop = { jobs, fork: () => orm.em.fork(), hasBroker: broker !== null, work };
@@ -55,6 +61,9 @@ async function main(): Promise<void> {
   if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
   const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
+  const dead = broker !== null && hasDeadLetters ? deadLetters(shop) : null;
+  const routes = [shared, dead].flatMap(part => (part === null ? [] : [part.messageHandler]));
+  const handle = routes.length === 0 ? handleOrder : library.routeMessages(routes, { otherwise: handleOrder });
 
   const executor = jobs.executor({
     handlers: [...features, shared].flatMap(part => part?.handlers ?? []),
@@ -64,8 +73,8 @@ async function main(): Promise<void> {
   await retry(() => executor.start());
   for (const { schedule } of features) await retry(schedule);
   await retry(async () => relay?.start());
-  const consumer = await retry(async () => broker?.consume(jobs as never, shared?.route(handleOrder) ?? handleOrder));
-  const stopCommands = acceptCommands(shop, features, shared);
+  const consumer = await retry(async () => broker?.consume(jobs as never, handle));
+  const stopCommands = acceptCommands(shop, features, shared, dead);
   report({ type: 'ready' });
 
   await terminated;
@@ -84,16 +93,21 @@ function acceptCommands(
   { jobs }: Shop,
   features: readonly Features[],
   shared: ReturnType<typeof sharedTransactions> | null,
+  dead: ReturnType<typeof deadLetters> | null,
 ): () => Promise<unknown> {
   const pending = new Set<Promise<unknown>>();
   const commands: Record<Command, () => Promise<unknown>> = {
     serve: async () => {
       for (const { serve } of features) await serve(randomUUID());
     },
-    burst: async () => shared?.burst(randomUUID()),
+    burst: async () => {
+      await shared?.burst(randomUUID());
+      await dead?.burst(randomUUID());
+    },
     poll: async () => shared?.poll(),
     operate: async () => {
       for (const { operate } of features) await operate();
+      await dead?.replay();
     },
     unschedule: () => jobs.recurring.replaceAll({}),
     measure: async () => report({ type: 'heap', mib: heapMiB() }),
@@ -146,7 +160,9 @@ function reportAttempt(event: JobsEvent): void {
   if (event.event === 'attempt_settled' || event.event === 'attempt_lost') report({ type: 'ended' });
 }
 
-function log({ event, error }: LogFields): void {
+function log({ event, error, messageId }: LogFields): void {
+  if (event === 'message_rejected' && isPlannedDeadLetter(messageId)) return log({ event: 'planned_rejection' });
+
   report({ type: 'log', event, error: error instanceof Error ? String(error) : undefined });
 }
 

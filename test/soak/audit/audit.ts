@@ -14,12 +14,13 @@ import { trailProblems } from './trails.ts';
 export interface Run {
   readonly fleet: Fleet;
   readonly samples: readonly Sample[];
-  readonly hasBroker: boolean;
+  readonly broker: string;
   /** Whether the run was long enough for sizes to level off, and for rare events to occur. */
   readonly isLong: boolean;
 }
 
-export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) {
+export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
+  const hasBroker = broker !== 'none';
   const ledger = await em.execute<Entry[]>('select * from ledger order by seq');
   const journal = await readJournal(sql => em.execute(sql));
   const storedCharges = await count(em, `durable_job where name = 'charge'`);
@@ -34,7 +35,7 @@ export async function audit(em: Em, { fleet, samples, hasBroker, isLong }: Run) 
     ...effectProblems(ledger),
     ...trailProblems(ledger, await em.execute<Trail[]>('select * from trail')),
     ...violationsIn(journal, id => rulesOf(id)),
-    ...keyOrderProblems(ledger),
+    ...keyOrderProblems(ledger, broker),
     ...sharingProblems(sharedTransactions),
   ];
   if (isLong) {

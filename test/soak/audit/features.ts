@@ -45,6 +45,9 @@ export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evi
     cancel: total('cancelled', 'charge'),
     retention: total('expected', 'charge') - storedCharges,
     scopes: ledger.filter(({ type, kind }) => type === 'booked' && kind.startsWith('task.')).length,
-    ...(hasBroker && { 'relay and consumer': total('booked', 'message') }),
+    ...(hasBroker && {
+      'relay and consumer': total('booked', 'message'),
+      'replayed dead letters': total('booked', 'replayed'),
+    }),
   };
 }

@@ -10,6 +10,8 @@ const forbiddenRows = {
   'received messages are not processed': `durable_inbox_message where state <> 'processed'`,
   'messages have not arrived': unbooked('message'),
   'typed messages have not arrived': unbooked('batched.relayed'),
+  'dead letters are not replayed': unbooked('replayed'),
+  'dead letters are still stored': 'durable_inbox_content',
   'polled messages are not handled': unbooked('batched.polled'),
   'schedules are not removed': 'durable_recurring_job',
   'jobs are stored despite `keep`': `durable_job where keep = 'nothing' and state = 'succeeded' and attempt_count = 1`,

@@ -22,11 +22,13 @@ export function sharingProblems(counts: ReturnType<typeof sharedTransactionCount
     .map(({ kind }) => `${kind} never shared a transaction`);
 }
 
-export function keyOrderProblems(ledger: readonly Entry[]): string[] {
+export function keyOrderProblems(ledger: readonly Entry[], broker: string): string[] {
+  // Competing consumers of RabbitMQ store dead letters in the order of arrival, and those of NATS in that of the stream.
+  const kinds = broker === 'nats' ? [...orderedKinds, 'replayed'] : orderedKinds;
   const nextPositions = new Map<string, number>();
 
   return ledger
-    .filter(({ type, kind }) => type === 'booked' && orderedKinds.includes(kind))
+    .filter(({ type, kind }) => type === 'booked' && kinds.includes(kind))
     .flatMap(({ kind, subject }) => {
       const { key, position } = memberOf(subject);
       const next = nextPositions.get(`${kind} ${key}`) ?? 0;
