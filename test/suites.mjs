@@ -402,7 +402,7 @@ const maxWorkers = 3;
 export const suites = {
   quick: {
     files: {
-      testPathIgnorePatterns: ignoring([...rest, 'test/mysql/', 'test/servers/']),
+      testPathIgnorePatterns: ignoring([...rest, 'test/large/', 'test/mysql/', 'test/servers/']),
       testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
     },
   },
@@ -458,7 +458,7 @@ export const suites = {
   },
   large: {
     drivers: 'sqlite,postgresql,mysql,mariadb',
-    files: { testMatch: [matcherOf('test/plans/{dead-letters,messages,subjects}.test.ts')] },
+    files: { testMatch: ['test/large/', 'test/plans/{dead-letters,messages,subjects}.test.ts'].map(matcherOf) },
   },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
   'mysql-all': { drivers: 'sqlite,postgresql,mysql,mariadb', testNamePattern: 'mysql|mariadb' },
