@@ -7,35 +7,35 @@ import { RabbitmqServer } from '../../test/brokers/support/rabbitmq-server.ts';
 /** The message name is the default destination, so the queue and the subject have that name. */
 const name = 'bench';
 
-/** `open(library)` empties the queue and returns the library's transport and its consumer options. */
+/** `open(library, logger)` empties the queue and returns the library's transport and its consumer options. */
 export async function startBrokers() {
   const natsServer = await NatsServer.start(NatsServer.find() ?? missing('nats-server'));
   const rabbitmqServer = await RabbitmqServer.start(RabbitmqServer.find() ?? missing('rabbitmq-server'));
 
   return {
     brokers: [
-      { title: 'RabbitMQ quorum queue', open: library => openRabbitmq(library, rabbitmqServer.url) },
-      { title: 'NATS JetStream', open: library => openNats(library, natsServer.url) },
+      { title: 'RabbitMQ quorum queue', open: (library, logger) => openRabbitmq(library, rabbitmqServer.url, logger) },
+      { title: 'NATS JetStream', open: (library, logger) => openNats(library, natsServer.url, logger) },
     ],
     stop: () => Promise.all([natsServer.stop(), rabbitmqServer.stop()]),
   };
 }
 
-async function openRabbitmq({ rabbitmq }, url) {
+async function openRabbitmq({ rabbitmq }, url, logger) {
   const connection = await connectToRabbitmq(url);
   const channel = await connection.createChannel();
   await channel.deleteQueue(name);
   await channel.assertQueue(name, { durable: true, arguments: { 'x-queue-type': 'quorum' } });
   await connection.close();
 
-  return { transport: rabbitmq({ url }), source: { queue: name } };
+  return { transport: rabbitmq({ url, logger }), source: { queue: name } };
 }
 
-async function openNats({ nats }, servers) {
+async function openNats({ nats }, servers, logger) {
   const stream = await openStream(servers);
   await stream.close();
 
-  return { transport: nats({ connection: { servers } }), source: { stream: name, durable: name } };
+  return { transport: nats({ connection: { servers }, logger }), source: { stream: name, durable: name } };
 }
 
 /** Creates an empty NATS stream with a durable consumer. */
