@@ -74,13 +74,19 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await service();
       const keys = Array.from({ length: 30 }, (_, index) => `order:${index}`);
       for (const key of keys) await billing.send([`${key} placed`, `${key} paid`], key);
-      await billing.send(['healthy'], 'other');
-      await billing.reject(61);
-      await billing.replayAll();
-      await billing.start(id => id.endsWith('placed') && Promise.reject(new RetryAfterError('1h')));
+      await billing.send(['healthy', 'last'], null);
+      await billing.reject(62);
+      await billing.jobs.inbox.replayAll({ consumers: [billing.name] }, { limit: 61 });
+      const failFirst = (id: string) => id.endsWith('placed') && Promise.reject(new RetryAfterError('1h'));
+      const consumer = await billing.start(failFirst);
+      await eventually(() => billing.ids.includes('healthy'));
+      await consumer.stop();
 
-      await eventually(async () => Object.values(await billing.states()).join() === Array(60).fill('queued').join());
-      expect(billing.ids).toEqual(['healthy']);
+      // A new scan passes all blocked messages on its way to this one.
+      await billing.replay('last');
+      await billing.start(failFirst);
+      await eventually(() => billing.ids.includes('last'));
+      expect(billing.ids).toEqual(['healthy', 'last']);
     });
 
     test('without an order, the sender’s key finds a message, but blocks no replay', async () => {

@@ -54,6 +54,7 @@ function deliver(
     canDelay = false,
     batch = undefined as Batchable | undefined,
     isNearLimit = false,
+    isReplay = false,
     order = {} as Pick<DeliveryHandle, 'position' | 'firstDeliveriesBefore'>,
   },
   attempt: () => Promise<TryResult>,
@@ -72,7 +73,7 @@ function deliver(
       onAnswer(answer);
     },
   };
-  held.add({ message: { id, name: 'n', version: '1', content }, key, batch, attempt }, handle);
+  held.add({ message: { id, name: 'n', version: '1', content }, key, batch, isReplay, attempt }, handle);
   return handle;
 }
 
@@ -468,4 +469,21 @@ test('a message near its delivery limit runs alone', async () => {
   await jest.advanceTimersByTimeAsync(0);
 
   expect(sizes.toSorted((a, b) => a - b)).toEqual([1, 3]);
+});
+
+test('a started replay is no sign of a competing consumer, which would let a redelivery overtake', async () => {
+  const started: string[] = [];
+  const held = create(10, undefined, 1, async messages => messages.filter(({ id }) => started.includes(id)).length);
+  const postponed = (id: string, outcome: 'snoozed' | 'busy') => async (): Promise<TryResult> => {
+    started.push(id);
+    return { outcome, reply: 'requeue', retryAt: new Date(Date.now() + 60_000) };
+  };
+
+  deliver(held, { id: 'paid', key: 'k', isRedelivery: true }, postponed('paid', 'snoozed'));
+  deliver(held, { id: 'placed', key: 'k', isRedelivery: true, isReplay: true }, postponed('placed', 'busy'));
+  await jest.advanceTimersByTimeAsync(10);
+  deliver(held, { id: 'shipped', key: 'k', isRedelivery: true }, postponed('shipped', 'snoozed'));
+  await jest.advanceTimersByTimeAsync(10);
+
+  expect(started).toEqual(['paid', 'placed']);
 });

@@ -260,16 +260,13 @@ export class HeldMessages {
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
     for (const { flagged } of members) if (flagged !== null) await flagged;
     const received = members.map(held => held.received);
-    const results = [...(await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([])))];
-    for (const [index, result] of results.entries()) {
-      const { keeper } = received[index]!;
-      if (result !== undefined && keeper !== undefined) results[index] = await keeper.follow(result);
-    }
+    const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
 
     this.#release(false, batch);
     for (const [index, held] of members.entries()) {
       const result = results[index];
-      if (result === undefined) this.#enqueueAlone(held);
+      // Only a single try stores a dead letter.
+      if (result === undefined || (result.reply === 'reject' && held.received.keeper)) this.#enqueueAlone(held);
       else this.#follow(held, result);
     }
     this.#advance();

@@ -157,9 +157,9 @@ async function store(cell: Cell, id: string, flaw: Flaw | null): Promise<void> {
     Promise.reject(new cell.library.PermanentError(cause)),
   );
   await cell.sql(
-    `insert into durable_inbox_content (message_id, consumer, ordering_key, ordinal, state, document)
-     values (?, ?, ?, ?, 'stored', ?)`,
-    [id, consumer, keyOf(id), numberOf(id), document],
+    `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, document)
+     values (?, ?, ?, true, ?, ?, 'stored', ?)`,
+    [id, consumer, cell.role.broker === nats ? `${consumer}/${consumer}` : consumer, keyOf(id), numberOf(id), document],
   );
 }
 
