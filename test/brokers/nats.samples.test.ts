@@ -3,14 +3,16 @@ import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { Injectable, type Type } from '@nestjs/common';
 import { z } from 'zod';
-import { defineMessage, Jobs } from '../../src/index.ts';
+import { defineMessage, Jobs, PermanentError } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { Log } from '../executor/support/log.ts';
 import { charge, openShop } from '../nestjs/shop.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
+import { bodyOf } from './support/billing.ts';
 import { NatsServer } from './support/nats-server.ts';
 
 const programs = NatsServer.find();
@@ -44,5 +46,26 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     expect(await testJobs(app.get(Jobs)).staged(shop.orm.em.fork(), charge)).toMatchObject([
       { payload: { orderId: '1' } },
     ]);
+  });
+
+  test('make NATS redeliver a dead letter that is not stored, to a running consumer', async () => {
+    await runSample(sample('docs/brokers.md', 'jetstreamManager'), { connect, jetstreamManager });
+    const jobs = new Jobs({ orm: shop.orm, logger: new Log(), notifications: false });
+    const broker = nats({ connection: { servers: server.url }, logger: new Log() });
+    const calls: string[] = [];
+    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing' }, async (_, { id }) => {
+      if (calls.push(id) === 1) throw new PermanentError('a bad deployment');
+    });
+    const sender = await connect({ servers: server.url });
+
+    try {
+      await jetstream(sender).publish('order.placed', bodyOf('m-1'));
+      await eventually(async () => (await jobs.inbox.replay('m-1', 'billing')) === 'waits_for_delivery');
+      await runSample(sample('docs/dead-messages.md', 'jetstreamManager'), { connect, jetstreamManager });
+
+      await eventually(() => calls.length === 2);
+    } finally {
+      await Promise.all([consumer.stop(), sender.close()]);
+    }
   });
 });
