@@ -5,11 +5,19 @@ import type { Message } from '../core/messages/message.ts';
 import { asReceived } from '../core/messages/publication.ts';
 import type { Envelope } from './broker-call.ts';
 
+/** A copy that a handler can't change. Anything but a plain object stays as it is, for `documentOf()` to refuse. */
+export function snapshotOf(message: Message): Message {
+  const received = asReceived(message);
+  return classOf(received) === 'Object' && !hasHiddenProperty(received) ? { ...received } : received;
+}
+
 /** @throws Error if the message is too large, or a replay wouldn't get it back unchanged */
 export function documentOf({ message, key, trace }: Envelope, maxBytes: number): string {
   const tooLarge = () => new Error(`It has more than ${maxBytes} bytes as JSON.`);
-  const { id: _, name: __, version: ___, content, ...added } = asReceived(message);
+  const { id: _, name: __, version: ___, content, ...added } = message;
   if (content.length > maxBytes) throw tooLarge();
+
+  assertSame(message, {});
 
   const baggage = baggageIn(trace);
   const document = JSON.stringify({
@@ -32,26 +40,34 @@ export function envelopeOf(receipt: Omit<Message, 'content'>, document: string):
 
 function serialized(added: object): string {
   const bytes = serialize(added);
-  const lost = lostClass(added, deserialize(bytes), new Set());
-  if (lost !== undefined) {
-    throw new Error(`\`read\` has added an instance of ${lost}, which a replay would lose. Add only plain data.`);
-  }
+  assertSameTree(added, deserialize(bytes), new Set());
 
   return bytes.toString('base64');
 }
 
-/** `serialize()` throws for a function, but silently turns an instance of a class into a plain object. */
-function lostClass(original: unknown, copy: unknown, seen: Set<unknown>): string | undefined {
-  if (typeof original !== 'object' || original === null || seen.has(original)) return undefined;
+function assertSameTree(original: unknown, copy: unknown, seen: Set<unknown>): void {
+  if (typeof original !== 'object' || original === null || seen.has(original)) return;
 
   seen.add(original);
-  if (classOf(original) !== classOf(copy)) return classOf(original);
-  if (ArrayBuffer.isView(original)) return undefined;
+  assertSame(original, copy);
+  if (ArrayBuffer.isView(original)) return;
 
   const copies = childrenOf(copy as object);
-  return childrenOf(original)
-    .map((child, index) => lostClass(child, copies[index], seen))
-    .find(name => name !== undefined);
+  childrenOf(original).forEach((child, index) => assertSameTree(child, copies[index], seen));
+}
+
+/** `serialize()` throws for a function, but silently drops classes and hidden properties, which may select the tenant. */
+function assertSame(original: object, copy: unknown): void {
+  const name = classOf(original);
+  const isSameClass = name === classOf(copy);
+  if (isSameClass && (name !== 'Object' || !hasHiddenProperty(original))) return;
+
+  const lost = isSameClass ? 'a symbol or non-enumerable property' : `an instance of ${name}`;
+  throw new Error(`The result of \`read\` has ${lost}, which a replay would lose. Return only plain data.`);
+}
+
+function hasHiddenProperty(value: object): boolean {
+  return Reflect.ownKeys(value).length > Object.keys(value).length;
 }
 
 /** By name, because a test runner may load the application in another realm. */

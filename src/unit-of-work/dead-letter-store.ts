@@ -26,7 +26,8 @@ import type { Session } from '../adapter/sql/session.ts';
 import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import { errorText } from '../core/basics/error-text.ts';
 import { isJobsError, SchemaMissingError } from '../core/basics/errors.ts';
-import { checkedDelivery } from '../core/messages/message.ts';
+import { sha256 } from '../core/basics/text.ts';
+import { checkedDelivery, type Delivery } from '../core/messages/message.ts';
 import type { Claimed, DeadLetter, DeadLetterAccess, Stored } from './broker-call.ts';
 import { documentOf, envelopeOf } from './dead-letter-format.ts';
 
@@ -82,7 +83,10 @@ export class DeadLetterStore implements DeadLetterAccess {
         });
       }
       if (isJobsError(error) && error.code === 'SCHEMA_MISSING') {
-        throw new SchemaMissingError({ missing: ['durable_inbox_content'], cause: error });
+        throw new SchemaMissingError({
+          missing: ['durable_inbox_content, which `keepDeadLetters` needs'],
+          cause: error,
+        });
       }
     }
   }
@@ -90,9 +94,10 @@ export class DeadLetterStore implements DeadLetterAccess {
   async store(letter: DeadLetter): Promise<Stored> {
     const { read, atomically, tables } = this.#session;
     const { message, key, unreadable } = letter;
-    const delivery = checkedDelivery(message, this.#consumer);
+    let delivery: Delivery;
     let document: string;
     try {
+      delivery = checkedDelivery(message, this.#consumer);
       document = documentOf(letter, this.#maxBytes);
     } catch (error) {
       return { answer: 'not_storable', error };
@@ -216,6 +221,9 @@ function toClaimed({ message_id: id, ordered, turn, name, version, document, ...
 
   try {
     const envelope = envelopeOf({ id, name: name!, version: version! }, document);
+    // Its try would be invalid, and leave a receipt that is reset and no longer listed.
+    if (sha256(envelope.message.content) !== row.content_hash) throw new Error('Its stored content was edited.');
+
     return { id, key, turn, envelope: ordered ? envelope : { ...envelope, key: null } };
   } catch (error) {
     return { id, key, turn: 'undecodable', error };

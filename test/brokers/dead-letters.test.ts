@@ -140,16 +140,34 @@ for (const broker of rawServers) {
       });
 
       test.each([
-        ['a function', { tenant: () => 'acme' }],
-        ['an instance of a class', { tenants: new Map([['acme', new (class Tenant {})()]]) }],
-      ])('a message to which `read` has added %s is logged and rejected', async (_, added) => {
+        ['a function', (message: object) => ({ ...message, tenant: () => 'acme' })],
+        ['an instance of a class', (message: object) => ({ ...message, by: new Map([[1, new (class Tenant {})()]]) })],
+        ['a class', (message: object) => Object.assign(new (class Event {})(), message)],
+        ['a symbol', (message: object) => ({ ...message, meta: { [Symbol('tenant')]: 'acme' } })],
+        ['a hidden property', (message: object) => Object.defineProperty(message, 'tenant', { value: 'acme' })],
+      ])('a message to which `read` has added %s is logged and rejected', async (_, extend) => {
         await service();
         await billing.send(['paid']);
-        await billing.reject(1, { read: readWith(() => added) });
+        await billing.reject(1, { read: (delivery: never) => extend(readWith(() => ({}))(delivery)) });
 
         expect(billing.log.of('dead_letter_not_kept')).toMatchObject([{ level: 'error', messageId: 'paid' }]);
         expect(await billing.states()).toEqual({});
         expect(await billing.replay('paid')).toBe('waits_for_delivery');
+      });
+
+      test('`read` may return a created message, and a handler that changes its message stores it unchanged', async () => {
+        await service();
+        const changed = defineMessage<object>()({ name: 'order.changed', key: null });
+        const read = (delivery: never) => {
+          const message = readWith(() => ({}))(delivery);
+          return message.id === 'created' ? changed.create({ at: 1 }, { id: 'created' }) : message;
+        };
+        await billing.send(['created', 'changed']);
+        await billing.consume(async (_, message) => (Reflect.set(message, 'content', {}), fail()), { read });
+
+        await billing.untilRejected(2);
+        expect(await billing.get('created')).toMatchObject({ content: '{"at":1}', isReplayable: true });
+        expect(await billing.get('changed')).toMatchObject({ content: '{"of":"changed"}', isReplayable: true });
       });
 
       test('a message above the limit is logged and rejected, and one below it is stored', async () => {

@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import type { JobsTelemetry } from '../../src/core/telemetry/telemetry.ts';
 import { jobEntities, RetryAfterError, SnoozeError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { eventually } from '../processes/support/wait.ts';
@@ -34,7 +35,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       const tenants: unknown[] = [];
       await service({
         telemetry: onReceive((message, next) => (received.push(message), next())),
-        unitOfWork: { requestContext: ({ message }, next) => (tenants.push((message as any).tenant), next()) },
+        unitOfWork: { requestContext: ({ message }, next) => (tenants.push(Reflect.get(message!, 'tenant')), next()) },
       });
       const traceParent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
       await billing.send(['paid'], null, { traceparent: traceParent, tracestate: 'a=1', baggage: 'plan=pro' });
@@ -94,7 +95,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await billing.send(['paid', 'placed']);
       await billing.reject(2, { key: () => null });
       const filter = { consumers: [billing.name], keys: ['order:42'] };
-      expect(await billing.jobs.inbox.replayAll!(filter, { limit: 'all' })).toEqual({ matched: 2, affected: 2 });
+      expect(await billing.jobs.inbox.replayAll(filter, { limit: 'all' })).toEqual({ matched: 2, affected: 2 });
       await billing.start(id => id === 'paid' && Promise.reject(new RetryAfterError('1h')), { key: () => null });
 
       await eventually(() => billing.ids.includes('placed'));
@@ -171,7 +172,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await deadLetters(['paid'], { unitOfWork: { lease: '3s' } });
       const [running, release] = [latch(), latch()];
       const claim = async () =>
-        (await billing.sql('select due_at from durable_inbox_content where consumer = ?', [billing.name]))[0].due_at;
+        (await billing.sql('select due_at from durable_inbox_content where consumer = ?', [billing.name]))[0]!.due_at;
       await billing.replayAll();
       const consumer = await billing.start(() => (running.open(), release.opened));
       await running.opened;
@@ -226,7 +227,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
     });
 
     test('a message that is discarded just before it would be stored leaves no content', async () => {
-      const discard = () => billing.jobs.inbox.discard!({ consumers: [billing.name] }, { limit: 'all' });
+      const discard = () => billing.jobs.inbox.discard({ consumers: [billing.name] }, { limit: 'all' });
       await service({ telemetry: onReceive((_, next) => next().finally(discard)) });
       await billing.send(['paid', 'shipped']);
       await billing.start(id => id === 'paid' && fail());
@@ -250,9 +251,24 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect((await billing.listed()).map(message => message.id).sort()).toEqual([id, 'untouched']);
     });
 
-    test('content that cannot be decoded stays a dead letter, and does not block its key', async () => {
+    test('a replay whose retry is not due, as after a crash, does not block live messages', async () => {
+      await deadLetters(['placed']);
+      await billing.replayAll();
+      await update('message', "state = 'failed', finished_at = null, next_attempt_at = 9000000000000000", ['placed']);
+      await billing.start();
+      const isTried = 'select 1 from durable_inbox_content where consumer = ? and due_at > 0';
+      await eventually(async () => (await billing.sql(isTried, [billing.name])).length > 0);
+      await billing.send(['paid']);
+
+      await eventually(() => billing.ids.includes('paid'));
+    });
+
+    test.each([
+      ['cannot be decoded', '{"content":"","key":null,"added":"AAAA"}'],
+      ['was edited', '{"content":"edited","key":null}'],
+    ])('content that %s stays a dead letter, and does not block its key', async (_, document) => {
       await deadLetters(['placed', 'paid']);
-      await update('content', `document = '{"content":"","key":null,"added":"AAAA"}'`, ['placed']);
+      await update('content', `document = '${document}'`, ['placed']);
       await billing.replayAll();
       await billing.start();
 
@@ -348,8 +364,8 @@ function isPoll(statement: string): boolean {
   return statement.includes('order by due_at');
 }
 
-function onReceive(receive: (received: unknown, next: () => Promise<any>) => Promise<any>): Options['telemetry'] {
-  const last = (...all: any[]) => all.at(-1)();
+function onReceive(receive: JobsTelemetry['receive']): Options['telemetry'] {
+  const last = (...all: unknown[]) => (all.at(-1) as () => never)();
   return () => ({
     send: last,
     handle: last,

@@ -156,6 +156,7 @@ export function claimReplays(t: Tables, { consumer, token, ids }: Claims, until:
 export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'ordered' | 'document'> & {
   readonly name: string | null;
   readonly version: string | null;
+  readonly content_hash: string | null;
   readonly turn: 'done' | 'blocked' | 'next';
 };
 
@@ -165,7 +166,7 @@ export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'or
  */
 export function readClaimed(t: Tables, { consumer, ids }: Claims) {
   return sql<ClaimedRow>`
-    select c.message_id, c.ordering_key, c.ordered, c.document, r.name, r.version,
+    select c.message_id, c.ordering_key, c.ordered, c.document, r.name, r.version, r.content_hash,
       case when coalesce(r.state, 'processed') = 'processed' then 'done' when ${isBlocked(t)} then 'blocked' else 'next' end
         as turn
     from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${isContentOf(t, [consumer], ids)}) as c

@@ -47,6 +47,7 @@ interface Held {
 }
 
 const maxHeldChars = 64 * 2 ** 20;
+const busyReplayMs = 3000;
 
 /**
  * The messages that a consumer has received and not finished. A message that waits for a retry, the database or an
@@ -330,6 +331,9 @@ export class HeldMessages {
     const open = held.handles.find(({ isOpen }) => isOpen);
     held.polls ??= new Backoff(1000, 30_000);
     const { key, isReplay } = held.received;
+    // Its retry may be hours away, and here it would block the live messages of its key.
+    if (isReplay && result.outcome === 'busy') return this.#finish(held, { kind: 'requeue', afterMs: busyReplayMs });
+
     const { kind, afterMs } = nextTryFor(result, key !== null && !isReplay, open, held.polls);
 
     if (kind === 'requeue') {

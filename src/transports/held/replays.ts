@@ -11,6 +11,7 @@ interface ReplaysParts {
 }
 
 const pollMs = 5000;
+const longestPauseMs = 60_000;
 const sweepMs = 3_600_000;
 const stepTimeoutMs = 60_000;
 const releaseTimeoutMs = 3000;
@@ -32,6 +33,8 @@ export class Replays {
   /** The keys whose next message may be due. */
   readonly #freedKeys = new Set<string>();
   #scanAt = 0;
+  /** How long the current scan has spent on blocked messages. */
+  #blockedMs = 0;
   #renewAt = 0;
   #sweepAt = 0;
 
@@ -125,14 +128,22 @@ export class Replays {
     const ids = await store.nextOf(keys);
     keys.forEach(key => this.#freedKeys.delete(key));
 
-    if (isScanDue) {
-      const { ids: due, hasMore } = await store.scan(room - ids.length);
-      ids.push(...due);
-      this.#scanAt = hasMore ? 0 : performance.now() + pollMs;
-    }
-    // An open claim can expire while its callback holds SQLite's only connection.
-    const claimed = await store.claim([...new Set(ids)].filter(id => !this.#open.has(id)));
+    if (isScanDue) ids.push(...(await this.#scan(room - ids.length)));
+    // An own claim can expire or be replayed again. All have the same token, so its late answer would end the new one.
+    const own = new Set([...this.#open.values(), ...this.#answers.keys()].map(({ id }) => id));
+    const claimed = await store.claim([...new Set(ids)].filter(id => !own.has(id)));
     claimed.forEach(each => this.#deliver(each));
+  }
+
+  /** After a pass through a long blocked backlog, it pauses for ten times as long, to spare the database. */
+  async #scan(limit: number): Promise<string[]> {
+    const startedAt = performance.now();
+    const { ids, hasMore } = await this.#parts.store.scan(limit);
+    if (hasMore && ids.length === 0) this.#blockedMs += performance.now() - startedAt;
+
+    this.#scanAt = hasMore ? 0 : performance.now() + Math.min(Math.max(pollMs, 10 * this.#blockedMs), longestPauseMs);
+    if (!hasMore) this.#blockedMs = 0;
+    return ids;
   }
 
   #deliver(claimed: Claimed): void {

@@ -16,7 +16,7 @@ export class Billing {
   readonly log = new Log();
   /** The messages whose handlers have returned. */
   readonly handled: Message[] = [];
-  readonly jobs: Jobs;
+  readonly jobs: Jobs<TestOrm['em']>;
   readonly #server: RawServer;
   readonly #orm: TestOrm;
   readonly #consumers: Array<{ stop(): Promise<void> }> = [];
@@ -45,7 +45,7 @@ export class Billing {
     }, options);
   }
 
-  async consume(handle: HandleMessage<any>, options: object = {}) {
+  async consume(handle: HandleMessage<TestOrm['em']>, options: object = {}) {
     const source = { ...this.queue.source, keepDeadLetters: true, ...options };
     const consumer = await brokerAt(this.#server.url, this.log).consume(this.jobs, source as never, handle);
     this.#consumers.push(consumer);
@@ -71,7 +71,7 @@ export class Billing {
   }
 
   replayAll() {
-    return this.jobs.inbox.replayAll!({ consumers: [this.name] }, { limit: 'all' });
+    return this.jobs.inbox.replayAll({ consumers: [this.name] }, { limit: 'all' });
   }
 
   replay(id: string) {
@@ -79,7 +79,7 @@ export class Billing {
   }
 
   get(id: string) {
-    return this.jobs.inbox.get!(id, this.name);
+    return this.jobs.inbox.get(id, this.name);
   }
 
   async listed() {
@@ -96,7 +96,7 @@ export class Billing {
     await eventually(async () => Object.keys(await this.states()).length === 0);
   }
 
-  sql(text: string, values: unknown[] = []): Promise<any[]> {
+  sql(text: string, values: unknown[] = []): Promise<Array<Record<string, string>>> {
     return this.#orm.em.fork().execute(text, values);
   }
 
