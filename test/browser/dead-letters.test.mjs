@@ -83,6 +83,10 @@ async function repair(page, open) {
   await open('');
   await page.locator('a[href*="view=received"]').click();
   await check(page, 'the list');
+  await page.getByRole('row').filter({ hasText: 'm-2' }).getByRole('button', { name: 'Replay' }).click();
+  await page.getByRole('link', { name: 'Replay all of this key' }).waitFor();
+  await check(page, 'the question about the order');
+  await page.getByRole('link', { name: 'Back', exact: true }).click();
   await page.locator('summary', { hasText: 'Filter' }).click();
   await page.getByLabel('Message name').fill('order.paid');
   await page.getByLabel('Failed since').fill('2h');

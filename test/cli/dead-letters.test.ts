@@ -211,6 +211,12 @@ forEachDriver(driver => {
       expect(await changed()).toEqual(ids);
     });
 
+    test('--key counts the dead letters that no key selects', async () => {
+      await add({ id: 'keyed', stored: 'stored', key: 'order:7' }, { id: 'keyless', stored: 'stored' }, { id: 'old' });
+
+      expect((await operator.types(...command, '--key', 'order:7')).err).toContain('that key. 2 have no stored key');
+    });
+
     test('names the IDs and values that probably select nothing', async () => {
       await add({ id: 'a', stored: 'stored' }, { id: 'b', stored: 'stored' });
       const { err } = await operator.types(...command, 'a', 'b\r', '--consumer', 'mail,shipping');
@@ -284,6 +290,36 @@ forEachDriver(driver => {
 
       expect(out + err).toMatch(text);
       expect(code).toBe(exitCode);
+    });
+
+    test('asks before it overtakes an older dead letter, and names the command for the whole key', async () => {
+      await add({ id: 'shipped', stored: 'stored', key: 'order:42', failed: 0 });
+
+      expect(await replayOne('shipped')).toMatchObject({
+        code: 2,
+        err: expect.stringMatching(/before 1 older dead letter.*replay --consumer billing --key order:42\n/s),
+      });
+      expect(await queued()).toEqual(['requested']);
+      expect((await operator.types('messages', 'replay', 'shipped', 'billing', '--yes')).code).toBe(0);
+      expect(await replayOne('stored')).toMatchObject({ code: 0, err: expect.not.stringContaining('older') });
+    });
+
+    test('leaves a masked key out of that command', async () => {
+      await add(...many(2, { stored: 'stored', key: 'tok_secret', content: '{"cardToken":"tok_secret"}' }));
+
+      expect((await replayOne('m-1')).err).toContain('replay --consumer billing\n');
+    });
+
+    test('an unstored message then waits for a delivery, and its error is an earlier one once it is processed', async () => {
+      await replayOne('foreign');
+      on.clock.advance(3_600_000);
+      expect((await operator.types('messages')).out).toMatch(/^foreign .* waiting +0 +on delivery /m);
+      expect((await json('messages')).failing.receipts).toMatchObject([{ state: 'failed' }]);
+
+      const message = { id: 'foreign', name: 'order.paid', version: '1', content: '{}' };
+      await on.jobs.unitOfWork.consume(message, 'billing', async () => {});
+      const { out } = await operator.types('messages', 'show', 'foreign');
+      expect(out).toMatch(/processed +0 +earlier error: Error: bad deploy.*EARLIER ERROR OF billing/s);
     });
 
     test('names the consumer of a message that was not found, and suggests the right arguments', async () => {
@@ -361,6 +397,22 @@ forEachDriver(driver => {
       const { received, failing } = await json('messages', '--since', '1h');
 
       expect([idsOf(received.messages), idsOf(failing.receipts)]).toEqual([['new'], ['new failing']]);
+    });
+
+    test('--consumer filters dead letters and failing messages', async () => {
+      await addEachKind();
+      await add({ id: 'a', isFailing: true }, { id: 'b', isFailing: true, consumer: 'shipping' });
+      const { received, failing } = await json('messages', '--consumer', 'shipping');
+
+      expect([idsOf(received.messages), idsOf(failing.receipts)]).toEqual([['other'], ['b']]);
+    });
+
+    test('find explains keys if it finds nothing and the inbox has messages', async () => {
+      expect((await operator.types('find', 'order:42')).err).toBe('');
+      await add({ id: 'foreign' }, { id: 'another' });
+
+      expect((await operator.types('find', 'order:42')).err).toContain('found by its key only');
+      expect((await operator.types('find', 'foreign')).err).toBe('');
     });
 
     test('a list that is cut says so', async () => {

@@ -15,6 +15,8 @@ const discardAll = { page: 'bulk-messages', do: 'discard-all-dead-letters' };
 
 const queryOf = (link: string) => Object.fromEntries(new URLSearchParams(link.replaceAll('&#38;', '&')));
 const linkNamed = ({ text }: Answer, label: string) => queryOf(new RegExp(`href="([^"]*)">${label}`).exec(text)![1]!);
+const hiddenFields = (text: string): Fields =>
+  Object.fromEntries([...text.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map(match => match.slice(1)));
 
 forEachDriver(driver => {
   const on = useJobs(driver);
@@ -72,8 +74,7 @@ forEachDriver(driver => {
   /** Opens a preview, and returns a function that submits its form. */
   async function preview(query: Fields) {
     const { text } = await visitor.get(query);
-    const hidden = [...text.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g)].map(([, name, value]) => [name, value]); // prettier-ignore
-    const form = Object.fromEntries(hidden) as Fields;
+    const form = hiddenFields(text);
 
     return { text: textOf(text), confirm: (typed = form.count ?? '') => visitor.post(query, { ...form, typed }) };
   }
@@ -176,6 +177,80 @@ forEachDriver(driver => {
     expect(await on.jobs.inbox.get('m-1', 'shipping')).toBeNull();
     expect(await on.jobs.inbox.get('m-1', 'billing')).toMatchObject({ isReplaying: true });
     expect(await read({ page: 'audit' })).toMatch(/ann discard message m-1.*ann replay message m-1/);
+  });
+
+  test('a replay that would overtake an older dead letter of its key needs a confirmation', async () => {
+    await add('paid');
+    await add('shipped');
+    const form = { action: 'replay-message', id: 'shipped', consumer: 'billing' };
+
+    const page = await visitor.post(list, form);
+    expect(textOf(page.text)).toMatch(/out of order.*1 older dead letter with the key order:42/);
+    expect(linkNamed(page, 'Replay all')).toEqual({ ...replayAll, consumer: 'billing', key: 'order:42' });
+    expect(await queued()).toEqual([]);
+    await visitor.post(list, hiddenFields(page.text));
+    expect(await queued()).toEqual(['shipped']);
+  });
+
+  test('a replay needs no confirmation if it overtakes nothing that could be replayed', async () => {
+    await add('requested', {}, 'queued');
+    await add('broken', {}, 'unreadable');
+    await add('unstored', {}, null);
+    await add('other-key', { key: 'order:7' });
+    await add('other-consumer', { consumer: 'shipping' });
+    await add('paid');
+    await add('shipped');
+
+    for (const id of ['unstored', 'paid', 'shipped']) {
+      expect((await visitor.post(list, { action: 'replay-message', id, consumer: 'billing' })).status).toBe(303);
+    }
+    expect(await queued()).toEqual(['requested', 'paid', 'shipped']);
+  });
+
+  test('the confirmation of a replay does not reveal a masked key', async () => {
+    for (const id of ['paid', 'shipped']) await add(id, { key: 'tok_4711', content: '{"token":"tok_4711"}' });
+
+    const page = await visitor.post(list, { action: 'replay-message', id: 'shipped', consumer: 'billing' });
+    expect(page.text).not.toContain('tok_4711');
+    expect(linkNamed(page, 'Replay all of this consumer')).toEqual({ ...replayAll, consumer: 'billing' });
+  });
+
+  test('a preview by key counts the dead letters that have no key, also if nothing matches', async () => {
+    await add('keyed');
+    await add('other', { consumer: 'shipping' }, null);
+    await addMany(2);
+
+    for (const key of ['order:42', 'order:7']) {
+      expect(await read({ ...discardAll, consumer: 'billing', key })).toContain('with that key. 2 have no stored key');
+    }
+  });
+
+  test('an empty search explains keys, and the first tab links to dead letters, only if the inbox has any', async () => {
+    const both = async () => (await read({ page: 'jobs', text: 'order:7' })) + (await read({ page: 'messages' }));
+    expect(await both()).not.toMatch(/found by its key|The inbox has/);
+
+    await addMany(2);
+    expect(await both()).toMatch(/found by its key only.*The inbox has dead letters/);
+    expect(linkNamed(await visitor.get({ page: 'messages' }), 'Show them')).toEqual(list);
+    expect(await read({ page: 'messages', view: 'discarded' })).toContain('No discarded outgoing messages');
+
+    await execute('alter table durable_inbox_message rename to moved_inbox');
+    try {
+      expect(await both()).toMatch(/No matching jobs.*No messages need review/);
+    } finally {
+      await execute('alter table moved_inbox rename to durable_inbox_message');
+    }
+  });
+
+  test('a replayed unstored message waits for a delivery, and its error is then an earlier one', async () => {
+    await add('m-1', {}, null);
+    await on.jobs.inbox.replay('m-1', 'billing');
+    on.clock.advance(3_600_000);
+    expect(await read({ page: 'messages', view: 'failing' })).toMatch(/m-1 .* waiting for a delivery/);
+
+    const message = { id: 'm-1', name: 'order.paid', version: '1', content: '{}' };
+    await on.jobs.unitOfWork.consume(message, 'billing', async () => {});
+    expect(await read({ page: 'message', id: 'm-1' })).toMatch(/Earlier error: .*no such account 0 processed/);
   });
 
   test('"Replay all" shows the counts, and replays only what it has shown', async () => {

@@ -33,7 +33,7 @@ forEachDriver(driver => {
     ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3],
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],
-    ['messages', { page: 'messages' }, 1],
+    ['messages', { page: 'messages' }, 2],
     ['failing messages', { page: 'messages', view: 'failing' }, 3],
     ['a search for messages, if there are none', { page: 'messages', text: 'order:42' }, 2],
     ['the audit trail', { page: 'audit' }, 2],

@@ -1,6 +1,8 @@
 import { maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
 import {
+  countOvertaken,
   deadLetterPages,
+  keyFilterNote,
   previewSelection,
   replaySelection,
   type SelectionPreview,
@@ -25,7 +27,7 @@ export const consumerOption: Options = {
 
 const filterOptions: Options = {
   name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
-  key: { value: 'KEY', isList: true, summary: 'Filters by ordering key. Selects only stored dead letters.' },
+  key: { value: 'KEY', isList: true, summary: 'Selects only dead letters that were stored with this key.' },
   since: { value: 'TIME', summary: 'Only messages dead-lettered since this time: 30m, 2h, 1d, 13:40 or 2026-12-24.' },
 };
 
@@ -159,7 +161,7 @@ async function printPreview(
   output.line(`Selected: ${describeFilter(typed, terminal.now())}.`);
   printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
   if (matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
-  if (typed.keys !== undefined) stderr.line('--key selects only stored dead letters. Select others by ID.');
+  if (typed.keys !== undefined) stderr.line(`${await keyFilterNote(jobs.inbox, typed)} Select others by ID.`);
   // One mistyped value among several would otherwise go unnoticed.
   explainExactNames(values, stderr);
   if (typed.ids !== undefined) await reportMissingIds(invocation, typed, typed.ids);
@@ -237,15 +239,16 @@ async function replayOne(invocation: Invocation): Promise<ExitCode> {
   rejectExtraArgs({ args: others });
 
   const stored = await jobs.inbox.get(id, consumer);
-  const selection = { ids: [id], consumers: [consumer] };
+  const [letter] = (await jobs.inbox.list({ ids: [id], consumers: [consumer] })).messages;
   previewOutputOf(invocation).line(
     databaseLabel(invocation),
     `: message ${id} would be replayed for consumer ${consumer}.`,
   );
-  if (stored === null && (await jobs.inbox.list(selection)).messages.length > 0) {
+  if (stored === null && letter !== undefined) {
     stderr.line(styled('yellow', '! '), resetWarning);
   }
-  await confirm(invocation, 'one');
+  const isOutOfOrder = letter !== undefined && (await warnOfOrder(invocation, letter));
+  await confirm(invocation, isOutOfOrder ? 'reorder' : 'one');
 
   const answer = await jobs.inbox.replay(id, consumer, { actor: terminal.actor });
   const isSuccess = answer === 'resent' || answer === 'waits_for_delivery';
@@ -259,6 +262,23 @@ async function replayOne(invocation: Invocation): Promise<ExitCode> {
   }
 
   return isSuccess ? exitCodes.ok : exitCodes.problemFound;
+}
+
+/** Returns whether the replay would overtake older dead letters of its key. */
+async function warnOfOrder({ jobs, stderr }: Invocation, letter: DeadLetteredMessage): Promise<boolean> {
+  const older = await countOvertaken(jobs.inbox, letter);
+  if (older === 0) return false;
+
+  const masking = { redact: 'secrets' } as const;
+  const { key } = maskedForList(await withKeys(jobs, [letter], masking), masking)[0]!;
+  // A masked key would select nothing.
+  const ofKey = key && key === letter.stored?.key ? ` --key ${shellQuote(key)}` : '';
+  stderr.line(
+    styled('yellow', '! '),
+    `It would run before ${formatCount(older, 'older dead letter')} with the same key.`,
+  );
+  stderr.line(`To replay them oldest first: messages replay --consumer ${shellQuote(letter.consumer)}${ofKey}`);
+  return true;
 }
 
 /** The text that follows the message's id. */

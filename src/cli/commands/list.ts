@@ -1,5 +1,5 @@
 import { findByTypedId } from '../../core/input/search.ts';
-import { findMessages } from '../../dashboard/queries/messages.ts';
+import { findMessages, hasReceivedMessages, keySearchNote } from '../../dashboard/queries/messages.ts';
 import {
   InvalidOptionError,
   type JobFilter,
@@ -135,6 +135,8 @@ export const find: Command = {
       isWorthPrinting(messages) ? { messages } : {},
     );
     if (messages !== null && !invocation.isJson) printFoundMessages(invocation, messages, 'text');
+    const isEmpty = messages !== null && found.jobs.length + messages.outgoing.length + messages.receipts.length === 0;
+    if (isEmpty && (await hasReceivedMessages(invocation.jobs))) invocation.stderr.line(keySearchNote);
     if (bySubject?.jobs.some(({ id, scope }) => !found.jobs.some(job => job.id === id && job.scope === scope))) {
       invocation.stderr.line('Other jobs have this text as their subject. To see them, use `list --subject`.');
     }

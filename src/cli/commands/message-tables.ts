@@ -1,5 +1,11 @@
 import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
-import { defaultDepth, reachText, type DeadLetter, type FoundMessages } from '../../dashboard/queries/messages.ts';
+import {
+  defaultDepth,
+  reachText,
+  waitsForDelivery,
+  type DeadLetter,
+  type FoundMessages,
+} from '../../dashboard/queries/messages.ts';
 import { kindOf } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { OutboxMessageSnapshot } from '../../index.ts';
@@ -59,8 +65,11 @@ export function printMessages(
     receipts.map(receipt => {
       const { id, name, key, consumer, state, failureCount, nextAttemptAt, lastError } = receipt;
       const stored = receipt.stored ? storedTexts[kindOf(receipt)] : '';
-      const next = formatTime(nextAttemptAt, now);
-      return [id, name, key ?? '', consumer, state, stored, String(failureCount), next, errorOf(lastError)];
+      const [status, next] = waitsForDelivery(receipt)
+        ? ['waiting', 'on delivery']
+        : [state, formatTime(nextAttemptAt, now)];
+      const error = `${state === 'processed' && lastError ? 'earlier error: ' : ''}${errorOf(lastError)}`;
+      return [id, name, key ?? '', consumer, status, stored, String(failureCount), next, error];
     }),
   );
 }

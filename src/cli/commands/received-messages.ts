@@ -3,7 +3,7 @@ import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
 
-export type ReceivedFilter = Pick<InboxFilter, 'names' | 'keys' | 'since'>;
+export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since'>;
 
 interface Bounds {
   readonly limit: number;
@@ -54,17 +54,20 @@ export async function listDeadLetters(
 /** Lists the failing receipts. `since` compares their time of arrival. */
 export async function listFailing(
   jobs: Jobs,
-  { names, keys, since }: ReceivedFilter,
+  { consumers, names, keys, since }: ReceivedFilter,
   { limit, depth }: Bounds,
 ): Promise<Listed<FoundMessages | null>> {
-  const isFiltered = keys !== undefined || since !== undefined;
+  const isFiltered = consumers !== undefined || keys !== undefined || since !== undefined;
   const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
   const found = await findMessages(jobs, query, { redact: 'secrets' });
   if (found === null || !isFiltered) {
     return { list: found, hasUnknownKeys: false };
   }
 
-  let receipts = found.receipts.filter(({ receivedAt }) => since === undefined || receivedAt >= since);
+  let receipts = found.receipts.filter(
+    ({ consumer, receivedAt }) =>
+      (consumers?.includes(consumer) ?? true) && (since === undefined || receivedAt >= since),
+  );
   let hasUnknownKeys = false;
   if (keys !== undefined) {
     // The search has masked the keys. The outbox has the originals of its own, and stored ones are compared masked.

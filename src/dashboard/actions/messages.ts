@@ -1,6 +1,8 @@
 import { BadRequestError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
+import { replayOrderView } from '../pages/replay-order.ts';
 import { activeFilters } from '../queries/dead-letters.ts';
+import { countOvertaken } from '../queries/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const unchanged = warningNotice('The message is no longer in a state that allows this action. Nothing was changed.');
@@ -21,15 +23,23 @@ export const replayMessage: Action = {
     not_dead_lettered: unchanged,
     not_found: warningNotice('The message no longer exists.'),
   },
-  run: async ({ authorized, access, query }, form) => {
+  run: async (context, form) => {
+    const { authorized, access, query } = context;
     const { inbox } = authorized.allScopes();
     const [consumer, id] = [requiredField(form, 'consumer'), requiredField(form, 'id')];
-    // `replay()` answers `resent` for a stored message too.
     const listed = authorized.hasKeptDeadLetters() ? await inbox.list({ ids: [id], consumers: [consumer] }) : null;
-    const answer = await inbox.replay(id, consumer, { actor: access.actor });
-    const code = answer === 'resent' && listed?.messages[0]?.stored ? 'queued' : answer;
+    const letter = listed?.messages[0];
+    const to = pageAfter(query, form, 'received');
+    if (letter && form.get('confirmed') !== 'yes') {
+      const older = await countOvertaken(inbox, letter);
+      if (older > 0) return replayOrderView(context, letter, older, to);
+    }
 
-    return { to: pageAfter(query, form, 'received'), code: `replay-message.${code}` };
+    const answer = await inbox.replay(id, consumer, { actor: access.actor });
+    // `replay()` answers `resent` for a stored message too.
+    const code = answer === 'resent' && letter?.stored ? 'queued' : answer;
+
+    return { to, code: `replay-message.${code}` };
   },
 };
 

@@ -27,7 +27,7 @@ export function deadLetterFilterForm({ query, authorized }: Context, listed: rea
         <input type="hidden" name="page" value="messages" />
         <input type="hidden" name="view" value="received" />
         ${suggested('consumer')} ${suggested('name')}
-        ${hinted('key', 'The whole key, such as order:42. Finds only stored messages')}
+        ${hinted('key', 'The whole key, such as order:42. Finds only dead letters that were stored with it')}
         ${hinted('since', 'For example 30m, 2h or 2026-12-24T14:00Z')}
         <button class="button primary">Apply</button>
       </form>

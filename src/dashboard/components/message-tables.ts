@@ -3,6 +3,7 @@ import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../..
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
+import { waitsForDelivery } from '../queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../queries/replay-selection.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
 import { actionButton, actionForm } from './form.ts';
@@ -79,9 +80,14 @@ type Received = DeadLetteredMessage | ReceiptSnapshot;
 
 const receivedColumns: ReadonlyArray<Column<Received>> = [
   { label: 'Message', kind: 'main', cell: message => messageName(message, html` · for ${untrustedText(message.consumer)}`) },
-  { label: 'Error', kind: 'wide', cell: ({ lastError }) => lastError !== null && html`<span class="cut">${untrustedText(lastError)}</span>` },
+  { label: 'Error', kind: 'wide', cell: errorCell },
   { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
 ]; // prettier-ignore
+
+function errorCell(message: Received): Content {
+  const label = 'state' in message && message.state === 'processed' && 'Earlier error: ';
+  return message.lastError !== null && html`<span class="cut">${label}${untrustedText(message.lastError)}</span>`;
+}
 
 export function deadLetterTable(context: Context, messages: readonly DeadLetteredMessage[]): Html {
   return table({
@@ -142,6 +148,10 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
         : html`${badge('dead letter', 'bad')} ${storageBadge(context, receipt)}`,
       age(finishedAt, now),
     );
+  }
+
+  if (waitsForDelivery(receipt)) {
+    return described(badge('waiting'), 'for a delivery');
   }
 
   const label = failureCount > 0 ? badge('failing', 'warn') : badge('unfinished');

@@ -15,7 +15,12 @@ import {
   inboxFilterOf,
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
-import { previewSelection, type DeadLetterKind, type SelectionPreview } from '../queries/replay-selection.ts';
+import {
+  keyFilterNote,
+  previewSelection,
+  type DeadLetterKind,
+  type SelectionPreview,
+} from '../queries/replay-selection.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a replay or a discard of all matching dead letters, before anything is changed. */
@@ -51,13 +56,15 @@ export async function selectionView(context: Context, selection: Selection, erro
   const { action, filter, count, isMore, before } = selection;
   const isDiscard = action === 'discard-all-dead-letters';
   const back = html`<a class="button quiet" href="${linkTo(deadLetterList(query))}">Back to dead letters</a>`;
+  const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.keptDeadLetters(), filter)}</p>`;
   const summary = html`<p>${filterText(query, filter)}</p>
+    ${keyNote}
     <ul class="bare">
       ${(isDiscard ? discardEffects : replayEffects)(selection).map(text => text && html`<li>${text}</li>`)}
     </ul>`;
   const view = { within: 'messages', refresh: 0, status: error === undefined ? 200 : 422 };
   if (count === 0 && !isMore) {
-    const body = html`<div class="stack">${!isDiscard && summary}<p>${back}</p></div>`; // prettier-ignore
+    const body = html`<div class="stack">${isDiscard ? keyNote : summary}<p>${back}</p></div>`; // prettier-ignore
     return { ...view, title: `No dead letters to ${selectionVerbs[action].toLowerCase()}`, body };
   }
 

@@ -17,6 +17,7 @@ import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons
 import { filterForm } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
 import { messageResults } from '../components/message-results.ts';
+import { hasReceivedMessages, keySearchNote } from '../queries/messages.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, duration, time } from '../components/time.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
@@ -57,6 +58,11 @@ async function listView(context: Context): Promise<View> {
     groupsLink(query, list),
     !page.hasTimedOut && wholeListLinks(context, list),
   ];
+  const explainsKeys =
+    messages !== null &&
+    !messages.tables &&
+    jobs.length === 0 &&
+    (await hasReceivedMessages(context.authorized.allScopes()));
   const title = messages?.tables ? 'Messages and jobs' : 'Jobs';
   const filters = html`${
     messages?.tables &&
@@ -81,6 +87,7 @@ async function listView(context: Context): Promise<View> {
       ${filters} ${page.hasTimedOut && notice(incompleteNotice)}
       <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
       ${jobs.length === 0 ? emptyState(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
+      ${explainsKeys && html`<p class="pager quiet">${keySearchNote}</p>`}
       ${jobs.length === 0 && searchSuggestions(query)} ${pager(query, list, page, jobs.length)}
       ${!messages?.tables && messages?.reach}
     `,

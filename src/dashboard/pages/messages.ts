@@ -4,11 +4,11 @@ import { html, type Content, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
-import { empty } from '../components/elements.ts';
+import { empty, notice } from '../components/elements.ts';
 import { messageResults } from '../components/message-results.ts';
 import { deadLetterTable, outgoingTable } from '../components/message-tables.ts';
 import { displayedDeadLetters, inboxFilterOf } from '../queries/dead-letters.ts';
-import { maskedForList } from '../queries/messages.ts';
+import { keySearchNote, maskedForList } from '../queries/messages.ts';
 import type { Context, Page, View } from './page.ts';
 
 const sent = { states: ['sent'], [byFinishTime]: true } as const;
@@ -42,10 +42,24 @@ export const messagesPage: Page = {
     const view = Object.hasOwn(outgoing, requestedView) ? (requestedView as keyof typeof outgoing) : 'stopped';
     const { messages, next } = await outbox.list(outgoing[view].filter, pageOf(query));
     const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options));
+    const link = view === 'stopped' && messages.length === 0 && (await deadLettersLink(context));
 
-    return { title: 'Messages', body: html`${tabs(view)} ${paged(query, rows, next)}` };
+    return { title: 'Messages', body: html`${tabs(view)} ${paged(query, [link, rows], next)}` };
   },
 };
+
+/** The page opens on the outbox, whose empty tab would suggest that no message needs attention. */
+async function deadLettersLink({ authorized }: Context): Promise<Content> {
+  // The outbox tabs must also work for a database role that can't read the inbox.
+  const page = await authorized
+    .allScopes()
+    .inbox.list({}, { limit: 1 })
+    .catch(() => null);
+  const text = html`The inbox has dead letters.
+    <a href="${linkTo({ page: 'messages', view: received })}">Show them</a>`;
+
+  return page !== null && page.messages.length > 0 && notice({ kind: 'warn', text });
+}
 
 async function deadLetterView(context: Context): Promise<View> {
   const { query, authorized } = context;
@@ -116,14 +130,14 @@ const noneOutgoing: Readonly<Record<keyof typeof outgoing, Html>> = {
     text: 'Sent messages appear here until their retention period ends.',
   }),
   discarded: empty({
-    title: 'No discarded messages',
-    text: 'Discarded messages appear here until their retention period ends.',
+    title: 'No discarded outgoing messages',
+    text: 'Discarded outgoing messages appear here until their retention period ends. Discarded inbox dead letters aren’t listed.',
   }),
 };
 
 const noneMatching = empty({
   title: 'No matching messages found',
-  text: 'Search for an ID, a key, a correlation ID or a consumer’s error. Content isn’t searched.',
+  text: `Search for an ID, a key, a correlation ID or a consumer’s error. Content isn’t searched. ${keySearchNote}`,
 });
 
 const noneFailing = empty({
@@ -138,5 +152,5 @@ const noneReceived = empty({
 
 const noneFiltered = empty({
   title: 'No matching dead letters',
-  text: 'Filters match whole values. A key matches only stored messages, unless it is masked.',
+  text: 'Filters match whole values. A key matches only dead letters that were stored with that key. A masked key matches nothing.',
 });

@@ -47,6 +47,41 @@ export async function previewSelection(
   return { matched, isMore, counts, sample, before: new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1) };
 }
 
+/** Counts the older stored dead letters of the same consumer and key that a replay of only `letter` would overtake. */
+export async function countOvertaken(inbox: Pick<Inbox, 'list'>, letter: DeadLetteredMessage): Promise<number> {
+  const key = letter.stored?.key ?? null;
+  if (key === null || kindOf(letter) !== 'stored') return 0;
+
+  // Messages that arrive together share `receivedAt`. If they also failed together, either may be the older one.
+  const isOlder = ({ id, receivedAt, deadLetteredAt }: DeadLetteredMessage) =>
+    id !== letter.id && (+receivedAt - +letter.receivedAt || +deadLetteredAt - +letter.deadLetteredAt) <= 0;
+  let count = 0;
+  for await (const page of deadLetterPages(inbox, { consumers: [letter.consumer], keys: [key] })) {
+    count += page.filter(other => kindOf(other) === 'stored' && isOlder(other)).length;
+  }
+
+  return count;
+}
+
+const maxExaminedForKeys = 1000;
+
+/** Says what a filter by key leaves out, with the number of dead letters without a key that match its other conditions. */
+export async function keyFilterNote(inbox: Pick<Inbox, 'list'>, { keys: _, ...others }: InboxFilter): Promise<string> {
+  let [examined, count, isMore] = [0, 0, false];
+  for await (const page of deadLetterPages(inbox, others)) {
+    isMore = examined >= maxExaminedForKeys;
+    if (isMore) break;
+    examined += page.length;
+    count += page.filter(({ stored }) => (stored?.key ?? null) === null).length;
+  }
+
+  const rule = 'A key selects only dead letters that were stored with that key.';
+  const number = `${isMore ? 'At least ' : ''}${count.toLocaleString('en')}`;
+  return count === 0
+    ? rule
+    : `${rule} ${number} ${count === 1 ? 'has' : 'have'} no stored key, so no key selects ${count === 1 ? 'it' : 'them'}.`;
+}
+
 export interface SelectionReplay extends BulkAnswer {
   /** Stored messages that are now queued for their consumer. */
   readonly queued: number;
