@@ -1,7 +1,7 @@
 /*
  * Storing and replaying dead letters on PostgreSQL, beside live messages with the same callback and consumer options.
  *
- *   npm run bench -- dead-letters [--rounds 8] [--scale 1]
+ *   npm run bench -- dead-letters [--rounds 6] [--scale 1]
  */
 import os from 'node:os';
 import { parseArgs } from 'node:util';
@@ -18,7 +18,7 @@ import { withRig } from './messaging/dead-letter-rig.mjs';
 import { format, quartiles, table } from './report/table.mjs';
 
 const { values } = parseArgs({
-  options: { rounds: { type: 'string', default: '8' }, scale: { type: 'string', default: '1' } },
+  options: { rounds: { type: 'string', default: '6' }, scale: { type: 'string', default: '1' } },
 });
 const [rounds, scale] = [positiveInteger(values, 'rounds'), positiveNumber(values, 'scale')];
 const scaled = count => Math.ceil(count * scale);

@@ -100,13 +100,15 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           const { ids } = await store.scan(20);
           await store.scan(20);
           const claimed = await store.claim(ids);
+          const keys = claimed.map(({ key }) => key!);
+          expect(await store.nextOf(keys)).toEqual([]);
           await store.renew(ids);
           await store.requeue(ids, 0);
           await store.abandon(ids);
           await store.delete(ids);
 
           expect(claimed.map(({ turn }) => turn)).toEqual(ids.map(() => 'next'));
-          expect(await store.nextOf(claimed.map(({ key }) => key!))).toHaveLength(Math.max(ids.length, 1));
+          expect(await store.nextOf(keys)).toHaveLength(Math.max(ids.length, 1));
           expect(costly).toEqual([]);
         });
       },

@@ -134,14 +134,14 @@ export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, 
   return { ...statement, isHidden: true };
 }
 
-/** The first queued message of each key, if it is due. Unlike `dueReplays`, it passes no blocked messages. */
+/** The first queued message of each key, if it is due and none is running. Unlike `dueReplays`, it passes no blocked messages. */
 export function nextReplays(t: Tables, owner: Owner, now: Micros, storedKeys: readonly string[]) {
   const firstOf = (key: string) => sql<TableRow<'content', 'message_id'>>`
     select message_id from (
       select message_id, due_at ${ofKey(t, 'queued', { key, ...owner })}
       limit 1
     ) as head
-    where due_at <= ${now}
+    where due_at <= ${now} and (select 1 ${ofKey(t, 'running', { key, ...owner })} limit 1) is null
   `;
 
   return unionAll(storedKeys.map(firstOf));

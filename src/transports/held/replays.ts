@@ -154,8 +154,8 @@ export class Replays {
       case 'done':
         return this.#answer(claimed, { kind: 'ack' });
       case 'blocked':
-        // With a delay, because its key is freed at once, and the other replay may still be running.
-        return this.#answer(claimed, { kind: 'requeue', afterMs: 1000 });
+        // Without a delay, so that the other replay's consumer finds it due when it continues the key.
+        return this.#answer(claimed, { kind: 'requeue', afterMs: 0 });
       case 'undecodable':
         this.#parts.status.rejected(claimed.id, claimed.error);
         return this.#answer(claimed, { kind: 'reject' });
