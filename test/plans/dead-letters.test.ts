@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { sha256 } from '../../src/core/basics/text.ts';
 import { Jobs, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { search } from '../control/support/dead-letters.ts';
@@ -12,6 +13,7 @@ const isLarge = process.env.TEST_SUITE === 'large';
 const large = isLarge ? 100_000 : 5000;
 const all = { limit: 'all' } as const;
 const timeoutMs = 900_000;
+const content = 'x'.repeat(500);
 
 /** Each key has ten dead letters. */
 const keysFrom = (first: number) => ({ keys: [`order:${first}`, `order:${first + 1}`] });
@@ -156,12 +158,18 @@ async function withDeadLetters(
   try {
     if (receipts > 0) await addReceipts(orm, receipts);
     await insert(orm, 'durable_inbox_message', count, {
-      ...{ ...key, name: `'order.placed'`, version: `'1'`, content_hash: `'hash'`, state: `'dead_lettered'` },
+      ...{
+        ...key,
+        name: `'order.placed'`,
+        version: `'1'`,
+        content_hash: `'${sha256(content)}'`,
+        state: `'dead_lettered'`,
+      },
       ...{ failure_count: 1, last_error: `'refused'`, received_at: 'i', finished_at: 'i' },
     });
     await insert(orm, 'durable_inbox_content', count, {
       ...{ ...key, source: `'billing'`, ordered: 'true', ordering_key: orderingKey, ordinal: 'i', state: `'stored'` },
-      document: `'{"content":"${'x'.repeat(500)}","key":"' || ${orderingKey} || '"}'`,
+      document: `'{"content":"${content}","key":"' || ${orderingKey} || '"}'`,
     });
     await work(orm, new Jobs({ orm, logger: new Log(), notifications: false }) as unknown as Jobs);
   } finally {
