@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
-import { connect } from '@nats-io/transport-node';
+import { connect, headers } from '@nats-io/transport-node';
 import { Injectable, type Type } from '@nestjs/common';
 import { z } from 'zod';
 import { defineMessage, Jobs, PermanentError } from '../../src/index.ts';
@@ -12,7 +12,7 @@ import { Log } from '../executor/support/log.ts';
 import { charge, openShop } from '../nestjs/shop.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { bodyOf } from './support/billing.ts';
+import { bodyOf, fail } from './support/billing.ts';
 import { NatsServer } from './support/nats-server.ts';
 
 const programs = NatsServer.find();
@@ -23,6 +23,10 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
 
   beforeAll(async () => {
     server = await NatsServer.start(programs!);
+  });
+  afterEach(async () => {
+    const client = await connect({ servers: server.url });
+    await (await jetstreamManager(client)).streams.delete('events').finally(() => client.close());
   });
   afterAll(() => server.stop());
 
@@ -67,5 +71,32 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     } finally {
       await Promise.all([consumer.stop(), sender.close()]);
     }
+  });
+
+  test('store a dead letter, find it by its key, and replay or discard it', async () => {
+    await runSample(sample('docs/brokers.md', 'jetstreamManager'), { connect, jetstreamManager });
+    const jobs = new Jobs({ orm: shop.orm, logger: new Log(), notifications: false });
+    const broker = nats({ connection: { servers: server.url }, logger: new Log() });
+    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing', keepDeadLetters: true }, fail);
+    const sender = await connect({ servers: server.url });
+    const keyed = headers();
+    keyed.set('ordering-key', 'order:42');
+    await jetstream(sender).publish('order.placed', bodyOf('stored'), { headers: keyed });
+    await eventually(() => jobs.inbox.get('stored', 'billing')).finally(() =>
+      Promise.all([consumer.stop(), sender.close()]),
+    );
+    const printed: unknown[] = [];
+    const run = (text: string) =>
+      runSample(sample('docs/dead-messages.md', text), {
+        jobs,
+        console: { log: (...all: unknown[]) => printed.push(...all) },
+      });
+
+    await run('inbox.list(');
+    expect(printed).toEqual([expect.stringContaining('a bad deployment'), '{"of":"stored"}']);
+    await run('inbox.replayAll(');
+    expect(await jobs.inbox.get('stored', 'billing')).toMatchObject({ isReplaying: true });
+    await run('inbox.discard(');
+    expect(await jobs.inbox.get('stored', 'billing')).toBeNull();
   });
 });

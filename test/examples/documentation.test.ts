@@ -20,6 +20,7 @@ const notRunHere = [
   'docs/tutorial.md',
   'docs/brokers.md',
   'docs/connection-pools.md',
+  'docs/dead-messages.md',
   'docs/mysql.md',
   'docs/nestjs.md',
   'docs/prometheus.md',
