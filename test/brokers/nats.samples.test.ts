@@ -89,6 +89,8 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     const run = (text: string) =>
       runSample(sample('docs/dead-messages.md', text), {
         jobs,
+        // The sample runs outside Jest's realm, whose `Date` the library expects.
+        Date,
         console: { log: (...all: unknown[]) => printed.push(...all) },
       });
 
