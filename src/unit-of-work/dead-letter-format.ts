@@ -17,6 +17,7 @@ export function documentOf({ message, key, trace }: Envelope, maxBytes: number):
   const { id: _, name: __, version: ___, content, ...added } = message;
   if (content.length > maxBytes) throw tooLarge();
 
+  // A replay gets a plain object, and the spread above has already dropped any getter or hidden property.
   assertSame(message, {});
 
   const baggage = baggageIn(trace);
