@@ -12,7 +12,7 @@ export function snapshotOf(message: Message): Message {
 }
 
 /** @throws Error if the message is too large, or a replay wouldn't get it back unchanged */
-export function documentOf({ message, key, trace }: Envelope, maxBytes: number): string {
+export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes: number): string {
   const tooLarge = () => new Error(`It has more than ${maxBytes} bytes as JSON.`);
   const { id: _, name: __, version: ___, content, ...added } = message;
   if (content.length > maxBytes) throw tooLarge();
@@ -26,6 +26,7 @@ export function documentOf({ message, key, trace }: Envelope, maxBytes: number):
     key,
     trace: { ...traceContextOf(trace), ...(baggage !== null && { baggage }) },
     ...(Object.keys(added).length > 0 && { added: serialized(added) }),
+    ...(delivery && { delivery: serialized(delivery) }),
   } satisfies DeadLetterDocument);
   if (Buffer.byteLength(document) > maxBytes) throw tooLarge();
 
@@ -33,10 +34,13 @@ export function documentOf({ message, key, trace }: Envelope, maxBytes: number):
 }
 
 export function envelopeOf(receipt: Omit<Message, 'content'>, document: string): Envelope {
-  const { content, key, trace, added } = JSON.parse(document) as DeadLetterDocument;
-  const own = added === undefined ? {} : (deserialize(Buffer.from(added, 'base64')) as object);
+  const { content, key, trace, added, delivery } = JSON.parse(document) as DeadLetterDocument;
 
-  return { message: { ...own, ...receipt, content }, key, trace };
+  return { message: { ...deserialized(added), ...receipt, content }, key, trace, delivery: deserialized(delivery) };
+}
+
+function deserialized(text: string | undefined): object | undefined {
+  return text === undefined ? undefined : (deserialize(Buffer.from(text, 'base64')) as object);
 }
 
 function serialized(added: object): string {

@@ -7,6 +7,7 @@ import {
   claimReplays,
   deadLetterReceipts,
   dueReplays,
+  finishUnreadableReceipt,
   insertContent,
   insertUnreadableReceipt,
   lockListedReceipt,
@@ -116,7 +117,7 @@ export class DeadLetterStore implements DeadLetterAccess {
           ordered: letter.isOrdered,
           // The receipt has the time of an earlier delivery, but only to the millisecond.
           ordinal: letter.position ?? Math.min(letter.arrivedAt, Number(receipt.received_at) + 1000),
-          state: unreadable ? 'unreadable' : 'stored',
+          state: unreadable && letter.delivery === undefined ? 'unreadable' : 'stored',
           document,
         }),
       );
@@ -186,6 +187,12 @@ export class DeadLetterStore implements DeadLetterAccess {
   async requeue(ids: readonly string[], afterMs: number): Promise<void> {
     const { write, tables } = this.#session;
     if (ids.length > 0) await write(requeueClaims(tables, this.#claims(ids), this.#after(afterMs)));
+  }
+
+  async finishUnreadable(id: string, failure: { readonly error: unknown } | null): Promise<void> {
+    const { write, tables } = this.#session;
+    const error = failure && errorText(failure.error);
+    await write(finishUnreadableReceipt(tables, this.#consumer, id, error, this.#after(0)));
   }
 
   async abandon(ids: readonly string[]): Promise<void> {

@@ -222,6 +222,27 @@ export function deadLetterReceipts(t: Tables, consumer: string, ids: readonly st
   });
 }
 
+/** Without an `error`, the delivery was read, and its message has a receipt of its own. */
+export function finishUnreadableReceipt(
+  t: Tables,
+  consumer: string,
+  id: string,
+  error: string | null,
+  now: Micros,
+): Command {
+  const outcome =
+    error === null
+      ? { state: sql`'processed'`, last_error: sqlNull }
+      : { state: sql`'dead_lettered'`, last_error: error, failure_count: sql`1` };
+
+  return t.syntax.update({
+    table: t.inbox,
+    key: contentKey,
+    set: { ...outcome, next_attempt_at: sqlNull, finished_at: now },
+    where: sql`${withIds(consumer, [id])} and state = 'failed'`,
+  });
+}
+
 function updateContent(t: Tables, where: Statement, set: Assignments<TableRows['content']>) {
   return t.syntax.update({ table: t.content, key: contentKey, where, set });
 }

@@ -7,4 +7,6 @@ export interface DeadLetterDocument {
   readonly trace?: Partial<TraceContext>;
   /** The properties that `read` has added, from `v8.serialize()` and in base64. JSON would silently change a Buffer. */
   readonly added?: string;
+  /** For an unreadable Kafka record: its fields other than the value, encoded like `added`. */
+  readonly delivery?: string;
 }

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { sha256 } from '../../core/basics/text.ts';
 import type { Message } from '../../core/messages/message.ts';
-import type { DeadLetter, DeadLetterAccess } from '../../unit-of-work/broker-call.ts';
+import type { DeadLetter, DeadLetterAccess, Stored } from '../../unit-of-work/broker-call.ts';
 import { tryResultFor, type BrokerInbox, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
@@ -9,13 +9,18 @@ export interface KeeperParts {
   readonly store: DeadLetterAccess;
   readonly inbox: Pick<BrokerInbox<never>, 'markDiscarded'>;
   readonly status: ConsumerStatus;
+  /** Whether the broker has no dead letters of its own, so that a message must not be answered until it is stored. */
+  readonly isOnlyCopy: boolean;
 }
+
+/** Stands for a delivery that has no receipt of its own. */
+export type Unreadable = Pick<DeadLetter, 'message' | 'delivery'>;
 
 /** Stores one received message before its broker drops it (`keepDeadLetters`). No method rejects. */
 export class DeadLetterKeeper {
   readonly #parts: KeeperParts;
   readonly #letter: DeadLetter;
-  readonly #body: Uint8Array;
+  readonly #asUnreadable: () => Unreadable;
   #isAtLimit = false;
   /** Whether it was stored at its delivery limit, or can't be. */
   #isSettled = false;
@@ -23,10 +28,10 @@ export class DeadLetterKeeper {
   /** The result with the handler's error. If storing fails, later tries only find a dead-lettered receipt. */
   #rejection: TryResult | undefined;
 
-  constructor(parts: KeeperParts, letter: DeadLetter, body: Uint8Array) {
+  constructor(parts: KeeperParts, letter: DeadLetter, asUnreadable: () => Unreadable) {
     this.#parts = parts;
     this.#letter = letter;
-    this.#body = body;
+    this.#asUnreadable = asUnreadable;
   }
 
   /** Lists and stores a message that is near the broker's delivery limit. `follow()` repeats it after a failure. */
@@ -51,18 +56,33 @@ export class DeadLetterKeeper {
     }
   }
 
+  /** Call it when the message is no longer held. */
+  close(): void {
+    if (this.#isReported) this.#parts.status.blocked(this, null);
+  }
+
   async #reject(result: TryResult): Promise<TryResult> {
     if (result.outcome === 'invalid') {
       // Its id is invalid or belongs to another message. Not listed: an operator has discarded an equal body.
-      await this.#store({ ...this.#letter, message: unreadableMessage(this.#body), unreadable: result });
-      return result;
+      return this.#unlessLost(
+        await this.#store({ ...this.#letter, ...this.#asUnreadable(), unreadable: result }),
+        result,
+      );
     }
 
     if ('error' in result) this.#rejection = result;
+    const stored = await this.#store(this.#letter);
     // Not listed: an operator has replayed or discarded it since the try.
-    return (await this.#store(this.#letter)) === 'not_listed'
+    return stored.answer === 'not_listed'
       ? { outcome: 'busy', reply: 'requeue', retryAt: new Date() }
-      : (this.#rejection ?? result);
+      : this.#unlessLost(stored, this.#rejection ?? result);
+  }
+
+  #unlessLost(stored: Stored, rejection: TryResult): TryResult {
+    if (stored.answer !== 'not_storable' || !this.#parts.isOnlyCopy) return rejection;
+
+    this.#parts.status.blocked(this, "a dead letter can't be stored");
+    return { outcome: 'refused', reply: 'requeue', error: stored.error };
   }
 
   async #settleAtLimit(): Promise<void> {
@@ -75,21 +95,29 @@ export class DeadLetterKeeper {
     this.#isSettled = true;
   }
 
-  async #store(letter: DeadLetter): Promise<'stored' | 'not_listed' | 'not_storable'> {
+  async #store(letter: DeadLetter): Promise<Stored> {
     const stored = await this.#parts.store.store(letter);
     if (stored.answer === 'not_storable' && !this.#isReported) {
       this.#isReported = true;
-      this.#parts.status.notKept(letter.message.id, stored.error);
+      this.#parts.status.notKept(letter.message.id, stored.error, this.#parts.isOnlyCopy);
     }
 
-    return stored.answer;
+    return stored;
   }
 }
 
-/** Stands for a delivery that has no receipt of its own. Equal bodies share one entry. */
-export function unreadableMessage(body: Uint8Array): Message {
+/** Without a `place` in a log, equal bodies share one entry. */
+export function unreadableMessage(body: Uint8Array, place?: string): Message {
   const version = isUtf8(body) ? 'utf8' : 'base64';
   const content = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString(version);
 
-  return { id: `unreadable:${sha256(`${version} ${content}`)}`, name: 'unreadable', version, content };
+  const hash = sha256(`${place ?? ''}${version} ${content}`);
+  // An id has at most 255 characters, and the name of a topic alone may have 249.
+  const id = place === undefined ? hash : `${place.slice(-200)}:${hash.slice(0, 12)}`;
+
+  return { id: `unreadable:${id}`, name: 'unreadable', version, content };
+}
+
+export function bodyOfUnreadable({ version, content }: Message): Buffer {
+  return Buffer.from(content, version as BufferEncoding);
 }

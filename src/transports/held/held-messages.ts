@@ -11,6 +11,8 @@ import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
 
 export interface Received extends Envelope {
+  /** Set for a delivery from a log. Its key and its id count only within the partition. */
+  readonly partition?: string | undefined;
   /** Whether it is a stored dead letter. The database keeps its place among the replays of its key. */
   readonly isReplay?: boolean;
   /** Set for a broker's delivery to a consumer with `keepDeadLetters`. */
@@ -167,7 +169,7 @@ export class HeldMessages {
   add(received: Received, handle: DeliveryHandle): void {
     this.#outage.fetched();
     // A replay must not wait in the place of the broker's copy. The receipt lets only one of them take effect.
-    const known = received.isReplay ? undefined : this.#byId.get(received.message.id);
+    const known = received.isReplay ? undefined : this.#byId.get(identityOf(received));
     const isKnown = known !== undefined && isSame(known.received.message, received.message);
     const held = isKnown ? known : this.#hold(received, handle);
     if (isKnown) {
@@ -209,12 +211,22 @@ export class HeldMessages {
     for (const each of [...ofKey, handle]) each.answer({ kind: 'requeue', afterMs: 0 });
   }
 
+  /** Drops the newest first, so that no message starts in place of an earlier one of its key. */
+  dropRevoked(): void {
+    for (const held of [...this.#all].filter(isRevoked).toReversed()) {
+      if (held.timer === undefined && !this.#order.isWaiting(held)) continue;
+
+      clearTimeout(held.timer);
+      this.#finish(held, { kind: 'requeue', afterMs: 0 });
+    }
+    this.#advance();
+  }
+
   #hold(received: Received, handle: DeliveryHandle): Held {
-    const { message } = received;
     const held: Held = { received, handles: [handle], weight: 0, flagged: null, polls: null, timer: undefined };
     this.#all.add(held);
     this.#weigh(held, 1);
-    if (!received.isReplay && !this.#byId.has(message.id)) this.#byId.set(message.id, held);
+    if (!received.isReplay && !this.#byId.has(identityOf(received))) this.#byId.set(identityOf(received), held);
     this.#order.add(held);
 
     return held;
@@ -330,11 +342,13 @@ export class HeldMessages {
   #retryLater(held: Held, result: TryResult): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
     held.polls ??= new Backoff(1000, 30_000);
-    const { key, isReplay } = held.received;
+    const { key, partition, isReplay } = held.received;
+    if (isRevoked(held)) return this.#finish(held, { kind: 'requeue', afterMs: 0 });
     // Its retry may be hours away, and here it would block the live messages of its key.
     if (isReplay && result.outcome === 'busy') return this.#finish(held, { kind: 'requeue', afterMs: busyReplayMs });
 
-    const { kind, afterMs } = nextTryFor(result, key !== null && !isReplay, open, held.polls);
+    const mustStay = partition !== undefined || (key !== null && !isReplay);
+    const { kind, afterMs } = nextTryFor(result, mustStay, open, held.polls);
 
     if (kind === 'requeue') {
       this.#finish(held, { kind, afterMs });
@@ -375,12 +389,13 @@ export class HeldMessages {
   }
 
   #finish(held: Held, answer: Answer): void {
-    const { message } = held.received;
+    const identity = identityOf(held.received);
     for (const handle of held.handles) handle.answer(answer);
+    held.received.keeper?.close();
     this.#all.delete(held);
     this.#removeSuspect(held);
     this.#weigh(held, 0);
-    if (this.#byId.get(message.id) === held) this.#byId.delete(message.id);
+    if (this.#byId.get(identity) === held) this.#byId.delete(identity);
     this.#order.delete(held);
   }
 
@@ -391,6 +406,16 @@ export class HeldMessages {
     this.#chars += (weight - held.weight) * (typeof content === 'string' ? content.length : 0);
     held.weight = weight;
   }
+}
+
+/** A copy in another partition needs a place of its own, or the records behind it would overtake it. */
+function identityOf({ partition, message }: Received): string {
+  return partition === undefined ? message.id : `${partition}\0${message.id}`;
+}
+
+/** Whether its partition now belongs to another consumer, which reads it again. */
+function isRevoked({ received, handles }: Held): boolean {
+  return received.partition !== undefined && !handles.some(({ isOpen }) => isOpen);
 }
 
 function isSame(a: Message, b: Message): boolean {
@@ -420,13 +445,14 @@ const longestWaitMs = 600_000;
 const shortestPollMs = 250;
 
 /**
- * Decides how to retry a message. Only one without an ordering key is requeued: one with a key would lose its position
- * among the messages with that key.
+ * Decides how to retry a message.
+ *
+ * @param mustStay a requeue would lose its position among the messages of its key, or its broker is a log
  */
-function nextTryFor(result: TryResult, hasKey: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
+function nextTryFor(result: TryResult, mustStay: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
   // Timers can fire a little early.
   const dueMs = 'retryAt' in result ? Math.max(result.retryAt.getTime() - Date.now(), 0) + 5 : Infinity;
-  if (!hasKey && open === undefined) {
+  if (!mustStay && open === undefined) {
     // The delivery has already been returned to the broker.
     return { kind: 'requeue', afterMs: 0 };
   }
@@ -437,10 +463,10 @@ function nextTryFor(result: TryResult, hasKey: boolean, open: DeliveryHandle | u
 
   polls.reset();
   const isFailure = result.outcome === 'failed';
-  if (!hasKey && open?.canDelay && (isFailure || !open.isLast)) {
+  if (!mustStay && open?.canDelay && (isFailure || !open.isLast)) {
     return { kind: 'requeue', afterMs: dueMs };
   }
-  return { kind: !hasKey && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
+  return { kind: !mustStay && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
 }
 
 /**

@@ -3,7 +3,12 @@ import type { DeliveryHandle } from '../source.ts';
 
 /** A held message, as far as its order is concerned. */
 interface Keyed {
-  readonly received: { readonly message: Message; readonly key: string | null; readonly isReplay?: boolean };
+  readonly received: {
+    readonly message: Message;
+    readonly key: string | null;
+    readonly partition?: string | undefined;
+    readonly isReplay?: boolean;
+  };
   readonly handles: readonly DeliveryHandle[];
 }
 
@@ -18,6 +23,7 @@ interface KeyOrderParts<Item> {
 
 interface Entry<Item> {
   readonly item: Item;
+  readonly lineName: string;
   /** `waiting` is for its key, and `postponed` for its retry. */
   state: 'waiting' | 'started' | 'postponed';
   /** The sequence number of its last start, or 0. */
@@ -62,15 +68,22 @@ export class KeyOrder<Item extends Keyed> {
   }
 
   add(item: Item): void {
-    const { key } = item.received;
+    const { key, partition } = item.received;
     if (key === null) return this.#parts.start(item, false);
 
-    const line = this.#lines.get(key) ?? { entries: [], current: null };
-    const entry: Entry<Item> = { item, state: 'waiting', lastTurn: 0, isDisplaced: false, needsCheck: false, isAbandoned: false }; // prettier-ignore
-    this.#lines.set(key, line);
+    // Equal keys in two partitions have no order. If one waited for the other, two replicas could block each other.
+    const lineName = partition === undefined ? key : `${partition}\0${key}`;
+    const line = this.#lines.get(lineName) ?? { entries: [], current: null };
+    const entry: Entry<Item> = { item, lineName, state: 'waiting', lastTurn: 0, isDisplaced: false, needsCheck: false, isAbandoned: false }; // prettier-ignore
+    this.#lines.set(lineName, line);
     this.#entries.set(item, entry);
     insert(entry, line.entries);
     this.#advance(line);
+  }
+
+  /** Whether the item waits for its key. */
+  isWaiting(item: Item): boolean {
+    return this.#entries.get(item)?.state === 'waiting';
   }
 
   /** The item waits for its retry. It still blocks the messages that are known to be later. */
@@ -107,7 +120,7 @@ export class KeyOrder<Item extends Keyed> {
     line.entries.splice(line.entries.indexOf(entry), 1);
     if (line.current === entry) line.current = null;
 
-    if (line.entries.length === 0) this.#lines.delete(item.received.key!);
+    if (line.entries.length === 0) this.#lines.delete(entry.lineName);
     else this.#advance(line);
   }
 
@@ -160,8 +173,8 @@ export class KeyOrder<Item extends Keyed> {
     this.#isChecking = false;
   }
 
-  #lineOf({ item }: Entry<Item>): Line<Item> {
-    return this.#lines.get(item.received.key!)!;
+  #lineOf({ lineName }: Entry<Item>): Line<Item> {
+    return this.#lines.get(lineName)!;
   }
 }
 
