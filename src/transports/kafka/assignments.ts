@@ -1,0 +1,158 @@
+import type { DeliveryHandle, Intake } from '../source.ts';
+import { nameOf, type ConsumerClient, type Offset, type Partition, type RawRecord } from './client.ts';
+import { parseCommit, PartitionProgress, type LogId } from './partition-progress.ts';
+import { recordOf, type KafkaRecord } from './record.ts';
+import type { Topics } from './topics.ts';
+
+/** One assignment of a partition. A later one is another object, so that a late answer can't commit an offset. */
+export interface Assignment extends Partition {
+  readonly progress: PartitionProgress<{ readonly weight: number }>;
+  /** Empty while it is unknown. */
+  topicId: string;
+  isPaused: boolean;
+  /** The weight of the open records. */
+  load: number;
+  answeredAt: number;
+}
+
+interface AssignmentsParts {
+  readonly client: Pick<ConsumerClient, 'commit'>;
+  readonly intake: Pick<Intake<KafkaRecord>, 'take' | 'dropRevoked' | 'warn' | 'topicRecreated'>;
+  readonly clusterId: string;
+  /** The first id that the consumer has seen of each topic. It outlasts a connection. */
+  readonly firstTopicIds: Map<string, string>;
+}
+
+/** A larger record counts as several: a held message retains its record, however little of it `read` returns. */
+const bytesPerWeight = 2 ** 16;
+/** librdkafka's `OFFSET_BEGINNING`. */
+const beginning = -2;
+
+/** Hands over the records of a member's partitions, and commits each partition up to its first unfinished record. */
+export class Assignments {
+  readonly #parts: AssignmentsParts;
+  readonly #byName = new Map<string, Assignment>();
+  readonly #uncommitted = new Set<Assignment>();
+
+  constructor(parts: AssignmentsParts) {
+    this.#parts = parts;
+  }
+
+  get all(): Assignment[] {
+    return [...this.#byName.values()];
+  }
+
+  /**
+   * Returns where to start the partition. A consumer that ran while its topic was deleted and created again has
+   * committed offsets of the old topic to the new one, which the topic id in their metadata reveals.
+   */
+  assign({ topic, partition }: Partition, commit: Offset | undefined, topics: Topics): Offset {
+    const { clusterId, firstTopicIds, intake } = this.#parts;
+    const parsed = parseCommit(commit ?? {});
+    // A mirror has other topic ids. Its offsets are right, but its gaps may differ.
+    const committed = parsed?.log.cluster === clusterId ? parsed : null;
+    const hasNoCommit = commit !== undefined && !(commit.offset! >= 0);
+    const previousId = hasNoCommit ? firstTopicIds.get(topic) : committed?.log.topic;
+    const topicId = topics.idOf(topic) ?? previousId ?? '';
+    const isRecreated = Boolean(previousId) && previousId !== topicId;
+    if (isRecreated) intake.topicRecreated(topic, partition);
+    if (topicId !== '' && !firstTopicIds.has(topic)) firstTopicIds.set(topic, topicId);
+
+    const progress = new PartitionProgress<{ weight: number }>(isRecreated ? null : committed);
+    const assignment = { topic, partition, progress, topicId, isPaused: false, load: 0, answeredAt: performance.now() };
+    this.#byName.set(nameOf(assignment), assignment);
+
+    return { topic, partition, ...(isRecreated && { offset: beginning }) };
+  }
+
+  /** Doesn't wait for running callbacks: their receipts make the next owner wait, which keeps each key's order. */
+  revoke(partitions: readonly Partition[]): void {
+    for (const name of partitions.map(nameOf)) {
+      const assignment = this.#byName.get(name);
+      if (assignment === undefined) continue;
+
+      assignment.progress.open.clear();
+      this.#byName.delete(name);
+      this.#uncommitted.delete(assignment);
+    }
+    this.#parts.intake.dropRevoked();
+  }
+
+  /** Returns a topic whose id has changed since it was assigned. */
+  findRecreated(topics: Topics): string | undefined {
+    for (const each of this.#byName.values()) each.topicId ||= topics.idOf(each.topic) ?? '';
+
+    return this.all.find(({ topic, topicId }) => (topics.idOf(topic) ?? topicId) !== topicId)?.topic;
+  }
+
+  receive(raw: RawRecord): void {
+    const assignment = this.moveTo(raw);
+    if (!assignment?.progress.read(raw.offset)) return;
+
+    const record = recordOf(raw);
+    this.#parts.intake.take(record, this.#open(assignment, record));
+  }
+
+  /** Also call it for the end of a partition: transaction markers there would otherwise count as lag forever. */
+  moveTo(position: Partition & { readonly offset: number }): Assignment | undefined {
+    const assignment = this.#byName.get(nameOf(position));
+    if (assignment === undefined) return undefined;
+
+    const { progress } = assignment;
+    const isBehind = progress.isBehind(position.offset);
+    progress.moveTo(position.offset);
+    this.#uncommitted.add(assignment);
+    if (isBehind) {
+      assignment.load = [...progress.open.values()].reduce((sum, { weight }) => sum + weight, 0);
+      this.#parts.intake.dropRevoked();
+    }
+
+    return assignment;
+  }
+
+  /**
+   * Doesn't wait for the result. librdkafka's automatic commit would leave out an offset that hasn't advanced, even if
+   * its metadata has changed.
+   */
+  commit(assignments: Iterable<Assignment> = this.#uncommitted): void {
+    const { client, clusterId, intake } = this.#parts;
+    const offsets = [...assignments].flatMap(({ topic, partition, progress, topicId }) => {
+      const commit = progress.commit({ cluster: clusterId, topic: topicId } satisfies LogId);
+      return commit === null ? [] : { topic, partition, ...commit };
+    });
+    this.#uncommitted.clear();
+    try {
+      if (offsets.length > 0) client.commit(offsets);
+    } catch (error) {
+      intake.warn(`Could not commit offsets: ${(error as Error).message}`);
+    }
+  }
+
+  #open(assignment: Assignment, { offset, key, value, headers }: KafkaRecord): DeliveryHandle {
+    const { open } = assignment.progress;
+    const bytes = [key, value, ...Object.values(headers)].reduce((sum, each) => sum + (each?.length ?? 0), 1);
+    const entry = { weight: Math.ceil(bytes / bytesPerWeight) };
+    open.set(offset, entry);
+    assignment.load += entry.weight;
+
+    return {
+      get isOpen() {
+        return open.get(offset) === entry;
+      },
+      position: offset,
+      isRedelivery: false,
+      canDelay: false,
+      isNearLimit: false,
+      isLast: false,
+      answer: ({ kind }) => {
+        // Kafka can't take back one record, so its offset stays open.
+        if (open.get(offset) !== entry || kind === 'requeue') return;
+
+        open.delete(offset);
+        assignment.load -= entry.weight;
+        assignment.answeredAt = performance.now();
+        this.#uncommitted.add(assignment);
+      },
+    };
+  }
+}

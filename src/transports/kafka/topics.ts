@@ -1,0 +1,55 @@
+import { promisify } from 'node:util';
+import type { AdminClient, Partition, TopicDescription } from './client.ts';
+
+const timeoutMs = 2000;
+const unknownTopic = 3;
+const topicAuthorizationFailed = 29;
+/** Kafka's ACL operations `ALL` and `READ`. */
+const readOperations = new Set([2, 3]);
+
+/** What the cluster says about some topics now. */
+export class Topics {
+  readonly #byName: ReadonlyMap<string, TopicDescription>;
+
+  constructor(descriptions: readonly TopicDescription[] = []) {
+    this.#byName = new Map(descriptions.map(each => [each.name, each]));
+  }
+
+  /** Rejects if the cluster doesn't answer in time. */
+  static async describe(admin: AdminClient, names: readonly string[], timeout = timeoutMs): Promise<Topics> {
+    if (names.length === 0) return new Topics();
+
+    const options = { timeout, includeAuthorizedOperations: true };
+    return new Topics(await promisify(admin.describeTopics.bind(admin))([...new Set(names)], options));
+  }
+
+  idOf(topic: string): string | undefined {
+    const description = this.#byName.get(topic);
+    return description?.error ? undefined : description?.topicId.base64;
+  }
+
+  /** Why a consumer can't read one of the topics, or one of the partitions. Null if it can read all. */
+  problem(partitions: readonly Partition[] = []): string | null {
+    const [ofTopic] = [...this.#byName.values()].flatMap(each => problemOf(each) ?? []);
+    const leaderless = partitions.find(({ topic, partition }) =>
+      this.#byName.get(topic)?.partitions.some(each => each.partition === partition && !each.leader),
+    );
+
+    return (
+      ofTopic ??
+      (leaderless ? `partition ${leaderless.partition} of the topic "${leaderless.topic}" has no leader` : null)
+    );
+  }
+}
+
+function problemOf({ name, error, authorizedOperations = [] }: TopicDescription): string | null {
+  if (error?.code === unknownTopic) return `the topic "${name}" doesn't exist`;
+
+  // A broker that doesn't report operations sends none.
+  const lacksRead = authorizedOperations.length > 0 && !authorizedOperations.some(each => readOperations.has(each));
+  if (lacksRead || error?.code === topicAuthorizationFailed) {
+    return `this user isn't authorized to read the topic "${name}"`;
+  }
+
+  return error ? `the topic "${name}" is unavailable (${error.message})` : null;
+}
