@@ -402,7 +402,7 @@ const maxWorkers = 3;
 export const suites = {
   quick: {
     files: {
-      testPathIgnorePatterns: ignoring([...rest, 'test/large/', 'test/mysql/', 'test/servers/']),
+      testPathIgnorePatterns: ignoring([...rest, 'test/kafka/', 'test/large/', 'test/mysql/', 'test/servers/']),
       testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
     },
   },
