@@ -1,5 +1,5 @@
 // Runs a test suite: by default that of `TEST_SUITE`, or else the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|large|browser|matrix|programs|servers] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|kafka|large|browser|matrix|programs|servers] <its arguments>…]
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { suites as jestSuites } from '../test/suites.mjs';

@@ -351,6 +351,9 @@ const onMysql = {
   },
 };
 
+/** The Kafka files that only the `servers` suite runs, as regular expressions. */
+const kafkaInServers = ['test/kafka/(cluster|security|.*\\.slow)\\.test\\.ts'];
+
 /** These run in Jest's sandbox, with modules of their own. The others share MikroORM and `src`; see `test/support/runner.mjs`. */
 export const isolated = [
   // These fake timers.
@@ -455,6 +458,10 @@ export const suites = {
       testMatch: Object.values(onMysql[major]).flat().map(matcherOf),
       testEnvironmentOptions: { servers: onMysql[major], repeated: onOneDatabase },
     },
+  },
+  kafka: {
+    maxWorkers,
+    files: { testMatch: [matcherOf('test/kafka/')], testPathIgnorePatterns: ignoring(kafkaInServers) },
   },
   large: {
     drivers: 'sqlite,postgresql,mysql,mariadb',
