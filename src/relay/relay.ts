@@ -5,6 +5,7 @@ import { runDetached } from '../core/loops/async-context.ts';
 import { PruneBatches } from '../core/loops/prune-batches.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 import { stopOnSignals, type StopOnSignalsOptions } from '../core/loops/stop-on-signals.ts';
+import { checkAtStart } from '../core/messages/transport.ts';
 import { detachedBy } from '../core/telemetry/telemetry.ts';
 import { RelayLoop } from './relay-loop.ts';
 import { resolveRelayOptions, type RelayHost, type RelayOptions, type ResolvedRelayOptions } from './relay-options.ts';
@@ -54,6 +55,7 @@ export class Relay {
    * rejects, nothing is left running and you can call it again.
    *
    * @throws AmbientTransactionError inside a transaction
+   * @throws InvalidOptionError or MissingPackageError if Kafka's client refuses a property, or isn't installed
    * @throws SchemaMissingError if the tables or a migration of this version are missing
    */
   start(): Promise<void> {
@@ -105,6 +107,7 @@ export class Relay {
 
   async #start(stopped: Promise<void>): Promise<StartedRelay> {
     this.#host.refuseTransaction();
+    await checkAtStart(this.#options.transport);
     await this.#host.store.check();
     await stopped;
     await this.#warnOfOldMessages();

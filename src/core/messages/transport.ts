@@ -55,3 +55,14 @@ export const outageOnly: object = { [key]: true };
 export function rejectsOnlyInOutage(transport: Transport): boolean {
   return key in transport;
 }
+
+const startCheck = Symbol.for('mikro-orm-jobs.startCheck');
+
+/** A property to spread into a transport that can validate its options only asynchronously. `check` must not connect. */
+export function checkedAtStart(check: () => Promise<void>): object {
+  return { [startCheck]: check };
+}
+
+export async function checkAtStart(transport: Transport): Promise<void> {
+  await (transport as { [startCheck]?: () => Promise<void> })[startCheck]?.();
+}

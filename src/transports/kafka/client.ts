@@ -1,8 +1,11 @@
 import type { EventEmitter } from 'node:events';
 import { promisify } from 'node:util';
+import { isMainThread } from 'node:worker_threads';
+import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';
-import { clientOf } from '../missing-package-error.ts';
-import type { KafkaConfig } from './options.ts';
+import { clientOf, outdatedPackageError } from '../missing-package-error.ts';
+import { tokenCallback, type KafkaConfig } from './properties.ts';
+import { guardedRefresh, type RefreshToken } from './token-refresh.ts';
 
 // These types cover what we use of Confluent's client. Its own would make every build install a native addon.
 
@@ -34,6 +37,11 @@ export interface TopicDescription {
   readonly error?: KafkaError;
   readonly authorizedOperations?: readonly number[];
   readonly partitions: ReadonlyArray<{ readonly partition: number; readonly leader?: object | null }>;
+}
+
+export interface GroupDescription {
+  readonly error?: KafkaError;
+  readonly authorizedOperations?: readonly number[];
 }
 
 export interface Client extends EventEmitter {
@@ -68,6 +76,7 @@ export interface ConsumerClient extends Client {
 /** It shares a client's native handle without its lock, so that client must not disconnect during a call. */
 export interface AdminClient {
   describeTopics(topics: string[], options: object, done: Callback<TopicDescription[]>): void;
+  describeGroups(groups: string[], options: object, done: Callback<{ groups: GroupDescription[] }>): void;
 }
 
 export interface Clients {
@@ -76,12 +85,49 @@ export interface Clients {
   readonly AdminClient: { createFrom(client: Client): AdminClient };
 }
 
-/** @throws MissingPackageError */
+const packageName = '@confluentinc/kafka-javascript';
+/** librdkafka's "erroneous state". In a connect, it means that the properties didn't yield a client. */
+const notCreated = -172;
+
+/** @throws MissingPackageError, also for a version that is too old */
 export async function loadClients(): Promise<Clients> {
+  // The addon calls back on the main thread's event loop, which would crash the process.
+  if (!isMainThread) {
+    throw new Error(`${packageName} doesn't work in a worker thread. Use the main thread, or a child process.`);
+  }
+
   // The cast keeps the type checker from resolving the package. Bundlers still see the literal.
   const load = () => import('@confluentinc/kafka-javascript' as string) as Promise<{ default: Clients }>;
+  const clients = (await clientOf(packageName, load)).default;
+  // It is the newest of the methods that we call.
+  if (!('clusterId' in clients.KafkaConsumer.prototype)) throw outdatedPackageError(packageName, '1.11.0', 'Kafka');
 
-  return (await clientOf('@confluentinc/kafka-javascript', load)).default;
+  return clients;
+}
+
+/** Opens no connection. @throws InvalidOptionError if librdkafka refuses a property */
+export function createClient<C extends Client>(Class: new (config: KafkaConfig) => C, config: KafkaConfig): C {
+  const refresh = config[tokenCallback] as RefreshToken | undefined;
+  try {
+    return new Class({ ...config, ...(refresh && { [tokenCallback]: guardedRefresh(refresh) }) });
+  } catch (error) {
+    throw refusalOf(error as Error);
+  }
+}
+
+/** librdkafka quotes the value, which may be a misplaced secret. */
+function refusalOf({ message }: Error): InvalidOptionError {
+  const text = message
+    .replace(/^(Invalid|Unsupported) value ".*" for /s, '$1 value for ')
+    .replace(/^(Invalid value for configuration property "[^"]*"): .*/s, '$1')
+    .replace(/ value \S+ is outside/, ' is outside')
+    .trim();
+  const [, property = 'connection'] =
+    /(?:property:? "|`)([\w.]+)["`]/i.exec(text) ?? /\b(s\w+\.[a-z.]+[a-z])/.exec(text) ?? [];
+
+  return new InvalidOptionError(property, 'be valid for librdkafka', undefined, {
+    message: `Invalid option for Kafka: ${text}`,
+  });
 }
 
 export function nameOf({ topic, partition }: Partition): string {
@@ -90,13 +136,15 @@ export function nameOf({ topic, partition }: Partition): string {
 
 /** librdkafka logs what it retries by itself: failed connects and commits, and offsets that it had to reset. */
 export function watchLog(client: Client, warn: (text: string) => void): void {
-  client.on('event.log', ({ severity, message }: { severity: number; message: string }) => {
-    if (severity <= 4) warn(message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, ''));
+  client.on('event.log', ({ severity, fac, message }: { severity: number; fac: string; message: string }) => {
+    // A remark on a deprecated property is not the cause of a failure.
+    if (severity <= 4 && fac !== 'CONFWARN') warn(message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, ''));
   });
-  // A failed token refresh.
-  client.on('error', (error: Error) => warn(error.message));
+  // A failed token refresh. librdkafka quotes a token that has an invalid character.
+  client.on('error', (error: Error) => warn(error.message.replace(/(?<=\(%x21-7E\)): .*/s, '')));
 }
 
+/** @throws InvalidOptionError for properties that contradict each other, or a certificate that can't be read */
 export async function connect(client: Client): Promise<void> {
   // `connect()` reports only "transport failure". The cause, such as a wrong password, is logged.
   let cause: string | undefined;
@@ -104,8 +152,12 @@ export async function connect(client: Client): Promise<void> {
   try {
     await promisify(client.connect.bind(client))({ timeout: 5000, allTopics: false });
   } catch (error) {
-    release(client);
-    throw new Error(`Could not connect to Kafka: ${cause ?? (error as Error).message}`, { cause: error });
+    // Only this frees the callbacks that retain the client.
+    await disconnect(client);
+    // The consumer's error has no code.
+    const { code, message } = error as KafkaError;
+    if (code === notCreated || code === -1) throw refusalOf(error as Error);
+    throw new Error(`Could not connect to Kafka: ${cause ?? message}`, { cause: error });
   }
 }
 

@@ -2,7 +2,7 @@ import { promisify } from 'node:util';
 import { sha256 } from '../../core/basics/text.ts';
 import type { Deliveries, Intake } from '../source.ts';
 import { Assignments } from './assignments.ts';
-import { connect, disconnect, loadClients, nameOf, watchLog } from './client.ts';
+import { connect, createClient, disconnect, loadClients, nameOf, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient, KafkaError, Offset, Partition } from './client.ts';
 import { Fetcher, queueNonEmpty } from './fetcher.ts';
 import type { KafkaConfig } from './options.ts';
@@ -249,7 +249,7 @@ export class GroupMember implements Deliveries {
 
 /** The client's callbacks retain nothing but the client, because the addon never frees them. */
 function newClient(KafkaConsumer: new (config: KafkaConfig) => ConsumerClient, config: KafkaConfig): ConsumerClient {
-  const client: ConsumerClient = new KafkaConsumer({
+  const client: ConsumerClient = createClient(KafkaConsumer, {
     ...config,
     // With a function, the client emits `rebalance` and waits for our answer.
     rebalance_cb: () => {},

@@ -1,8 +1,16 @@
+import { checkedAtStart } from '../../core/messages/transport.ts';
 import { brokerOf, type Broker } from '../broker.ts';
 import type { RunningConsumer } from '../consumer.ts';
 import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
+import { createClient, loadClients } from './client.ts';
 import { kafkaConsumer } from './consumer.ts';
-import { resolveKafkaOptions, type KafkaConsumerOptions, type KafkaOptions } from './options.ts';
+import {
+  consumerConfigOf,
+  producerConfigOf,
+  resolveKafkaOptions,
+  type KafkaConsumerOptions,
+  type KafkaOptions,
+} from './options.ts';
 import { KafkaPublisher } from './publisher.ts';
 import type { KafkaRecord } from './record.ts';
 
@@ -21,7 +29,15 @@ export type Kafka = Broker<KafkaConsumerOptions>;
 export function kafka(options: KafkaOptions): Kafka {
   const resolved = resolveKafkaOptions(options);
 
-  return brokerOf<KafkaConsumerOptions>(new KafkaPublisher(resolved), async (jobs, ofConsumer, handle) =>
-    kafkaConsumer(resolved, jobs, ofConsumer, handle).start(),
-  );
+  const broker = brokerOf<KafkaConsumerOptions>(new KafkaPublisher(resolved), async (jobs, ofConsumer, handle) => {
+    const consumer = kafkaConsumer(resolved, jobs, ofConsumer, handle);
+    // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
+    createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));
+    return consumer.start();
+  });
+
+  return Object.freeze({
+    ...broker,
+    ...checkedAtStart(async () => void createClient((await loadClients()).Producer, producerConfigOf(resolved))),
+  });
 }

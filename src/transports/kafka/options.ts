@@ -1,14 +1,16 @@
+import { isAsyncFunction, isRegExp } from 'node:util/types';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import { checkKnownRedacted } from '../../core/basics/known-options.ts';
-import type { Logger } from '../../core/basics/logger.ts';
+import { checkKnownRedacted, isObject } from '../../core/basics/known-options.ts';
+import { checkedLogger, type Logger } from '../../core/basics/logger.ts';
 import { checkedText } from '../../core/job/option-checks.ts';
 import type { OutgoingMessage } from '../../core/messages/transport.ts';
 import type { ConsumerOptions } from '../consumer.ts';
 import type { WriteResult } from '../write-message.ts';
+import { checkedProperties, checkSecurity, invalid, refuseForeign, sharedWith, unknown } from './properties.ts';
+import type { KafkaConfig } from './properties.ts';
 import type { KafkaRecord } from './record.ts';
 
-/** Configuration properties of librdkafka, such as `bootstrap.servers`. */
-export type KafkaConfig = Readonly<Record<string, unknown>>;
+export type { KafkaConfig };
 
 /** The options of `kafka()`. */
 export interface KafkaOptions {
@@ -53,18 +55,77 @@ export interface KafkaConsumerOptions extends ConsumerOptions<KafkaRecord> {
   readonly config?: KafkaConfig;
 }
 
-/** @throws InvalidOptionError */
-export function resolveKafkaOptions(options: KafkaOptions): KafkaOptions {
-  return { ...checkKnownRedacted(options, ['connection', 'producer', 'write', 'logger']) };
-}
+const ofKafka = ['connection', 'producer', 'write', 'logger'];
+const ofConsume = ['group', 'topics', 'filter', 'config', 'consumer', 'concurrency', 'read', 'key', 'keepDeadLetters'];
 
 /** @throws InvalidOptionError */
+export function resolveKafkaOptions(options: KafkaOptions): KafkaOptions {
+  checkNames(options, ofKafka, 'connection');
+  const { write, logger, producer: ofProducer = {} } = options;
+  const connection = checkedProperties('connection', options.connection);
+  const producer = checkedProperties('producer', ofProducer);
+  if (connection['bootstrap.servers'] === undefined) {
+    throw invalid('connection.bootstrap.servers', "list the brokers, as in 'host1:9092,host2:9092'", undefined);
+  }
+  checkSecurity({ ...connection, ...producer });
+
+  return { connection, producer, write, logger: logger === undefined ? undefined : checkedLogger(logger) };
+}
+
+/** Validates all but `config`, which `consumerConfigOf()` reads. @throws InvalidOptionError */
 export function checkConsumerOptions(options: KafkaConsumerOptions): void {
-  const known = ['group', 'topics', 'filter', 'config', 'consumer', 'concurrency', 'read', 'key', 'keepDeadLetters'];
-  const { group, topics } = checkKnownRedacted(options, known);
-  checkedText('group', group);
+  checkNames(options, ofConsume, 'config');
+  checkedText('group', options.group);
+  checkTopics(options.topics);
+  for (const option of ['filter', 'read'] as const) {
+    const value: unknown = options[option];
+    if (value !== undefined && typeof value !== 'function') throw invalid(option, 'be a function', value);
+    if (isAsyncFunction(value)) throw invalid(option, 'be synchronous', value, 'Do asynchronous work in the handler.');
+  }
+}
+
+function checkNames(options: object, known: readonly string[], ofProperties: string): void {
+  refuseForeign(options);
+  for (const [option, value] of Object.entries(isObject(options) ? options : {})) {
+    // In NestJS, `consumer` holds KafkaJS's options.
+    if (option === 'consumer' && isObject(value)) refuseForeign(value, 'consumer.');
+    if (known.includes(option)) continue;
+
+    if (option.includes('.')) {
+      throw unknown(/^[\w.]*/.exec(option)![0], value, `librdkafka's properties go into \`${ofProperties}\`.`);
+    }
+    if (ofConsume.includes(option)) throw unknown(option, value, 'Pass it to `consume()`.');
+    if (ofKafka.includes(option)) throw unknown(option, value, 'Pass it to `kafka()`.');
+  }
+  checkKnownRedacted(options, known);
+}
+
+function checkTopics(topics: readonly unknown[]): void {
   if (!Array.isArray(topics) || topics.length === 0) {
     throw new InvalidOptionError('topics', 'be an array with at least one topic', topics);
+  }
+  for (const topic of topics as unknown[]) {
+    if (isRegExp(topic)) {
+      const advice = "Write a pattern as a string that begins with `^`, such as '^orders-.*'.";
+      throw new InvalidOptionError('topics', 'have only strings', topic, { advice });
+    }
+    if (typeof topic !== 'string' || !(topic.startsWith('^') ? isPattern(topic) : isTopicName(topic))) {
+      const rule =
+        'have names of 1 to 249 letters, digits, `.`, `_` and `-`, or regular expressions that begin with `^`';
+      throw new InvalidOptionError('topics', rule, topic);
+    }
+  }
+}
+
+function isTopicName(topic: string): boolean {
+  return /^(?!\.\.?$)[\w.-]{1,249}$/.test(topic);
+}
+
+function isPattern(topic: string): boolean {
+  try {
+    return Boolean(new RegExp(topic));
+  } catch {
+    return false;
   }
 }
 
@@ -78,31 +139,37 @@ export function producerConfigOf({ connection, producer }: KafkaOptions): KafkaC
     // Both defaults exceed the relay's timeout.
     'message.timeout.ms': 8000,
     'topic.metadata.propagation.max.ms': 1000,
-    ...connection,
+    ...sharedWith('producer', connection),
     ...producer,
     acks: -1,
     dr_cb: true,
   };
 }
 
-export function consumerConfigOf({ connection }: KafkaOptions, { group, config }: KafkaConsumerOptions): KafkaConfig {
-  const given = { 'group.protocol': 'classic', ...connection, ...config };
+/** @throws InvalidOptionError */
+export function consumerConfigOf({ connection }: KafkaOptions, options: KafkaConsumerOptions): KafkaConfig {
+  const { group, config = {} } = options;
+  const given = { ...sharedWith('config', connection), ...checkedProperties('config', withoutGroup(config, group)) };
+  checkSecurity(given);
+  const { 'group.protocol': protocol = 'classic', 'message.max.bytes': maxBytes = 0 } = given;
 
   return {
     'auto.offset.reset': 'earliest',
     'queued.max.messages.kbytes': 8192,
     // It counts compressed bytes, and a whole response is decompressed at once.
-    'fetch.max.bytes': 2 ** 20,
+    // librdkafka refuses less than `message.max.bytes`.
+    'fetch.max.bytes': Math.max(2 ** 20, Number(maxBytes)),
     'fetch.queue.backoff.ms': 50,
     // A resumed or new partition waits for the running fetch.
     'fetch.wait.max.ms': 100,
     // An added partition is found only by a refresh.
     'topic.metadata.refresh.interval.ms': 20_000,
-    ...(given['group.protocol'] === 'classic' && {
+    ...(/classic/i.test(String(protocol)) && {
       'partition.assignment.strategy': 'cooperative-sticky',
       // In an outage, closing the client takes this long, and delays the end of the process.
       'session.timeout.ms': 20_000,
     }),
+    'group.protocol': protocol,
     ...given,
     'group.id': group,
     'enable.auto.commit': false,
@@ -110,4 +177,12 @@ export function consumerConfigOf({ connection }: KafkaOptions, { group, config }
     'enable.partition.eof': true,
     'statistics.interval.ms': 5000,
   };
+}
+
+/** `group.id` may repeat the option `group`. */
+function withoutGroup(config: KafkaConfig, group: string): KafkaConfig {
+  if (config?.['group.id'] !== group) return config;
+
+  const { 'group.id': _, ...others } = config;
+  return others;
 }
