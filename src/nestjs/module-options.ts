@@ -9,7 +9,7 @@ import type { RunningConsumer } from '../transports/consumer.ts';
 
 type ModuleExecutorOptions = Omit<ExecutorOptions, 'handlers'>;
 
-/** A transport that may also consume messages, as `rabbitmq()` and `nats()` do. */
+/** A transport that may also consume messages, as `rabbitmq()`, `nats()` and `kafka()` do. */
 interface ModuleBroker extends Transport {
   consume?(jobs: never, options: never, handle: never): Promise<RunningConsumer>;
 }

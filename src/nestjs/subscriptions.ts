@@ -21,7 +21,7 @@ type Method = DiscoveredMethod<ConsumerMethodMetadata>;
 export interface Subscription {
   /** Names its methods in errors and logs. */
   readonly name: string;
-  readonly options: object;
+  readonly options: ConsumerMethodMetadata['options'];
   readonly handle: HandleMessage<EntityManager>;
 }
 
@@ -35,6 +35,8 @@ export function subscriptionsOf(methods: readonly Method[], logger: Logger): Sub
   return groupedByQueue(methods).flatMap(group => {
     if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group, logger);
 
+    // Any consumer of a Kafka group may replay its dead letters, so they must not read different topics.
+    if (kafkaGroupOf(group[0]!) !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
     if (group.length > 1) {
       logger.warn(
         { event: 'queue_shared', queue: queueOf(group[0]!), methods: namesOf(group) },
@@ -66,9 +68,14 @@ function isSameQueue(a: Method, b: Method): boolean {
   return queueOf(a) === queueOf(b) && (queueOf(a) !== undefined || differingOption(a, b) === undefined);
 }
 
-function queueOf({ metadata }: Method): string | undefined {
-  const { queue, stream, durable } = metadata.options;
-  return queue ?? (durable === undefined ? undefined : `${stream}/${durable}`);
+function queueOf(method: Method): string | undefined {
+  const { queue, stream, durable } = method.metadata.options;
+  return queue ?? (durable === undefined ? kafkaGroupOf(method) : `${stream}/${durable}`);
+}
+
+/** Without `topics`, `group` is an option of a custom broker. */
+function kafkaGroupOf({ metadata: { options } }: Method): string | undefined {
+  return options.topics === undefined ? undefined : options.group;
 }
 
 function routed(group: readonly Method[], logger: Logger): Subscription {
@@ -92,7 +99,8 @@ function refuseRepeated(group: readonly Method[]): void {
     const type = definition === undefined ? 'without a definition' : `for ${definition.name}@${definition.version}`;
     const other = byType.get(type);
     if (other !== undefined) {
-      const advice = `Both ${other.name} and ${method.name} have it. To run both, give each its own queue.`;
+      const own = kafkaGroupOf(method) === undefined ? 'queue' : 'group';
+      const advice = `Both ${other.name} and ${method.name} have it. To run both, give each its own ${own}.`;
       throw new InvalidOptionError('@ConsumeMessage', `decorate only one method ${type} per queue`, queueOf(method), {
         advice,
       });
@@ -103,11 +111,13 @@ function refuseRepeated(group: readonly Method[]): void {
 
 function refuseOtherOptions(first: Method, method: Method): void {
   const option = differingOption(first, method);
-  if (option !== undefined) {
-    throw new InvalidOptionError('@ConsumeMessage', 'have the same options on all methods of a queue', queueOf(first), {
-      advice: `\`${option}\` differs between ${first.name} and ${method.name}. Pass one constant to both.`,
-    });
-  }
+  if (option === undefined) return;
+
+  const rule = `have the same options on all methods of a ${kafkaGroupOf(first) === undefined ? 'queue' : 'group'}`;
+  const constant = option === 'topics' ? 'one constant with all topics' : 'one constant';
+  throw new InvalidOptionError('@ConsumeMessage', rule, queueOf(first), {
+    advice: `\`${option}\` differs between ${first.name} and ${method.name}. Pass ${constant} to both.`,
+  });
 }
 
 function differingOption({ metadata: a }: Method, { metadata: b }: Method): string | undefined {
@@ -135,8 +145,8 @@ function plainHandler(method: Method, logger: Logger): HandleMessage<EntityManag
 }
 
 function batchOf(method: Method, logger: Logger): Method['metadata']['batch'] {
-  const { consumer, queue, durable } = method.metadata.options;
-  return tenantSafeBatching(method, { consumer: consumer ?? queue ?? durable }, logger);
+  const { consumer, queue, durable, group } = method.metadata.options;
+  return tenantSafeBatching(method, { consumer: consumer ?? queue ?? durable ?? group }, logger);
 }
 
 function batchCallbackOf({ call }: Method): BatchCallback<EntityManager, Message> {
