@@ -53,6 +53,7 @@ const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
   '  RabbitMQ: move it from the dead letter queue back to its queue.',
   "  NATS: recreate the durable consumer with the same name, `deliver_policy: 'by_start_time'` and an `opt_start_time` before the failure, but no earlier than you keep receipts.",
+  "  Kafka: stop the group's consumers, and reset its offsets to a time before the failure, but no earlier than you keep receipts.",
 ].join('\n');
 
 async function replayMatching(invocation: Invocation): Promise<ExitCode> {
