@@ -16,7 +16,6 @@ import { releases } from '../test/released/releases.ts';
 import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
-import { condaPrograms } from './conda-programs.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
 /** The PATH without `node_modules/.bin`, so that `node` is the system's version. */
@@ -49,16 +48,6 @@ const scenarios = [
     servers: { AMQP_URL: startRabbitmq, NATS_URL: () => startBroker(NatsServer) },
     runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
     timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
-  },
-  {
-    ...recipes,
-    name: 'recipe for Kafka',
-    isOnRequest: true, // the `servers` suite runs it
-    runs: ['node --test --test-reporter=spec compiled/kafka.test.js'],
-    // A getter, so that only this scenario installs librdkafka.
-    get env() {
-      return { LIBRDKAFKA_PYTHON: path.join(condaPrograms('librdkafka', 'librdkafka=2.14', 'python'), 'python') };
-    },
   },
   {
     ...recipes,

@@ -14,7 +14,7 @@ export const pages: readonly string[] = [
 ];
 
 /** The samples of these pages are whole files that need other packages. `test/hosts/recipes` compiles them. */
-export const recipePages: readonly string[] = ['docs/nestjs-microservices.md', 'docs/sqs.md', 'docs/kafka.md'];
+export const recipePages: readonly string[] = ['docs/nestjs-microservices.md', 'docs/sqs.md'];
 
 /** The pages whose samples compile against `shop.ts` and this repository's packages. */
 export const samplePages: readonly string[] = pages.filter(
@@ -33,7 +33,7 @@ export const entries: Readonly<Record<string, string>> = Object.fromEntries(
     ['/migrations', 'migrations'],
     ['/nestjs', 'src/nestjs'],
     ['/nestjs/dashboard', 'src/nestjs/dashboard'],
-    ...['rabbitmq', 'nats', 'bullmq', 'webhook'].map(name => [`/${name}`, `src/transports/${name}`]),
+    ...['rabbitmq', 'nats', 'kafka', 'bullmq', 'webhook'].map(name => [`/${name}`, `src/transports/${name}`]),
   ].map(([subpath, folder]) => [`mikro-orm-jobs${subpath}`, path.join(root, folder!, 'index.ts')]),
 );
 

@@ -96,6 +96,7 @@ export { Jobs, type EntityManager };
 // These are only compiled.
 export declare const connection: ConnectionOptions;
 export declare const bus: { send(messages: object[], options: { readonly signal: AbortSignal }): Promise<void> };
+export declare const registry: { decode(value: Buffer): Promise<{ orderId: string }> };
 export declare const book: (content: string) => Promise<void>;
 export declare const warehouse: { reserve(orderId: string): Promise<void>; release(orderId: string): Promise<void> };
 export declare const place: JobDefinition<{ orderId: string }, { orderId: string }>;
