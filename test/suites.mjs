@@ -383,6 +383,7 @@ export const isolated = [
   'test/executor/crash-isolation.',
   'test/executor/hung-handlers.',
   'test/executor/signals.',
+  'test/kafka/features.',
   'test/nestjs/',
   'test/opentelemetry/',
   'test/plans/',
