@@ -60,7 +60,7 @@ export interface ConsumerClient extends Client {
   subscribe(topics: readonly string[]): void;
   unsubscribe(): void;
   setDefaultConsumeTimeout(ms: number): void;
-  consume(count: number, done: Callback<RawRecord[]>): void;
+  consume(count: number, done: Callback<RawRecord[] | undefined>): void;
   commit(offsets: Offset[]): void;
   committed(partitions: Partition[], timeoutMs: number, done: Callback<Offset[]>): void;
   rebalanceProtocol(): string;

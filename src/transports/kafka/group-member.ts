@@ -33,9 +33,10 @@ const requestTimeoutMs = 2000;
 const commitEveryMs = 1000;
 /** How long a stopping member keeps its partitions for the callbacks that still run. */
 const leaveAfterMs = 3000;
-/** How many statistics in a row must find a problem. A rebalance or a leader election ends sooner. */
+/** How many statistics in a row must find a problem. A rebalance, a leader election or a failover ends sooner. */
 const missesOfGroup = 3;
 const missesOfTopics = 2;
+const missesOfInbox = 6;
 
 /** One membership in a consumer group. The client reconnects and rejoins by itself, so only a fatal error ends it. */
 export class GroupMember implements Deliveries {
@@ -58,6 +59,7 @@ export class GroupMember implements Deliveries {
   #lastWarning = '';
   #groupMisses = 0;
   #topicMisses = 0;
+  #inboxMisses = 0;
 
   /** Rejects if the cluster is unreachable, or a topic is missing or refused. */
   static async join(subscription: Subscription, intake: Intake<KafkaRecord>): Promise<GroupMember> {
@@ -195,10 +197,16 @@ export class GroupMember implements Deliveries {
       this.#intake.setDisconnected(null);
     }
 
+    // Only this replica may have lost the database, so it frees its partitions until that is back.
+    const lacksInbox = this.#intake.isPaused() && this.#intake.freeCapacity() === 0;
+    this.#inboxMisses = lacksInbox ? this.#inboxMisses + 1 : 0;
+    if (isInGroup && this.#inboxMisses >= missesOfInbox) this.#intake.reconnect();
+
     // It repeats the commits that have failed.
     if (isInGroup) this.#assignments.commit(this.#assignments.all);
-    if (state === 'up')
+    if (state === 'up') {
       this.#topicCheck ??= attempt(() => this.#checkTopics()).then(() => void (this.#topicCheck = null));
+    }
   }
 
   /** librdkafka reports none of these reliably. After a topic is created again, it even keeps its position. */
