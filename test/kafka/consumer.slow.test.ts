@@ -1,0 +1,176 @@
+import fs from 'node:fs';
+import { createRequire } from 'node:module';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { expect, test } from '@jest/globals';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
+import { latch } from '../executor/support/latch.ts';
+import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { closeOrm, dbNameOf, openOrm } from '../support/orm.ts';
+import { describeWithKafka } from './support/describe-with-kafka.ts';
+import { byKey, idsOf, useKafka } from './support/service.ts';
+
+describeWithKafka('Kafka consumers over longer times', () => {
+  // With two disks, one can fail.
+  const setting = useKafka({
+    settings: ({ folder }) => ({ 'log.dirs': `${folder}/a,${folder}/b`, 'metadata.log.dir': `${folder}/a` }),
+  });
+
+  test('a consumer whose callbacks outlast `max.poll.interval.ms` stays in its group', async () => {
+    const service = await setting.service();
+    const gate = latch();
+    const config = { 'session.timeout.ms': 6000, 'max.poll.interval.ms': 6000 };
+    await service.send(idsOf(60, 1));
+    await service.start(() => gate.opened, { config });
+    await service.untilGroup('Stable 1');
+
+    const since = performance.now();
+    await eventually(async () => {
+      expect(await setting.peer.groupState(service.name)).toBe('Stable 1');
+      return performance.now() - since > 2 * config['max.poll.interval.ms'];
+    }).finally(() => gate.open());
+    expect(await service.untilEffects(60)).toHaveLength(60);
+    expect(service.log.troubles).toEqual([]);
+  });
+
+  test('beside a KafkaJS member it reports that it is outside the group, and then takes over', async () => {
+    const service = await setting.service(2);
+    const old = setting.peer.client.consumer({ groupId: service.name, heartbeatInterval: 500, maxWaitTimeInMs: 100 });
+    await old.subscribe({ topic: service.name, fromBeginning: true });
+    await old.run({ eachMessage: async () => {} });
+    await service.send(idsOf(10, 1, 'old'));
+    await service.untilNoLag();
+    await service.start();
+
+    expect(String((await service.log.until('consumer_disconnected')).error)).toMatch(/inconsistent group protocol/i);
+    expect(await service.isHealthy()).toBe(false);
+    await old.disconnect();
+    await service.send(idsOf(10, 1));
+    expect(byKey(await service.untilEffects(10))).toEqual(idsOf(10, 1));
+    await eventually(() => service.isHealthy());
+  });
+
+  test('a deleted topic is reported, and its successor is read from the beginning even with `latest`', async () => {
+    const service = await setting.service();
+    await service.start(undefined, { config: { 'auto.offset.reset': 'latest' } });
+    await eventually(async () => (await service.commit()).offset === 0);
+
+    await setting.peer.admin.deleteTopics({ topics: [service.name] });
+    await service.log.until('consumer_blocked');
+    expect(await service.isHealthy()).toBe(false);
+    await setting.peer.createTopic(service.name);
+    await service.send(idsOf(1, 3));
+
+    expect(await service.untilEffects(3)).toEqual(idsOf(1, 3));
+    await eventually(() => service.isHealthy());
+  });
+
+  test('a replica that has lost the database frees its partitions, and rejoins when it is back', async () => {
+    const service = await setting.service();
+    const proxy = await PostgresProxy.start();
+    const orm = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(setting.orm), port: proxy.port });
+    const jobs = new Jobs({ orm, logger: service.log, notifications: false });
+    const source = { group: service.name, topics: [service.name] };
+    const cutOff = await kafka({ connection: setting.cluster.connection, logger: service.log }).consume(
+      jobs,
+      source,
+      ({ em }, { id }) => service.book(em, [id]),
+    );
+
+    try {
+      await service.untilGroup('Stable 1');
+      await service.start();
+      await service.untilGroup('Stable 2');
+      proxy.goAway();
+      await service.send(idsOf(3, 5));
+
+      await service.untilEffects(15);
+      expect(await setting.peer.groupState(service.name)).toBe('Stable 1');
+      proxy.comeBack();
+      await service.untilGroup('Stable 2');
+      expect(byKey(await service.effects())).toEqual(byKey(idsOf(3, 5)));
+    } finally {
+      await cutOff.stop();
+      await closeOrm(orm);
+      await proxy.stop();
+    }
+  });
+
+  test('an added partition is read', async () => {
+    const service = await setting.service();
+    await service.start();
+    await service.untilGroup('Stable 1');
+    await setting.peer.admin.createPartitions({ topicPartitions: [{ topic: service.name, count: 2 }] });
+    await eventually(
+      async () => (await setting.peer.admin.fetchTopicOffsets(service.name).catch(() => [])).length === 2,
+    );
+    await service.send(['k/0'], { partition: 1 });
+
+    expect(await service.untilEffects(1)).toEqual(['k/0']);
+  });
+
+  test("it works if the client doesn't signal new records", async () => {
+    const { KafkaConsumer } = createRequire(import.meta.url)('@confluentinc/kafka-javascript');
+    const service = await setting.service();
+    const { connect } = KafkaConsumer.prototype;
+    KafkaConsumer.prototype.connect = function (...args: unknown[]) {
+      expect(delete this._cb_configs.event.queue_non_empty_cb).toBe(true);
+      return connect.apply(this, args);
+    };
+    await service.start().finally(() => (KafkaConsumer.prototype.connect = connect));
+
+    for (const [index, id] of idsOf(1, 3).entries()) {
+      await service.send([id]);
+      expect((await service.untilEffects(index + 1)).at(-1)).toBe(id);
+    }
+  });
+
+  test("the client's callbacks don't retain a stopped consumer", async () => {
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as () => void;
+    const service = await setting.service();
+    await service.send(['k/0']);
+    const read = await (async () => {
+      const read = ({ value }: KafkaRecord) => JSON.parse(String(value));
+      await service.start(undefined, { read });
+      return new WeakRef(read);
+    })();
+    await service.untilEffects(1);
+    await service.stop();
+
+    await eventually(() => (collect(), read.deref() === undefined));
+  });
+
+  test('an outage of the broker is reported, and nothing is lost or reordered', async () => {
+    const service = await setting.service(2);
+    const gate = latch();
+    const { process } = setting.cluster.nodes[0]!;
+    await service.send(idsOf(5, 8));
+    await service.start(id => id.endsWith('/4') && gate.opened);
+    await service.untilEffects(20);
+    await process.crash().finally(() => gate.open());
+
+    await service.log.until('consumer_disconnected');
+    expect(await service.isHealthy()).toBe(false);
+    await process.start();
+    await service.send(idsOf(5, 10).slice(40));
+    expect(byKey(await service.untilEffects(50))).toEqual(byKey(idsOf(5, 10)));
+    await service.untilNoLag();
+    await eventually(() => service.isHealthy());
+  });
+
+  // It must be the last, because the disk stays offline.
+  test('a partition without a leader is reported', async () => {
+    const service = await setting.service(4);
+    const { folder } = setting.cluster.nodes[0]!;
+    await service.start();
+    await service.untilGroup('Stable 1');
+    expect(fs.readdirSync(`${folder}/b`).some(name => name.startsWith(service.name))).toBe(true);
+    fs.renameSync(`${folder}/b`, `${folder}/gone`);
+
+    expect((await service.log.until('consumer_blocked')).reason).toMatch(/has no leader/);
+    expect(await service.isHealthy()).toBe(false);
+  });
+});

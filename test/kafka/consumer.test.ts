@@ -1,0 +1,437 @@
+import { describe, expect, test } from '@jest/globals';
+import { messageBatchHandler, PermanentError } from '../../src/index.ts';
+import type { KafkaRecord } from '../../src/transports/kafka/index.ts';
+import { latch } from '../executor/support/latch.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { describeWithKafka } from './support/describe-with-kafka.ts';
+import { documentRecord } from './support/kafka-peer.ts';
+import { byKey, idsOf, notYet, useKafka, type Service } from './support/service.ts';
+
+describeWithKafka('Kafka consumers', () => {
+  const setting = useKafka();
+  const parse = ({ value }: KafkaRecord) => JSON.parse(String(value));
+  const reject = () => Promise.reject(new PermanentError('a bad deployment'));
+
+  describe('keys', () => {
+    test("a partition's keys run in parallel, each in order", async () => {
+      const service = await setting.service();
+      await service.send(idsOf(5, 10));
+      const allStarted = latch();
+      const started = new Set<string>();
+      await service.start(id => (started.add(id).size === 5 && allStarted.open(), allStarted.opened));
+
+      expect(byKey(await service.untilEffects(50))).toEqual(byKey(idsOf(5, 10)));
+      await service.untilNoLag();
+      expect(service.log.troubles).toEqual([]);
+    });
+
+    test('a key waits only within its partition, and a copy of a failing message keeps its place in another', async () => {
+      const service = await setting.service(3);
+      let isBroken = true;
+      await service.start(id => id === 'k/0' && isBroken && notYet());
+      await service.send(['k/0'], { partition: 0 });
+      await service.log.until('message_not_handled');
+      await service.send(['k/0', 'k/1', 'other/0'], { partition: 1 });
+      await service.send(['k/elsewhere'], { partition: 2 });
+
+      expect((await service.untilEffects(2)).toSorted()).toEqual(['k/elsewhere', 'other/0']);
+      isBroken = false;
+      expect((await service.untilEffects(4)).slice(2)).toEqual(['k/0', 'k/1']);
+      await service.untilNoLag();
+    });
+
+    test('a key that fails with a long backlog pauses only its partition, and is reported', async () => {
+      const service = await setting.service(2);
+      let isBroken = true;
+      const handle = messageBatchHandler({ size: 20 }, async ({ em }, messages) => {
+        if (isBroken && messages.some(({ id }) => id === 'hot0/0')) notYet();
+        await service.book(
+          em as never,
+          messages.map(({ id }) => id),
+        );
+      });
+      await service.send(idsOf(1, 1200, 'hot'), { partition: 0 });
+      await service.consume(handle);
+      await service.log.until('consumer_full');
+      await service.send(idsOf(20, 10), { partition: 1 });
+
+      expect(byKey(await service.untilEffects(200))).toEqual(byKey(idsOf(20, 10)));
+      expect(await service.isHealthy()).toBe(false);
+      isBroken = false;
+      expect((await service.untilEffects(1400)).slice(200)).toEqual(idsOf(1, 1200, 'hot'));
+      await eventually(() => service.isHealthy());
+    });
+
+    test('large records count by their size, however little of them `read` keeps', async () => {
+      const service = await setting.service();
+      const value = 'x'.repeat(900_000);
+      for (const id of idsOf(1, 80)) await service.sendRecords([{ key: 'k', value, headers: { id } }]);
+      let reads = 0;
+      await service.start(notYet, {
+        read: ({ headers }) => (reads++, { id: String(headers.id), name: 'event', version: '1', content: '{}' }),
+      });
+
+      await service.log.until('consumer_full');
+      expect(reads).toBeLessThan(70);
+    });
+  });
+
+  describe('commits', () => {
+    test.each([
+      ['with a key', 'bad'],
+      ['without a key', null],
+    ])('stay at a failing record %s, and the next owner skips the finished ones behind it', async (_, key) => {
+      const service = await setting.service();
+      let isBroken = true;
+      const failBad = (id: string) => id === 'bad/0' && isBroken && notYet();
+      await service.sendRecords([documentRecord('first/0', 'first'), documentRecord('bad/0', key)]);
+      const first = await service.start(failBad);
+      const { metadata } = await eventually(async () =>
+        (await service.commit()).offset === 1 ? service.commit() : null,
+      );
+
+      // Only the metadata changes now.
+      await service.send(idsOf(10, 5));
+      await service.untilEffects(51);
+      await eventually(async () => (await service.commit()).metadata !== metadata);
+      await service.send(['last/0']);
+      await service.untilEffects(52);
+      await first.stop();
+      expect((await service.commit()).offset).toBe(1);
+
+      const read: number[] = [];
+      isBroken = false;
+      await service.start(failBad, { read: record => (read.push(record.offset), parse(record)) });
+      await service.untilNoLag();
+      expect(read).toEqual([1]);
+      expect(await service.effects()).toHaveLength(53);
+    });
+
+    test('pass transaction markers, and aborted records are not handled', async () => {
+      const service = await setting.service();
+      await service.start();
+      const producer = setting.peer.client.producer({
+        transactionalId: service.name,
+        idempotent: true,
+        maxInFlightRequests: 1,
+        retry: { retries: 20 },
+      });
+      await producer.connect();
+      for (const [index, end] of (['commit', 'abort', 'commit', 'abort'] as const).entries()) {
+        const transaction = await producer.transaction();
+        await transaction.send({ topic: service.name, messages: [documentRecord(`k/${index}`, 'k')] });
+        await transaction[end]();
+      }
+      await producer.disconnect();
+
+      await eventually(async () => (await service.commit()).offset === 8);
+      expect(await service.effects()).toEqual(['k/0', 'k/2']);
+    });
+
+    test('a group that starts at the end keeps that position across a restart', async () => {
+      const service = await setting.service();
+      const options = { config: { 'auto.offset.reset': 'latest' } };
+      await service.send(['old/0']);
+      const first = await service.start(undefined, options);
+      await service.untilNoLag();
+      await first.stop();
+      await service.send(['new/0']);
+      await service.start(undefined, options);
+
+      expect(await service.untilEffects(1)).toEqual(['new/0']);
+    });
+
+    test('records that Kafka has deleted unread are logged', async () => {
+      const service = await setting.service();
+      await service.send(idsOf(1, 2));
+      const first = await service.start();
+      await service.untilEffects(2);
+      await first.stop();
+      await service.send(idsOf(1, 5, 'late'));
+      await setting.peer.admin.deleteTopicRecords({ topic: service.name, partitions: [{ partition: 0, offset: '6' }] });
+      await service.start();
+
+      expect((await service.untilEffects(3)).at(-1)).toBe('late0/4');
+      expect((await service.log.until('broker_warning')).error).toMatch(/offset reset \(at offset 2\b/);
+    });
+  });
+
+  describe('rebalances', () => {
+    test.each(['cooperative-sticky', 'range'])(
+      "with %s, a revocation drops the waiting records, and the next owner waits for the running one's receipt",
+      async strategy => {
+        const service = await setting.service(2);
+        const config = { 'partition.assignment.strategy': strategy };
+        const gate = latch();
+        const started: string[][] = [[], []];
+        const read = new Set<string>();
+        await service.send(idsOf(1, 3, 'a'), { partition: 0 });
+        await service.send(idsOf(1, 3, 'b'), { partition: 1 });
+        await service.start(id => (started[0]!.push(id), gate.opened), { config });
+        await eventually(() => started[0]!.length === 2);
+
+        try {
+          await service.start(id => started[1]!.push(id), {
+            config,
+            read: record => (read.add(parse(record).id), parse(record)),
+          });
+          await eventually(() => read.size === 3);
+        } finally {
+          gate.open();
+        }
+
+        expect(byKey(await service.untilEffects(6))).toEqual([...idsOf(1, 3, 'a'), ...idsOf(1, 3, 'b')]);
+        expect(started[1]).toEqual([...read].slice(1));
+        await service.untilNoLag();
+        expect(service.log.troubles).toEqual([]);
+      },
+    );
+
+    test('a record that fails after its revocation is retried only by the next owner', async () => {
+      const service = await setting.service(2);
+      const gate = latch();
+      const tries: string[][] = [[], []];
+      let moved: string | undefined;
+      await service.send(['a/0'], { partition: 0 });
+      await service.send(['b/0'], { partition: 1 });
+      await service.start(id => (tries[0]!.push(id), gate.opened.then(notYet)));
+      await eventually(() => tries[0]!.length === 2);
+      await service.start(id => (tries[1]!.push(id), notYet()), {
+        read: record => ((moved = parse(record).id), parse(record)),
+      });
+      await eventually(() => moved).finally(() => gate.open());
+
+      await eventually(() => tries[1]!.length >= 5);
+      expect(tries[0]!.filter(id => id === moved)).toHaveLength(1);
+    });
+
+    test('a stopping replica hands over its partitions while a callback still runs', async () => {
+      const service = await setting.service();
+      const [started, gate] = [latch(), latch()];
+      await service.send(['slow/0', 'slow/1']);
+      const first = await service.start(() => (started.open(), gate.opened));
+      await started.opened;
+      await service.start();
+      const stopped = first.stop();
+      await service.send(['other/0']);
+
+      expect(await service.untilEffects(1).finally(() => gate.open())).toEqual(['other/0']);
+      await stopped;
+      expect(await service.untilEffects(3)).toEqual(['other/0', 'slow/0', 'slow/1']);
+    });
+
+    test('a member without partitions leaves its group when it stops', async () => {
+      const service = await setting.service();
+      for (const members of [1, 2, 3]) {
+        await service.start();
+        await service.untilGroup(`Stable ${members}`);
+      }
+      await service.stop();
+
+      expect(await setting.peer.groupState(service.name)).toBe('Empty 0');
+    });
+  });
+
+  describe('topics', () => {
+    test('a missing topic fails the start', async () => {
+      const service = await setting.service();
+
+      await expect(service.start(undefined, { topics: [service.name, 'typo'] })).rejects.toThrow(
+        `the topic "typo" doesn't exist`,
+      );
+    });
+
+    test('two consumers of a group need equal topics or different names, since they share their dead letters', async () => {
+      const [service, other] = [await setting.service(), await setting.service()];
+      const first = await service.start();
+      const topics = [other.name];
+
+      await expect(service.start(undefined, { topics })).rejects.toMatchObject({
+        code: 'INVALID_OPTION',
+        option: 'topics',
+      });
+      await service.start(undefined, { topics, consumer: 'other' });
+      await first.stop();
+      await service.start(undefined, { topics });
+    });
+
+    test('a pattern subscribes to the topics that match', async () => {
+      const service = await setting.service();
+      await service.send(['k/0']);
+      await service.start(undefined, { topics: [`^${service.name}$`] });
+
+      expect(await service.untilEffects(1)).toEqual(['k/0']);
+    });
+
+    test('a topic that is created again under a running consumer is read from its beginning', async () => {
+      const service = await setting.service();
+      const gate = latch();
+      await service.send(idsOf(1, 10, 'old'));
+      await service.start(id => id === 'old0/9' && gate.opened, { concurrency: 1 });
+      await service.untilEffects(9);
+      await recreateTopic(service, idsOf(20, 1)).finally(() => gate.open());
+
+      expect(await service.log.until('topic_recreated')).toMatchObject({
+        level: 'error',
+        topic: service.name,
+        partition: 0,
+      });
+      expect((await service.untilEffects(30)).slice(10).toSorted()).toEqual(idsOf(20, 1).toSorted());
+      await service.untilNoLag();
+    });
+
+    test("the next owner doesn't trust an offset that was committed for the old topic", async () => {
+      const service = await setting.service();
+      await service.send(idsOf(1, 5, 'old'));
+      await service.start();
+      await service.untilNoLag();
+      await service.stop();
+      const { metadata } = await service.commit();
+      await recreateTopic(service, idsOf(1, 8));
+      const stale = setting.peer.client.consumer({ groupId: service.name, maxWaitTimeInMs: 100 });
+      await stale.subscribe({ topic: service.name });
+      await stale.run({ autoCommit: false, eachMessage: async () => {} });
+      await stale.commitOffsets([{ topic: service.name, partition: 0, offset: '5', metadata }]);
+      await stale.disconnect();
+      await service.start();
+
+      expect((await service.untilEffects(13)).slice(5)).toEqual(idsOf(1, 8));
+      expect(service.log.of('topic_recreated')).toHaveLength(1);
+    });
+  });
+
+  describe('dead letters', () => {
+    test("are stored by default, free their offsets, and are replayed in their key's order", async () => {
+      const service = await setting.service();
+      await service.send([...idsOf(3, 4, 'd'), 'good/0']);
+      const bad = await service.start(id => id !== 'good/0' && reject(), { keepDeadLetters: undefined });
+      await service.untilNoLag();
+      await bad.stop();
+
+      expect(await service.replayAll()).toEqual({ matched: 12, affected: 12 });
+      await service.start();
+      expect(byKey(await service.untilEffects(13))).toEqual([...byKey(idsOf(3, 4, 'd')), 'good/0']);
+    });
+
+    test('an offset is committed only after its dead letter is stored', async () => {
+      const service = await setting.service();
+      await service.send(['first/0', 'k/0', 'k/1', 'other/0']);
+      const read = (record: KafkaRecord) => ({ ...parse(record), decode() {} });
+      const bad = await service.start(id => id === 'k/0' && reject(), { read });
+
+      expect(await service.log.until('dead_letter_not_kept')).toMatchObject({ level: 'error', messageId: 'k/0' });
+      await service.untilEffects(2);
+      expect(await service.isHealthy()).toBe(false);
+      await bad.stop();
+      expect((await service.effects()).toSorted()).toEqual(['first/0', 'other/0']);
+      expect((await service.commit()).offset).toBe(1);
+
+      await service.start();
+      await service.untilNoLag();
+      expect(await service.listed()).toMatchObject([{ id: 'k/0', stored: { key: 'k', isReplayable: true } }]);
+    });
+
+    test('an unreadable record is stored whole, and a replay reads it with the current `read`', async () => {
+      const service = await setting.service();
+      const key = Buffer.from([0xff, 1]);
+      const values = [Buffer.from([0xfe, 0, 1]), Buffer.from('a\0b'), Buffer.alloc(0), null];
+      await service.sendRecords(values.map((value, n) => ({ key, value, headers: { id: `k/${n}`, raw: key } })));
+      const [live, replayed]: [KafkaRecord[], KafkaRecord[]] = [[], []];
+      const bad = await service.start(undefined, { read: record => (live.push(record), notYet()) });
+      await service.untilNoLag();
+      await bad.stop();
+
+      expect((await service.listed()).map(({ id }) => id.slice(0, -13)).toSorted()).toEqual(
+        values.map((_, n) => `unreadable:${service.name}:0:${n}`),
+      );
+      await service.replayAll();
+      await service.start(undefined, {
+        read: record => (
+          replayed.push(record),
+          { id: String(record.headers.id), name: 'event', version: '1', content: '{}' }
+        ),
+      });
+
+      expect(await service.untilEffects(4)).toEqual(['k/0', 'k/1', 'k/2', 'k/3']);
+      expect(replayed).toEqual(live);
+      expect(replayed.map(({ value }) => value)).toEqual(values);
+      await eventually(async () => (await rowsOf('content', service.name)).length === 0);
+      expect(new Set(await rowsOf('message', service.name))).toEqual(new Set(['processed']));
+    });
+
+    test('a replayed record that is still unreadable, or whose handler rejects it, stays stored', async () => {
+      const service = await setting.service();
+      await service.send(['k/0', 'k/1', 'k/2', 'k/3']);
+      const bad = await service.start(undefined, { read: notYet });
+      await service.untilNoLag();
+      await bad.stop();
+      await service.replayAll();
+      let tries = 0;
+      await service.start(id => (id === 'k/1' ? reject() : id === 'k/2' && ++tries < 2 && notYet()), {
+        read: record => (record.offset === 0 ? JSON.parse('still broken') : parse(record)),
+      });
+
+      expect(await service.untilEffects(2)).toEqual(['k/2', 'k/3']);
+      await eventually(async () => (await rowsOf('content', service.name)).join() === 'stored,stored');
+      expect((await service.listed()).toSorted((a, b) => a.id.localeCompare(b.id))).toMatchObject([
+        { id: 'k/1', lastError: expect.stringContaining('a bad deployment'), stored: { isReplayable: true } },
+        { name: 'unreadable', lastError: expect.stringContaining('still broken'), stored: { isReplayable: true } },
+      ]);
+    });
+
+    test('a record whose id has other content is stored whole', async () => {
+      const service = await setting.service();
+      await service.sendRecords([documentRecord('k/0', 'k', 1), documentRecord('k/0', 'k', 2)]);
+      await service.start();
+      await service.untilNoLag();
+
+      expect(await service.effects()).toEqual(['k/0']);
+      expect(await service.listed()).toMatchObject([{ name: 'unreadable', stored: { key: 'k', isReplayable: true } }]);
+    });
+
+    test('`filter` skips records without a receipt, and one for which it throws is stored', async () => {
+      const service = await setting.service();
+      await service.send(['mine/0', 'theirs/0', 'odd/0']);
+      await service.start(undefined, {
+        filter: ({ key }) => (String(key) === 'odd' ? notYet() : String(key) === 'mine'),
+      });
+      await service.untilNoLag();
+
+      expect(await service.effects()).toEqual(['mine/0']);
+      expect((await rowsOf('message', service.name)).toSorted()).toEqual(['dead_lettered', 'processed']);
+    });
+
+    test('without `read`, a tombstone is skipped', async () => {
+      const service = await setting.service();
+      await service.sendRecords([{ key: 'k', value: null }]);
+      await service.start();
+      await service.untilNoLag();
+
+      expect(await rowsOf('message', service.name)).toEqual([]);
+    });
+
+    test.each(['read', 'filter'])('a promise from `%s` is named, and its rejection is handled', async option => {
+      const service = await setting.service();
+      await service.send(['k/0']);
+      await service.start(undefined, { [option]: () => Promise.reject(new Error('late')) });
+      await service.untilNoLag();
+
+      expect(await service.listed()).toMatchObject([
+        { lastError: expect.stringContaining(`\`${option}\` must be synchronous`) },
+      ]);
+    });
+  });
+
+  async function rowsOf(table: 'content' | 'message', consumer: string): Promise<string[]> {
+    const rows = await setting.orm.em
+      .fork()
+      .execute(`select state from durable_inbox_${table} where consumer = ?`, [consumer]);
+    return rows.map(({ state }) => state as string);
+  }
+
+  async function recreateTopic(service: Service, ids: readonly string[]): Promise<void> {
+    await setting.peer.admin.deleteTopics({ topics: [service.name] });
+    await setting.peer.createTopic(service.name);
+    await service.send(ids);
+  }
+});
