@@ -2,6 +2,7 @@ import { defaultCells } from './cells/defaults.mjs';
 import { deploymentCells } from './cells/deployments.mjs';
 import { enqueueingCells } from './cells/enqueueing.mjs';
 import { featureCells } from './cells/features.mjs';
+import { kafkaCells } from './cells/kafka.mjs';
 import { limitCells } from './cells/limits.mjs';
 import { mysqlCells } from './cells/mysql.mjs';
 import { pipelineCells } from './cells/pipeline.mjs';
@@ -22,12 +23,14 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `isProducerOnly`: no worker process is started
  * - `adapter`, `callers`: the module of systems/ that replaces the system's own, and its concurrency
  * - `size`, `needsNats`: the batch size of the message pipeline, and whether it gets a NATS server
+ * - `needsKafka`: it gets a Kafka topic, as `rig.topic`
  *
  * A paired cell has `turns` instead of `run`. Its variants keep their processes and databases. After `warmUp(rig)`, they take
  * each `turn(rig)` once per round, for about `seconds`. Then the optional `check(rig)` throws if the rows are wrong.
  */
 export const cells = Object.entries({
   ...pipelineCells,
+  ...kafkaCells,
   ...defaultCells,
   ...mysqlCells,
   ...enqueueingCells,

@@ -5,6 +5,7 @@ import { installMikroOrm } from '../scripts/install-mikro-orm.mjs';
 import { mysqlVersions } from './database/mysql.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
 import { environmentOf } from './measure/environment.mjs';
+import { kafkaVersions } from './messaging/kafka-topic.mjs';
 import { planOf } from './plan.mjs';
 import { judge } from './report/judge.mjs';
 import { report } from './report/report.mjs';
@@ -84,7 +85,7 @@ async function measure(measurements) {
       const rows = await (cell.turns
         ? runPaired(cell, variants, options)
         : runVariant(server, cell, variants[0], options));
-      Object.assign(run.versions, mysqlVersions);
+      Object.assign(run.versions, mysqlVersions, kafkaVersions);
 
       for (const { error, ...row } of rows) {
         const failure = error && { error: stripVTControlCharacters(error.message).split('\n')[0] };

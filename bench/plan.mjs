@@ -25,7 +25,7 @@ function isRepeated({ name }) {
 
 function measurementsOf(cell, repeats, systems) {
   const variants = cell.variants
-    .filter(isAvailable)
+    .filter(variant => isAvailable({ needsKafka: cell.shape?.needsKafka, ...variant }))
     .filter(({ system }) => systems.length === 0 || systems.includes(system));
   if (cell.turns) return variants.length === 0 ? [] : [{ cell, variants, repeat: 1 }];
 

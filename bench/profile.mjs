@@ -1,7 +1,7 @@
 /*
  * Profiles Node's CPU in one phase of the message pipeline, after the warm-up.
  *
- *   npm run bench -- profile [--phase consume|run|broker] [--size 50] [--count 20000] [--system pg-boss] [--statements]
+ *   npm run bench -- profile [--phase consume|run|broker|kafka] [--size 50] [--count 20000] [--system pg-boss] [--statements]
  *
  * `--size 1` profiles single messages.
  */
@@ -9,19 +9,22 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { cellNamed } from './cells.mjs';
-import { inBatches, phases } from './cells/pipeline.mjs';
+import { drainKafka } from './cells/kafka.mjs';
+import { inBatches, phases as pipelinePhases } from './cells/pipeline.mjs';
 import { variant } from './cells/variants.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
 import { sum } from './measure/numbers.mjs';
 import { format, table } from './report/table.mjs';
 import { withWarmRigs } from './rig/run-cell.mjs';
 
+const phases = { ...pipelinePhases, kafka: drainKafka };
 const { phase, system, size, count, ...options } = parseOptions();
 const profileFile = path.join(import.meta.dirname, 'results', `${system}-${phase}-${size}.cpuprofile`);
 fs.mkdirSync(path.dirname(profileFile), { recursive: true });
 
 const profiled = size === 1 ? variant(system) : inBatches(system, size);
-const result = await withWarmRigs(cellNamed('pipeline'), [profiled], options, async ([rig]) => {
+const cell = cellNamed(phase === 'kafka' ? 'kafka' : 'pipeline');
+const result = await withWarmRigs(cell, [profiled], options, async ([rig]) => {
   if (phase === 'run') await phases.consume(rig, { count });
   const measured = await phases[phase](rig, { count, profileFile });
   if (phase === 'consume') await phases.run(rig);

@@ -1,5 +1,5 @@
 // Installs the peers, builds the library, then runs a benchmark: by default the comparison with other job queues.
-//   npm run bench [-- [claim-growth|compare|dashboard|dead-letters|profile|relay|sizing|steady|step-modes|telemetry] <its arguments>…]
+//   npm run bench [-- [claim-growth|compare|dashboard|dead-letters|kafka|profile|relay|sizing|steady|step-modes|telemetry] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -12,6 +12,7 @@ const names = [
   'compare',
   'dashboard',
   'dead-letters',
+  'kafka',
   'profile',
   'relay',
   'sizing',

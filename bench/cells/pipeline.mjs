@@ -133,7 +133,7 @@ async function publishSingly(rig) {
 }
 
 /** Untimed work that renews the query plans, which a vacuum invalidates and which expire between turns. */
-async function leadIn(rig) {
+export async function leadIn(rig) {
   await vacuumJobs(rig);
   await phases.consume(rig, { count: rig.shape.perTurn / 4 });
   await phases.run(rig);
@@ -169,6 +169,6 @@ function heapOf(workload) {
   };
 }
 
-function rateAndCosts(phase, unit, { rate, nodeMicros, statements }) {
+export function rateAndCosts(phase, unit, { rate, nodeMicros, statements }) {
   return { [`${phase}: ${unit}`]: rate, [`${phase}: Node CPU, µs`]: nodeMicros, [`${phase}: statements`]: statements };
 }

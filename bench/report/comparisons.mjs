@@ -3,7 +3,7 @@ import { median, quantile } from '../measure/numbers.mjs';
 import { latency, mainTargets, phases, rate } from '../targets.mjs';
 import { judge, seriesOf } from './judge.mjs';
 import { valueText } from './report.mjs';
-import { format, table } from './table.mjs';
+import { format, quartiles, table } from './table.mjs';
 
 const [consume, run, broker] = phases.map(([, figure]) => figure);
 const lone = 'lone message: p50, ms';
@@ -31,6 +31,21 @@ const scenarios = [
   scenario('Enqueue outside a transaction', 'submit', 'jobs/s', detail),
   scenario('Enqueue in bulk', 'bulk', 'jobs/s', detail),
 ]; // prettier-ignore
+
+const kafkaJs = { ...byHand, peerLabel: 'KafkaJS and pg-boss, singly' };
+const kafkaScenarios = [
+  scenario('Single messages, 2 ms from the database', 'kafka-2ms', broker, kafkaJs),
+  scenario('Single messages', 'kafka', broker, kafkaJs),
+  scenario('Batches of 50', 'kafka', broker, { ours: 'ours, batches of 50', ...kafkaJs }),
+  scenario('Batches of 50', 'kafka', broker, { ours: 'ours, batches of 50', baseline: 'pg-boss, batches of 50', peerLabel: 'KafkaJS and pg-boss, batches of 50' }),
+]; // prettier-ignore
+
+/** Our figures on Kafka that have no peer: label, cell, variant and figure. */
+const kafkaFigures = [
+  ['Relay, messages of 300 bytes per second', 'kafka-relay', 'ours', 'no keys: messages/s'],
+  ['The same with 1,000 keys', 'kafka-relay', 'ours', '1,000 keys: messages/s'],
+  ['Idle consumer, % of a core', 'kafka-idle', 'ours', 'CPU, % of a core'],
+];
 
 /** The unpaired comparisons: each cell's first target, under a label that needs no knowledge of the harness. */
 const unpairedLabels = {
@@ -88,6 +103,20 @@ export function batchHeap(rows) {
       ([messages, heap, growth]) =>
         `Over ${messages} NATS messages and their jobs in batches of 50, the heap after a garbage collection grew by ${growth} MiB from the first tenth on, to at most ${heap} MiB.`,
     );
+}
+
+export function kafkaTables(rows) {
+  const rates = kafkaFigures.map(([label, ...series]) => [label, quartiles([...seriesOf(rows, ...series).values()])]);
+  const memory = rows
+    .filter(({ cell, figures }) => cell === 'kafka-memory' && figures !== undefined)
+    .flatMap(({ variant, figures }) =>
+      ['heap', 'RSS'].map(name => [
+        `A million records${variant.replace('ours', '')}: peak ${name} (growth), MiB`,
+        `${format(figures[`${name}, MiB`])} (${format(figures[`${name} growth, MiB`])})`,
+      ]),
+    );
+
+  return [detailedTable(kafkaScenarios, rows), table(['measurement', 'result'], [...rates, ...memory], 1)];
 }
 
 export function featureCosts(rows) {

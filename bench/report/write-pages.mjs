@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { cellNamed } from '../cells.mjs';
 import { settings } from '../settings.mjs';
-import { batchHeap, batchSizes, featureCosts, headline, overview, unpaired } from './comparisons.mjs';
+import { batchHeap, batchSizes, featureCosts, headline, kafkaTables, overview, unpaired } from './comparisons.mjs';
 import { measurements } from './measurements.mjs';
 import { conditions, verdicts } from './report.mjs';
 import { table } from './table.mjs';
@@ -15,18 +15,21 @@ export function writePages(results) {
   const sections = [conditions(results), ...verdicts(rows), ...measurements(rows), '### Settings', settingsTable()];
   writeBetweenMarkers('bench/results.md', 'figures', sections);
 
-  const [paired, repeated] = [rows.filter(isPaired), rows.filter(row => !isPaired(row))];
+  const { paired = [], repeated = [], kafka = [] } = Object.groupBy(rows, groupOf);
   const write = (marker, ...parts) => writeBetweenMarkers('docs/benchmarks.md', marker, parts);
   write('overview', overview(rows), ...machines(runs, paired));
   write('batches', batchSizes(rows), ...batchHeap(rows));
+  write('kafka', ...kafkaTables(rows), ...machines(runs, kafka));
   write('unpaired', unpaired(rows));
   write('features', featureCosts(rows));
   write('machine', ...machines(runs, repeated));
   writeBetweenMarkers('README.md', 'figures', [headline(rows), ...machines(runs, paired)]);
 }
 
-function isPaired({ cell }) {
-  return cellNamed(cell).turns !== undefined;
+function groupOf({ cell }) {
+  const { shape, turns } = cellNamed(cell);
+  if (shape?.needsKafka) return 'kafka';
+  return turns === undefined ? 'repeated' : 'paired';
 }
 
 function writeBetweenMarkers(page, marker, parts) {

@@ -35,6 +35,10 @@ export class Rig {
     return this.#shape.system;
   }
 
+  get topic() {
+    return this.#database.topic;
+  }
+
   /** Creates the tables, without the network delay or the pooler, and connects the producer. */
   async prepare() {
     const { rttMs, isPooled } = this.#shape;

@@ -8,6 +8,7 @@ import { startDelayProxy } from '../database/delay-proxy.mjs';
 import { inFreshMysql } from '../database/mysql.mjs';
 import { hasRedis, inFreshRedis } from '../database/redis.mjs';
 import { startServer } from '../database/server.mjs';
+import { hasKafka, openTopic } from '../messaging/kafka-topic.mjs';
 
 /** Producers and workers log in as different roles, so that `pg_stat_statements` tells their statements apart. */
 const roles = ['producer', 'worker'];
@@ -33,7 +34,8 @@ export async function startCountingServer() {
 }
 
 /** Whether the programs that a variant needs are installed. */
-export function isAvailable({ database, isPooled, needsNats }) {
+export function isAvailable({ database, isPooled, needsNats, needsKafka }) {
+  if (needsKafka) return hasKafka();
   return (database !== 'redis' || hasRedis) && (!isPooled || PgBouncer.isInstalled) && (!needsNats || hasNats);
 }
 
@@ -52,7 +54,7 @@ export function withDatabase(server, shape, work) {
   return openers[shape.database](server, shape, work);
 }
 
-function withPostgresql(server, { rttMs, isPooled, needsNats }, work) {
+function withPostgresql(server, { rttMs, isPooled, needsNats, needsKafka }, work) {
   return inFreshDatabase(server.url, 'bench', async url => {
     const cleanUps = [];
     const connect = async () => {
@@ -66,17 +68,20 @@ function withPostgresql(server, { rttMs, isPooled, needsNats }, work) {
     try {
       const nats = needsNats ? await NatsServer.start(NatsServer.find()) : undefined;
       if (nats) cleanUps.push(() => nats.stop());
+      const topic = needsKafka ? await openTopic() : undefined;
+      if (topic) cleanUps.push(() => topic.close());
+      const brokers = { natsUrl: nats?.url, kafkaAddress: topic?.address };
       for (const role of roles) {
         const direct = Object.assign(new URL(url), { username: role }).href;
         const proxy = isPooled ? await PgBouncer.start(direct) : rttMs && (await startDelayProxy(direct, rttMs));
         if (proxy) cleanUps.push(() => proxy.stop());
-        addresses[role] = { url: proxy?.url ?? direct, natsUrl: nats?.url, ...(isPooled && { listenUrl: direct }) };
+        addresses[role] = { url: proxy?.url ?? direct, ...brokers, ...(isPooled && { listenUrl: direct }) };
       }
       const client = await connect();
       const sql = async (text, values) => (await client.query(text, values)).rows;
       await sql('checkpoint');
 
-      return await work({ addressOf: role => addresses[role], directUrl: url, pid: server.pid, sql, connect });
+      return await work({ addressOf: role => addresses[role], directUrl: url, pid: server.pid, sql, connect, topic });
     } finally {
       await Promise.all(cleanUps.map(cleanUp => cleanUp()));
     }

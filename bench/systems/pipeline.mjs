@@ -15,7 +15,7 @@ export async function ormOptions(shape) {
 }
 
 export async function open(shape) {
-  const { orm, callers, size, natsUrl } = shape;
+  const { orm, callers, size, natsUrl, kafkaAddress } = shape;
   const effects = counter();
   const system = await (await moduleOf(shape)).open({ ...shape, onEffects: effects.add });
   const stream = natsUrl && (await (await import('../messaging/brokers.mjs')).openStream(natsUrl));
@@ -42,6 +42,15 @@ export async function open(shape) {
       withJobs(async () => {
         await publish(count);
         return withConsumer(() => timed(count, allEffects, profileFile));
+      }),
+
+    // The rig has published the backlog. The clock starts at the first record, because joining a group takes long.
+    drainKafka: ({ count, profileFile }) =>
+      withJobs(() => {
+        sent += count;
+        const firstRecord = Promise.withResolvers();
+        const measured = firstRecord.promise.then(() => timed(count, allEffects, profileFile));
+        return during(system.subscribeToKafka(kafkaAddress, firstRecord.resolve), () => measured);
       }),
 
     publishSingly: ({ count, gapMs }) =>

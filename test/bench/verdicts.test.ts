@@ -53,6 +53,21 @@ test.each([
   expect(headline(drain({ figures: { 'jobs/s': drifting(...ratios) } }))).toContain(`| ${standing} |`);
 });
 
+test('the manual divides our Kafka batches by hand-written single messages and batches, and names both', async () => {
+  const { kafkaTables } = await load('report/comparisons.mjs');
+  const rates = { ours: 1, 'pg-boss': 2, 'ours, batches of 50': 10, 'pg-boss, batches of 50': 20 };
+  const rows = Object.entries(rates).map(([variant, rate]) => ({
+    cell: 'kafka',
+    variant,
+    figures: { 'broker: messages/s': drifting(rate) },
+  }));
+
+  const [comparison] = kafkaTables(rows);
+
+  expect(comparison).toContain('| Batches of 50 | KafkaJS and pg-boss, singly | 5.00 ');
+  expect(comparison).toContain('| Batches of 50 | KafkaJS and pg-boss, batches of 50 | 0.50 ');
+});
+
 test.each([
   ['a lower rate', true, 'jobs/s', drifting(0.8)],
   ['a higher latency', true, 'p50, ms', drifting(1.25)],

@@ -1,4 +1,5 @@
 // The consumer, inbox and outbox that the user of another job queue writes by hand.
+import { chunksOf } from '../../host/in-parallel.mjs';
 import { insertPayment } from './payments.mjs';
 
 export async function createMessageTables({ em }) {
@@ -53,4 +54,21 @@ export async function subscribeByHand({ servers, stream, durable }, { callers, s
       running.add(handled);
     }
   }
+}
+
+/** A KafkaJS consumer that works on all partitions at once, and on each in order. Returns the function that stops it. */
+export async function subscribeWithKafkaJs({ brokers, topic }, { callers, size, onRecord }, consume) {
+  const { Kafka, logLevel } = (await import('kafkajs')).default;
+  // Stopping waits for the running fetch. Our consumer has the same limit.
+  const options = { groupId: topic, maxWaitTimeInMs: 100 };
+  const consumer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).consumer(options);
+  const idOf = ({ value }) => (onRecord(), JSON.parse(value).id);
+  const eachMessage = ({ message }) => consume([idOf(message)]);
+  const eachBatch = async ({ batch }) => {
+    for (const messages of chunksOf(batch.messages, size)) await consume(messages.map(idOf));
+  };
+
+  await consumer.subscribe({ topic, fromBeginning: true });
+  await consumer.run({ partitionsConsumedConcurrently: callers, ...(size ? { eachBatch } : { eachMessage }) });
+  return () => consumer.disconnect();
 }

@@ -36,6 +36,14 @@ export function open({ orm, callers, size, onEffects }) {
       return () => consumer.stop().then(() => broker.close());
     },
 
+    async subscribeToKafka({ brokers, topic }, onRecord) {
+      const { kafka } = await import('../../dist/kafka.mjs');
+      const broker = kafka({ connection: { 'bootstrap.servers': brokers.join() } });
+      const filter = () => (onRecord(), true);
+      const consumer = await broker.consume(jobs, { group: topic, topics: [topic], filter }, handleMessages);
+      return () => consumer.stop().then(() => broker.close());
+    },
+
     rowsPerMessage: [
       'durable_outbox_message',
       `durable_inbox_message where state = 'processed'`,

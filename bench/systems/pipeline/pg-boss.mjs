@@ -1,6 +1,6 @@
 import { fromKysely, PgBoss } from 'pg-boss';
 import { chunksOf } from '../../host/in-parallel.mjs';
-import { consumeByHand, createMessageTables, subscribeByHand } from './by-hand.mjs';
+import { consumeByHand, createMessageTables, subscribeByHand, subscribeWithKafkaJs } from './by-hand.mjs';
 import { bookPayment, bookPayments } from './payments.mjs';
 
 export async function open({ orm, url, callers, size, onEffects }) {
@@ -21,6 +21,7 @@ export async function open({ orm, url, callers, size, onEffects }) {
     consume: id => consume([id]),
     consumeBatch: consume,
     subscribe: address => subscribeByHand(address, { callers, size }, consume),
+    subscribeToKafka: (address, onRecord) => subscribeWithKafkaJs(address, { callers, size, onRecord }, consume),
 
     startJobs() {
       const stopping = new AbortController();

@@ -1,0 +1,110 @@
+import { randomUUID } from 'node:crypto';
+import { orderPaid } from '../systems/pipeline/payments.mjs';
+import { inBatches, leadIn, pipelineCells, rateAndCosts } from './pipeline.mjs';
+import { ours, variant } from './variants.mjs';
+
+const { pipeline } = pipelineCells;
+const shape = { ...pipeline.shape, needsNats: false, needsKafka: true, perTurn: 400 };
+const alone = { ...shape, adapter: 'ours-kafka' };
+const singly = [ours, variant('pg-boss')];
+
+const fromKafka = {
+  async warmUp(rig) {
+    await pipeline.warmUp(rig);
+    await drainKafka(rig, { count: 2 * rig.shape.perTurn });
+  },
+  turns: [
+    async rig => {
+      await leadIn(rig);
+      return rateAndCosts('broker', 'messages/s', await drainKafka(rig, { count: rig.shape.perTurn }));
+    },
+  ],
+  check: pipeline.check,
+};
+
+export const kafkaCells = {
+  kafka: {
+    title: "From Kafka to the job's effect",
+    description:
+      'The [message pipeline](../docs/benchmarks.md#kafka) on a backlog in two partitions, with 400 single messages or 4,000 batched ones per turn. With pg-boss, the consumer is KafkaJS.',
+    shape,
+    variants: [...singly, ...['ours', 'pg-boss'].map(system => ({ ...inBatches(system, 50), perTurn: 4000 }))],
+    seconds: 220,
+    ...fromKafka,
+  },
+
+  'kafka-2ms': {
+    title: "From Kafka to the job's effect at 2 ms",
+    description: 'Single messages, 300 per turn. A proxy adds a round-trip time of 2 ms to the database.',
+    shape: { ...shape, rttMs: 2, perTurn: 300 },
+    variants: singly,
+    seconds: 110,
+    ...fromKafka,
+  },
+
+  'kafka-relay': {
+    title: 'The relay to Kafka',
+    description: 'One relay with default options sends 4,000 messages of 300 bytes per turn to two partitions.',
+    shape: alone,
+    variants: [ours],
+    warmUp: relay('warm-up', 'null', 20_000),
+    seconds: 30,
+    turns: [relay('no keys', 'null', 4000), relay('1,000 keys', `'k' || (n % 1000)`, 4000)],
+    check: async rig => rig.call('checkSent', await rig.topic.size()),
+  },
+
+  'kafka-idle': {
+    title: 'An idle Kafka consumer',
+    description:
+      "The CPU time of the whole process, with the client's threads, in one minute after the consumer has handled a record of each partition.",
+    shape: alone,
+    variants: [ours],
+    async run(rig) {
+      await rig.topic.publish(2, newMessage);
+      const percent = await rig.call('idle', { count: 2, ms: rig.scaled(60_000) });
+      await rig.topic.checkLag(0);
+
+      return { 'CPU, % of a core': percent };
+    },
+  },
+
+  'kafka-memory': {
+    title: 'Memory of a Kafka consumer',
+    description:
+      'One consumer handles a backlog of a million records in batches of 50, and inserts a row for each. The failing record is the first of its partition, and is retried throughout. Memory is sampled after a garbage collection at each tenth, and growth is the largest sample minus the first.',
+    shape: alone,
+    limitMs: 1_800_000,
+    variants: [ours, variant('ours', 'default', { note: 'behind a failing record', failingId: 'failing' })],
+    async run(rig, { failingId }) {
+      const total = rig.scaled(1_000_000) + (failingId ? 1 : 0);
+      await rig.topic.publish(total, n => (n === 0 && failingId ? orderPaid(failingId) : newMessage()));
+      const sampled = await rig.run('sampleMemory', { count: 1_000_000 });
+      await rig.topic.checkLag(failingId ? Math.ceil(total / 2) : 0);
+
+      return {
+        records: sampled.done,
+        'heap, MiB': sampled.heapMiB,
+        'heap growth, MiB': sampled.heapGrowthMiB,
+        'RSS, MiB': sampled.rssMiB,
+        'RSS growth, MiB': sampled.rssGrowthMiB,
+      };
+    },
+  },
+};
+
+export async function drainKafka(rig, options) {
+  await rig.topic.publish(rig.scaled(options.count), newMessage);
+  const measured = await rig.run('drainKafka', options);
+  // The next turn would otherwise begin with duplicates.
+  await rig.topic.checkLag(0);
+
+  return measured;
+}
+
+function relay(label, key, count) {
+  return async rig => ({ [`${label}: messages/s`]: (await rig.run('relay', { count, key })).rate });
+}
+
+function newMessage() {
+  return orderPaid(randomUUID());
+}

@@ -1,0 +1,76 @@
+import fs from 'node:fs';
+import { createRequire } from 'node:module';
+import path from 'node:path';
+import { installKafkaBroker } from '../../scripts/install-kafka.ts';
+import { folderOf } from '../../test/brokers/support/server-process.ts';
+import { range, sum } from '../measure/numbers.mjs';
+
+const client = path.join(import.meta.dirname, '../../node_modules/@confluentinc/kafka-javascript');
+const partitions = 2;
+let cluster;
+let openTopics = 0;
+
+/** Filled when a broker starts. */
+export const kafkaVersions = {};
+
+/** `npm run bench -- kafka` installs the client, which can take minutes. The other commands only use it. */
+export function hasKafka() {
+  return fs.existsSync(client) && folderOf('java') !== null;
+}
+
+/** Creates an empty topic, whose name is also that of its consumer group. The open topics share one broker. */
+export async function openTopic() {
+  const { KafkaCluster } = await import('../../test/kafka/support/kafka-server.ts');
+  if (openTopics === 0) cluster = await KafkaCluster.start();
+  const topic = `bench-${++openTopics}`;
+  const close = async () => --openTopics === 0 && cluster.stop();
+  await withPeer(peer => peer.createTopic(topic, partitions)).catch(async error => {
+    await close();
+    throw error;
+  });
+  Object.assign(kafkaVersions, versions());
+
+  return {
+    address: { brokers: cluster.brokers, topic },
+
+    /** Fills the partitions evenly, with a key for each message. */
+    publish: (count, messageAt) =>
+      withPeer(async peer => {
+        for (let first = 0; first < count; first += 1000) {
+          const numbers = range(Math.min(1000, count - first)).map(n => first + n);
+          const records = numbers.map(n => recordOf(messageAt(n), n % partitions));
+          await peer.send(topic, records);
+        }
+      }),
+
+    size: () => withPeer(async peer => sum(await peer.admin.fetchTopicOffsets(topic), ({ high }) => high)),
+
+    async checkLag(expected) {
+      const lag = await withPeer(peer => peer.lag(topic, topic));
+      if (lag !== expected) throw new Error(`Expected a lag of ${expected} records, got ${lag}.`);
+    },
+
+    close,
+  };
+}
+
+/** An open KafkaJS connection runs a timer every millisecond, so none stays open during a measurement. */
+async function withPeer(work) {
+  const { KafkaPeer } = await import('../../test/kafka/support/kafka-peer.ts');
+  const peer = await KafkaPeer.connect(cluster.brokers);
+
+  return work(peer).finally(() => peer.close());
+}
+
+function recordOf(message, partition) {
+  return { partition, key: message.id, value: JSON.stringify(message) };
+}
+
+function versions() {
+  const versionOf = name => [name, createRequire(import.meta.url)(`${name}/package.json`).version];
+
+  return Object.fromEntries([
+    ['Kafka', /kafka-([\d.]+)\W+$/.exec(installKafkaBroker())?.[1]],
+    ...['@confluentinc/kafka-javascript', 'kafkajs'].map(versionOf),
+  ]);
+}
