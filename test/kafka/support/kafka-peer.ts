@@ -1,4 +1,5 @@
 import kafkajs, { type Admin, type Kafka, type Message, type Producer, type ProducerRecord } from 'kafkajs';
+import { eventually } from '../../processes/support/wait.ts';
 import { until } from '../../support/until.ts';
 
 /** KafkaJS, as a client that shares no code with ours: it creates topics, sends records and reads a group's offsets. */
@@ -35,7 +36,13 @@ export class KafkaPeer {
 
   /** The group's commits, by partition. The offset is -1 where it has none. */
   async commits(groupId: string, topic: string): Promise<Array<{ offset: number; metadata: string | null }>> {
-    const [ofTopic] = await this.admin.fetchOffsets({ groupId, topics: [topic] });
+    // KafkaJS doesn't retry while a new broker loads the group's partition of `__consumer_offsets`.
+    const [ofTopic] = await eventually(() =>
+      this.admin.fetchOffsets({ groupId, topics: [topic] }).catch((error: Error) => {
+        if (!/coordinator/i.test(error.message)) throw error;
+        return null;
+      }),
+    );
 
     return ofTopic!.partitions
       .toSorted((a, b) => a.partition - b.partition)
