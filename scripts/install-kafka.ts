@@ -1,41 +1,69 @@
-// Installs what the Kafka tests and benchmarks need, unless it is there: node scripts/install-kafka.ts
+// Installs what the Kafka tests and benchmarks need, unless it is there: node scripts/install-kafka.ts [--optimized]
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
+import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 
 const root = path.join(import.meta.dirname, '..');
+const cache = path.join(root, 'node_modules/.cache');
 const compat = path.join(root, 'test/compat/kafka');
 const packageName = '@confluentinc/kafka-javascript';
 const client = path.join(compat, 'node_modules', packageName);
+const unoptimizedMark = path.join(client, 'is-unoptimized');
+const npmFlags = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
 
 /** Downloads Apache Kafka's jars with Maven, and returns their class path. It needs Java 17 or later. */
 export function installKafkaBroker(version = process.env.KAFKA_VERSION ?? '4.4.0'): string {
-  const folder = path.join(root, `node_modules/.cache/kafka-${version}`);
+  const folder = path.join(cache, `kafka-${version}`);
   const isDone = path.join(folder, 'is-complete');
 
-  if (!fs.existsSync(isDone)) {
+  exclusively(() => {
+    if (fs.existsSync(isDone)) return;
+
     const properties = [`-Dkafka.version=${version}`, `-DoutputDirectory=${folder}`];
     run('mvn', ['--batch-mode', '--quiet', 'dependency:copy-dependencies', ...properties], compat);
     fs.writeFileSync(isDone, '');
-  }
+  });
 
   return path.join(folder, '*');
 }
 
-/** Installs Confluent's client in test/compat/kafka, and links it into node_modules, where `src` and `dist` find it. */
-export function installKafkaClient(): void {
-  if (!isClientUsable()) {
-    run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'], compat);
-    // The client's own fallback would download and compile OpenSSL, curl and more.
-    spawnSync('node-pre-gyp', ['install'], { cwd: client, env: buildEnvironment() });
-    if (!isClientUsable()) compileClient();
-  }
+/**
+ * Installs Confluent's client in test/compat/kafka, and links it into node_modules, where `src` and `dist` find it.
+ * Without a prebuilt binary it is compiled, and `optimized`, which benchmarks need, makes that take much longer.
+ */
+export function installKafkaClient({ optimized = false } = {}): void {
+  exclusively(() => {
+    if (!isClientUsable() || (optimized && fs.existsSync(unoptimizedMark))) {
+      run('npm', ['ci', ...npmFlags], compat);
+      // The client's own fallback would download and compile OpenSSL, curl and more.
+      spawnSync('node-pre-gyp', ['install'], { cwd: client, env: buildEnvironment() });
+      if (!isClientUsable()) compileClient(optimized);
+    }
 
-  const link = path.join(root, 'node_modules', packageName);
-  if (!fs.existsSync(link)) {
-    fs.mkdirSync(path.dirname(link), { recursive: true });
-    fs.symlinkSync(path.relative(path.dirname(link), client), link);
+    const link = path.join(root, 'node_modules', packageName);
+    if (!fs.existsSync(link)) {
+      fs.mkdirSync(path.dirname(link), { recursive: true });
+      fs.symlinkSync(path.relative(path.dirname(link), client), link);
+    }
+  });
+}
+
+/** Test files install side by side. SQLite's lock is portable, and ends with a killed process. */
+function exclusively(work: () => void): void {
+  const Database = createRequire(import.meta.url)('better-sqlite3') as new (
+    file: string,
+    options: { timeout: number },
+  ) => { exec(sql: string): void; close(): void };
+
+  fs.mkdirSync(cache, { recursive: true });
+  const lock = new Database(path.join(cache, 'kafka.lock'), { timeout: 3_600_000 });
+  try {
+    lock.exec('begin immediate');
+    work();
+  } finally {
+    lock.close();
   }
 }
 
@@ -43,36 +71,62 @@ function isClientUsable(): boolean {
   const { dependencies } = JSON.parse(fs.readFileSync(path.join(compat, 'package.json'), 'utf8')) as {
     dependencies: Record<string, string>;
   };
-  const program = `require('./'); console.log(require('./package.json').version)`;
+  const program = `require('./librdkafka'); console.log(require('./package.json').version)`;
   const { stdout } = spawnSync(process.execPath, ['-e', program], { cwd: client, encoding: 'utf8' });
 
   return stdout?.trim() === dependencies[packageName];
 }
 
-/** Needs a C++ compiler, and the headers of OpenSSL, zlib and zstd. It takes about four minutes of one core. */
-function compileClient(): void {
-  const nodeDir = path.join(path.dirname(fs.realpathSync(process.execPath)), '..');
-  const [headers] = fs.globSync(['include/node', 'node_modules/*/include/node'], { cwd: nodeDir });
-  const local = headers === undefined ? [] : ['--nodedir', path.join(nodeDir, headers, '../..')];
+/**
+ * Needs a C++ compiler, and the headers of OpenSSL, zlib and zstd. It builds the bundled librdkafka itself, because the client's
+ * build always optimizes it, and starts a hundred compilers at once.
+ */
+function compileClient(optimized: boolean): void {
+  if (!optimized) fs.writeFileSync(unoptimizedMark, '');
+  const nodeDir = folderWithNodeHeaders();
+  const jobs = String(os.availableParallelism());
 
-  run('node-gyp', ['configure', ...local], client);
-  // In a parallel build, make wants config.h before it has generated it.
-  run('make', ['-C', 'build', 'librdkafka'], client);
-  run('node-gyp', ['build', '--jobs', String(os.availableParallelism())], client);
+  const sources = path.join(client, 'deps/librdkafka');
+  const prefix = path.join(client, 'build/deps');
+  const speed = ['--disable-debug-symbols', ...(optimized ? [] : ['--disable-optimization'])];
+  const features = ['--enable-ssl', '--enable-zlib', '--enable-zstd', '--no-download'];
+  run('./configure', [`--prefix=${prefix}`, `--libdir=${prefix}`, ...speed, ...features], sources);
+  run('make', ['--jobs', jobs, 'install-subdirs'], sources);
+
+  run('node-gyp', ['configure', 'build', '--jobs', jobs], client, {
+    npm_config_nodedir: nodeDir, // npm's own setting would override an argument, and may name another Node
+    BUILD_LIBRDKAFKA: '0',
+    CXXFLAGS: `-iquote deps/include/librdkafka${optimized ? '' : ' -O0'}`,
+    LDFLAGS: `-Ldeps -Wl,-rpath,'$$ORIGIN/../deps'`,
+  });
+}
+
+/** The npm package `node` has its headers in a nested package, which a later `npm install` removes. */
+function folderWithNodeHeaders(): string {
+  const installation = path.join(fs.realpathSync(process.execPath), '../..');
+  const name = `node-${process.platform}-${process.arch}`;
+  const folders = [installation, path.join(installation, 'node_modules', name)];
+  const found = folders.find(folder => fs.existsSync(path.join(folder, 'include/node/node.h')));
+  if (found !== undefined) return found;
+
+  run('npm', ['install', `${name}@${process.versions.node}`, '--no-save', ...npmFlags], compat);
+
+  return path.join(compat, 'node_modules', name);
 }
 
 function buildEnvironment(): NodeJS.ProcessEnv {
   const folders = [path.dirname(process.execPath), path.join(compat, 'node_modules/.bin'), process.env.PATH];
 
-  return { ...process.env, PATH: folders.join(path.delimiter), CKJS_LINKING: 'dynamic' };
+  return { ...process.env, PATH: folders.join(path.delimiter) };
 }
 
 /** A failure's error has the program's output. */
-function run(program: string, args: readonly string[], cwd: string): void {
-  execFileSync(program, args, { cwd, env: buildEnvironment(), encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 28 });
+function run(program: string, args: readonly string[], cwd: string, variables?: NodeJS.ProcessEnv): void {
+  const env = { ...buildEnvironment(), ...variables };
+  execFileSync(program, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 28 });
 }
 
 if (process.argv[1] === import.meta.filename) {
   installKafkaBroker();
-  installKafkaClient();
+  installKafkaClient({ optimized: process.argv.includes('--optimized') });
 }
