@@ -26,6 +26,8 @@ const steps = {
   v6: suite('v6'),
   oldest: suite('oldest'),
   mysql: suite('mysql'),
+  'install-kafka': [...node, 'scripts/install-kafka.ts'],
+  kafka: suite('kafka'),
   browser: suite('browser'),
   package: [...node, 'scripts/check-package.mjs'],
   hosts: [...node, 'scripts/check-hosts.mjs'],
@@ -40,6 +42,7 @@ const steps = {
 const backgroundLanes = [
   ['typecheck-v6', 'typecheck', 'files', 'lint', 'format', 'site'],
   ['package', 'hosts'],
+  ['install-kafka'],
 ];
 
 const args = process.argv.slice(2);
@@ -78,6 +81,8 @@ async function runAll() {
   await runStep('rest');
   await background.get('typecheck-v6'); // it installs MikroORM 6
   for (const step of ['v6', 'oldest', 'mysql']) await runStep(step);
+  await background.get('install-kafka');
+  await runStep('kafka');
   await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
 
   suitesDone.resolve();

@@ -15,6 +15,7 @@ const suites = {
   ...Object.fromEntries(Object.keys(jestSuites).map(name => [name, inJest])),
   oldest: inJestWithEachMajor,
   mysql: inJestWithEachMajor,
+  kafka: inJestWithEachMajor,
   browser: args => {
     const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
       `--test-reporter=${name}`,

@@ -351,6 +351,9 @@ const onMysql = {
   },
 };
 
+/** The one file of the `kafka` suite that also runs on MySQL and MariaDB, and with MikroORM 6. */
+const kafkaOnAllDatabases = 'test/kafka/databases.test.ts';
+
 /** The Kafka files that only the `servers` suite runs, as regular expressions. */
 const kafkaInServers = ['test/kafka/(cluster|security|.*\\.slow)\\.test\\.ts'];
 
@@ -394,7 +397,7 @@ export const everything = {
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
 };
 
-/** `npm test` runs `oldest` and `mysql` once for each major. */
+/** `npm test` runs `oldest`, `mysql` and `kafka` once for each major. */
 const major = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 /** For suites whose files wait more than they compute. */
 const maxWorkers = 3;
@@ -461,8 +464,21 @@ export const suites = {
     },
   },
   kafka: {
-    maxWorkers,
-    files: { testMatch: [matcherOf('test/kafka/')], testPathIgnorePatterns: ignoring(kafkaInServers) },
+    ...(major === 6 && { mikroOrm: '6' }),
+    maxWorkers: 4, // its files wait for Kafka's timeouts
+    drivers: 'sqlite,postgresql,mysql,mariadb',
+    files: {
+      testMatch: [matcherOf(major === 6 ? kafkaOnAllDatabases : 'test/kafka/')],
+      testPathIgnorePatterns: ignoring(kafkaInServers),
+      testEnvironmentOptions: {
+        servers: {
+          sqlite: ['test/kafka/'],
+          postgresql: ['test/kafka/'],
+          mysql: [kafkaOnAllDatabases],
+          mariadb: [kafkaOnAllDatabases],
+        },
+      },
+    },
   },
   large: {
     drivers: 'sqlite,postgresql,mysql,mariadb',

@@ -26,7 +26,7 @@ jobs:
           - { node: 22, postgresql: 15 }
           - { node: 24, postgresql: 17 }
           - { node: 24, postgresql: 18 }
-    # As root on Debian, .ci/run installs MariaDB, NATS, Redis and the browser. `--init` reaps the children of killed processes.
+    # As root on Debian, .ci/run installs MariaDB, NATS, Redis, Java and the browser. `--init` reaps the children of killed processes.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --init --shm-size 1g

@@ -30,4 +30,4 @@ jobs:
       - run: .ci/run
       # The check leaves these out to save time.
       - run: npm run check -- hosts
-      - run: npm test -- --suite servers rabbitmq-cluster
+      - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster

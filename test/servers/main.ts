@@ -45,7 +45,15 @@ const runs: Record<string, Run> = {
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
   sqs: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'SQS'] },
-  kafka: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
+  'kafka-cluster': { driver: 'postgresql', tests: ['test/kafka/cluster.test.ts'] },
+  'kafka-security': { driver: 'sqlite,postgresql', tests: ['test/kafka/security.test.ts'] },
+  'kafka-slow': { driver: 'sqlite,postgresql', tests: ['test/kafka/.*[.]slow[.]test[.]ts'] },
+  'kafka-3.9': {
+    driver: 'sqlite,postgresql',
+    tests: ['--suite', 'kafka'],
+    env: { KAFKA_VERSION: '3.9.1', MIKRO_ORM_MAJOR: '7' },
+  },
+  'kafka-hosts': { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
 };
 

@@ -49,6 +49,15 @@ export class KafkaPeer {
       .map(({ offset, metadata }) => ({ offset: Number(offset), metadata }));
   }
 
+  /** Sets the offsets of a group without members to 0. `admin.setOffsets()` would take five seconds. */
+  async rewind(groupId: string, topic: string): Promise<void> {
+    const offsets = (await this.commits(groupId, topic)).map((_, partition) => ({ topic, partition, offset: '0' }));
+    const member = this.client.consumer({ groupId, maxWaitTimeInMs: 50 });
+    await member.subscribe({ topic });
+    await member.run({ autoCommit: false, eachMessage: async () => {} });
+    await member.commitOffsets(offsets).finally(() => member.disconnect());
+  }
+
   async lag(groupId: string, topic: string): Promise<number> {
     const [ends, commits] = await Promise.all([this.admin.fetchTopicOffsets(topic), this.commits(groupId, topic)]);
 
