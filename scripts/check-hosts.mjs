@@ -12,6 +12,8 @@ import pg from 'pg';
 import { NatsServer } from '../test/brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../test/brokers/support/rabbitmq-server.ts';
 import { recipePages } from '../test/docs/support/pages.ts';
+import { KafkaPeer } from '../test/kafka/support/kafka-peer.ts';
+import { KafkaCluster } from '../test/kafka/support/kafka-server.ts';
 import { releases } from '../test/released/releases.ts';
 import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
@@ -81,8 +83,16 @@ const scenarios = [
     application: 'mikro6',
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
-    runs: ['npm start', 'npm test', 'npm run command-line'],
+    runs: ['npm start', 'npm test', 'npm run command-line', 'npm run kafka-missing'],
     env: { PATH: systemPath }, // tests Node 20, which MikroORM 6 supports, if that is the system's version
+  },
+  {
+    name: 'tarball with Kafka, from CommonJS',
+    isOnRequest: true, // the `servers` suite runs it
+    application: 'mikro6',
+    install: `${addTarballStrictly} && ln -s "${root}/node_modules/@confluentinc" node_modules`,
+    servers: { KAFKA_BROKERS: startKafkaWithOrders },
+    runs: ['npm run kafka-round-trip'],
   },
   {
     name: 'tarball with Next.js',
@@ -250,6 +260,14 @@ function startBroker(Server) {
   if (programs === null) throw new Error(`${Server.name} found no installed server. See CONTRIBUTING.md.`);
 
   return Server.start(programs);
+}
+
+async function startKafkaWithOrders() {
+  const cluster = await KafkaCluster.start();
+  const peer = await KafkaPeer.connect(cluster.brokers);
+  await peer.createTopic('orders').finally(() => peer.close());
+
+  return { url: cluster.brokers.join(), stop: () => cluster.stop() };
 }
 
 /** Commits the working tree to a new bare repository, and returns its git URL. */

@@ -7,7 +7,7 @@ import { root, run } from './run.mjs';
 
 /** Samples that need a server, a socket, a test runner or a process of their own are only compiled. */
 const needsMore =
-  /\/(rabbitmq|nats|bullmq|webhook|conformance)'|@nats-io|prometheus|temporal|fetch\(|listen\(|process\.|jest|node:test|\.mts'|MikroORM\.init/;
+  /\/(rabbitmq|nats|kafka|bullmq|webhook|conformance)'|@nats-io|kafkajs|@confluentinc|prometheus|temporal|fetch\(|listen\(|process\.|jest|node:test|\.mts'|MikroORM\.init/;
 
 export function keepSamples(version, pages) {
   const folder = path.join(root, 'test/released', version, 'samples');

@@ -227,6 +227,7 @@ test('every optional peer dependency but @mikro-orm/migrations accepts any versi
   const optional = Object.keys(manifest.peerDependenciesMeta ?? {});
 
   expect(Object.fromEntries(optional.map(name => [name, manifest.peerDependencies?.[name]]))).toStrictEqual({
+    '@confluentinc/kafka-javascript': '*',
     '@mikro-orm/migrations': undefined,
     '@nats-io/jetstream': '*',
     '@nats-io/transport-node': '*',

@@ -15,6 +15,7 @@ export const entries: Readonly<Record<string, string>> = {
   conformance: 'src/conformance/index.ts',
   rabbitmq: 'src/transports/rabbitmq/index.ts',
   nats: 'src/transports/nats/index.ts',
+  kafka: 'src/transports/kafka/index.ts',
   bullmq: 'src/transports/bullmq/index.ts',
   webhook: 'src/transports/webhook/index.ts',
   dashboard: 'src/dashboard/index.ts',

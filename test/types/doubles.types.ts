@@ -32,6 +32,7 @@ import {
 } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import type { JobsModuleOptions } from '../../src/nestjs/index.ts';
+import type { Kafka } from '../../src/transports/kafka/index.ts';
 import type { Nats } from '../../src/transports/nats/index.ts';
 import type { HandlesMessages, Rabbitmq, RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 
@@ -156,6 +157,7 @@ export const messaging: Pick<Jobs, 'outbox' | 'unitOfWork'> = { outbox: jobsOutb
 export const transport: Transport = { async publish() {} };
 export const consumer: RunningConsumer = { async stop() {} };
 export const broker: Rabbitmq & Nats = { async publish() {}, async close() {}, consume: async () => consumer };
+export const kafkaBroker: Kafka = { async publish() {}, async close() {}, consume: async () => consumer };
 export const moduleBroker: JobsModuleOptions['broker'] = { async publish() {} };
 
 export const clock: Clock = { now: () => 0 };

@@ -12,6 +12,7 @@ import {
   type Jobs,
   type RunningJob,
 } from 'mikro-orm-jobs';
+import { kafka, type KafkaOptions, type KafkaRecord } from 'mikro-orm-jobs/kafka';
 import type { DrainResult } from 'mikro-orm-jobs/testing';
 import type { sendReceipt } from './jobs';
 
@@ -54,3 +55,9 @@ export const batchHandlers = [messageBatchHandler(shipped, {}, () => {}), messag
 export const unitOfWork = () => jobs.unitOfWork;
 export const { consumeBatch } = jobs.unitOfWork;
 export const unacked = async () => (await consumeBatch([], 'billing', router)).filter(each => each.reply !== 'ack');
+
+export const broker = kafka({ connection: { 'bootstrap.servers': 'kafka:9092' } });
+export const copiedBroker = { ...broker };
+export const consuming = () => broker.consume(jobs, { group: 'billing', topics: ['orders'] }, router);
+export const connectionOf = (options: KafkaOptions) => ({ ...options });
+export const copiedRecord = (record: KafkaRecord) => ({ ...record });
