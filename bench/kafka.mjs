@@ -5,7 +5,7 @@ import { kafkaCells } from './cells/kafka.mjs';
 
 if (!process.argv.includes('--report')) {
   installKafkaBroker();
-  installKafkaClient();
+  installKafkaClient({ optimized: true });
 }
 // A later `--only` overrides this one.
 process.argv.splice(2, 0, '--only', Object.keys(kafkaCells).join());

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
-import { installKafkaBroker } from '../../scripts/install-kafka.ts';
+import { installKafkaBroker, installKafkaClient } from '../../scripts/install-kafka.ts';
 import { folderOf } from '../../test/brokers/support/server-process.ts';
 import { range, sum } from '../measure/numbers.mjs';
 
@@ -13,7 +13,7 @@ let openTopics = 0;
 /** Filled when a broker starts. */
 export const kafkaVersions = {};
 
-/** `npm run bench -- kafka` installs the client, which can take minutes. The other commands only use it. */
+/** Installing the client can take minutes, so the other commands skip Kafka until `npm run bench -- kafka` has done it. */
 export function hasKafka() {
   return fs.existsSync(client) && folderOf('java') !== null;
 }
@@ -21,7 +21,11 @@ export function hasKafka() {
 /** Creates an empty topic, whose name is also that of its consumer group. The open topics share one broker. */
 export async function openTopic() {
   const { KafkaCluster } = await import('../../test/kafka/support/kafka-server.ts');
-  if (openTopics === 0) cluster = await KafkaCluster.start();
+  if (openTopics === 0) {
+    // The tests may have compiled the client without optimization.
+    installKafkaClient({ optimized: true });
+    cluster = await KafkaCluster.start();
+  }
   const topic = `bench-${++openTopics}`;
   const close = async () => --openTopics === 0 && cluster.stop();
   await withPeer(peer => peer.createTopic(topic, partitions)).catch(async error => {
