@@ -89,6 +89,8 @@ describe("Kafka's options", () => {
     ['connection', 'bootstrap.servers', `sasl_ssl://app:${secret}@host:9092`, 'list the brokers'],
     ['connection', 'metadata.broker.list', 'other:9092', 'contradict its alias'],
     ['connection', 'sasl.password', undefined, 'environment variable'],
+    ['connection', 'sasl.password', `${secret}\n`, 'line break'],
+    ['connection', 'security.protocol', 'ssl\r', 'line break'],
     ['connection', 'sasl.password', null, 'environment variable'],
     ['connection', 'sasl.password', '', 'environment variable'],
     ['connection', 'sasl.password', Promise.resolve(secret), 'be a string'],

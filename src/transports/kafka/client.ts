@@ -39,14 +39,18 @@ export interface TopicDescription {
   readonly partitions: ReadonlyArray<{ readonly partition: number; readonly leader?: object | null }>;
 }
 
-export interface GroupDescription {
-  readonly error?: KafkaError;
-  readonly authorizedOperations?: readonly number[];
+interface LogEntry {
+  readonly severity: number;
+  /** The facility, such as `FAIL` for a failed connection. */
+  readonly fac: string;
+  readonly message: string;
 }
 
 export interface Client extends EventEmitter {
   connect(options: object, done: Callback<unknown>): void;
   disconnect(done: Callback): void;
+  /** The producer's disconnect without a flush. */
+  _disconnect?(done: Callback): void;
   clusterId(timeoutMs: number, done: Callback<string>): void;
 }
 
@@ -76,7 +80,6 @@ export interface ConsumerClient extends Client {
 /** It shares a client's native handle without its lock, so that client must not disconnect during a call. */
 export interface AdminClient {
   describeTopics(topics: string[], options: object, done: Callback<TopicDescription[]>): void;
-  describeGroups(groups: string[], options: object, done: Callback<{ groups: GroupDescription[] }>): void;
 }
 
 export interface Clients {
@@ -86,8 +89,8 @@ export interface Clients {
 }
 
 const packageName = '@confluentinc/kafka-javascript';
-/** librdkafka's "erroneous state". In a connect, it means that the properties didn't yield a client. */
-const notCreated = -172;
+/** A token refresh that keeps failing does so again within this time. */
+const refreshRetryMs = 20_000;
 
 /** @throws MissingPackageError, also for a version that is too old */
 export async function loadClients(): Promise<Clients> {
@@ -98,11 +101,18 @@ export async function loadClients(): Promise<Clients> {
 
   // The cast keeps the type checker from resolving the package. Bundlers still see the literal.
   const load = () => import('@confluentinc/kafka-javascript' as string) as Promise<{ default: Clients }>;
-  const clients = (await clientOf(packageName, load)).default;
+  const clients = (await clientOf(packageName, () => load().catch(explainMissingAddon))).default;
   // It is the newest of the methods that we call.
   if (!('clusterId' in clients.KafkaConsumer.prototype)) throw outdatedPackageError(packageName, '1.11.0', 'Kafka');
 
   return clients;
+}
+
+function explainMissingAddon(error: unknown): never {
+  if (!String(error).includes('Could not locate the bindings file')) throw error;
+
+  const advice = `Allow its install script (with pnpm, \`pnpm approve-builds\`), and run: npm rebuild ${packageName}`;
+  throw new Error(`${packageName} is installed without its native addon. ${advice}`, { cause: error });
 }
 
 /** Opens no connection. @throws InvalidOptionError if librdkafka refuses a property */
@@ -111,19 +121,18 @@ export function createClient<C extends Client>(Class: new (config: KafkaConfig) 
   try {
     return new Class({ ...config, ...(refresh && { [tokenCallback]: guardedRefresh(refresh) }) });
   } catch (error) {
-    throw refusalOf(error as Error);
+    throw refusalOf((error as Error).message);
   }
 }
 
 /** librdkafka quotes the value, which may be a misplaced secret. */
-function refusalOf({ message }: Error): InvalidOptionError {
+function refusalOf(message: string): InvalidOptionError {
   const text = message
     .replace(/^(Invalid|Unsupported) value ".*" for /s, '$1 value for ')
-    .replace(/^(Invalid value for configuration property "[^"]*"): .*/s, '$1')
+    .replace(/^(Invalid value for configuration property "[^"]*"|Unsupported SASL mechanism): .*/s, '$1')
     .replace(/ value \S+ is outside/, ' is outside')
     .trim();
-  const [, property = 'connection'] =
-    /(?:property:? "|`)([\w.]+)["`]/i.exec(text) ?? /\b(s\w+\.[a-z.]+[a-z])/.exec(text) ?? [];
+  const [, property = 'connection'] = /^(?:.*?property:? "|`|(?=s\w+\.))([\w.]+)/.exec(text) ?? [];
 
   return new InvalidOptionError(property, 'be valid for librdkafka', undefined, {
     message: `Invalid option for Kafka: ${text}`,
@@ -136,29 +145,53 @@ export function nameOf({ topic, partition }: Partition): string {
 
 /** librdkafka logs what it retries by itself: failed connects and commits, and offsets that it had to reset. */
 export function watchLog(client: Client, warn: (text: string) => void): void {
-  client.on('event.log', ({ severity, fac, message }: { severity: number; fac: string; message: string }) => {
+  let refresh = { failure: '', at: -Infinity };
+  client.on('event.log', (entry: LogEntry) => {
     // A remark on a deprecated property is not the cause of a failure.
-    if (severity <= 4 && fac !== 'CONFWARN') warn(message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, ''));
+    if (entry.severity > 4 || entry.fac === 'CONFWARN') return;
+
+    // After a failed refresh, the broker refuses the expired token, which hides the cause.
+    const isOfRefresh = entry.message.includes('SASL') && performance.now() - refresh.at < refreshRetryMs;
+    warn(isOfRefresh ? `${textOf(entry)} (${refresh.failure})` : textOf(entry));
   });
   // A failed token refresh. librdkafka quotes a token that has an invalid character.
-  client.on('error', (error: Error) => warn(error.message.replace(/(?<=\(%x21-7E\)): .*/s, '')));
+  client.on('error', (error: Error) => {
+    refresh = { failure: error.message.replace(/(?<=\(%x21-7E\)): .*/s, ''), at: performance.now() };
+    warn(refresh.failure);
+  });
+}
+
+function textOf({ message }: LogEntry): string {
+  return message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, '');
 }
 
 /** @throws InvalidOptionError for properties that contradict each other, or a certificate that can't be read */
 export async function connect(client: Client): Promise<void> {
   // `connect()` reports only "transport failure". The cause, such as a wrong password, is logged.
   let cause: string | undefined;
+  let wasCreated = false;
   watchLog(client, text => (cause = text));
+  // A connection that the broker closes is only a notice.
+  client.on('event.log', (entry: LogEntry) => entry.fac === 'FAIL' && (cause ??= textOf(entry)));
+  client.once('connection.failure', () => (wasCreated = true));
   try {
     await promisify(client.connect.bind(client))({ timeout: 5000, allTopics: false });
   } catch (error) {
-    // Only this frees the callbacks that retain the client.
-    await disconnect(client);
-    // The consumer's error has no code.
-    const { code, message } = error as KafkaError;
-    if (code === notCreated || code === -1) throw refusalOf(error as Error);
-    throw new Error(`Could not connect to Kafka: ${cause ?? message}`, { cause: error });
+    // Only a disconnect frees the callbacks that retain the client. The producer's public one needs a connection.
+    (client._disconnect ?? client.disconnect).call(client, () => release(client));
+    const { message, stack } = error as Error;
+    // The consumer keeps only a part of librdkafka's text in `message`.
+    if (!wasCreated) throw refusalOf(/^Error: (.+)/.exec(stack ?? '')?.[1] ?? message);
+    throw new Error(`Could not connect to Kafka: ${withAdvice(cause ?? message)}`, { cause: error });
   }
+}
+
+/** librdkafka's text is the same for a wrong CA and a wrong host name, and a broker gives no reason for a wrong protocol. */
+function withAdvice(cause: string): string {
+  if (cause.includes('certificate verify failed')) return `${cause}. The certificate must also name this host.`;
+
+  const isClosed = /Disconnected|closed by peer|transport failure/.test(cause);
+  return isClosed ? `${cause}. Check that \`security.protocol\` (TLS and SASL) matches the broker's listener.` : cause;
 }
 
 /** Never rejects. Without a broker, the client continues to close in the background. */

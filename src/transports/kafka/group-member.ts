@@ -6,6 +6,7 @@ import { connect, createClient, disconnect, loadClients, nameOf, watchLog } from
 import type { AdminClient, ConsumerClient, KafkaError, Offset, Partition } from './client.ts';
 import { Fetcher, queueNonEmpty } from './fetcher.ts';
 import type { KafkaConfig } from './options.ts';
+import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
 import { Topics } from './topics.ts';
 
@@ -28,6 +29,7 @@ interface Rebalance {
 }
 
 const assignPartitions = -175;
+const groupAuthorizationFailed = 30;
 const startTimeoutMs = 10_000;
 const requestTimeoutMs = 2000;
 const commitEveryMs = 1000;
@@ -48,6 +50,7 @@ export class GroupMember implements Deliveries {
   readonly #admin: AdminClient;
   readonly #assignments: Assignments;
   readonly #fetcher: Fetcher;
+  readonly #recentWarnings = new RecentWarnings();
   readonly #closing = new AbortController();
   /** The loop applies them between two fetches, so that no fetch returns a record of an old assignment. */
   readonly #rebalances: Rebalance[] = [];
@@ -61,7 +64,7 @@ export class GroupMember implements Deliveries {
   #topicMisses = 0;
   #inboxMisses = 0;
 
-  /** Rejects if the cluster is unreachable, or a topic is missing or refused. */
+  /** Rejects if the cluster is unreachable, a topic is missing, or a topic or the group is refused. */
   static async join(subscription: Subscription, intake: Intake<KafkaRecord>): Promise<GroupMember> {
     const { KafkaConsumer, AdminClient } = await loadClients();
     const client = newClient(KafkaConsumer, subscription.config);
@@ -69,7 +72,8 @@ export class GroupMember implements Deliveries {
 
     try {
       const admin = AdminClient.createFrom(client);
-      const problem = (await Topics.describe(admin, namedIn(subscription), startTimeoutMs)).problem();
+      const topics = await Topics.describe(admin, namedIn(subscription), startTimeoutMs);
+      const problem = topics.problem() ?? (await refusalOfGroup(client, subscription));
       if (problem !== null) throw new Error(`Could not consume from Kafka: ${problem}.`);
 
       // The hash is short, and has no separator of the commit's metadata.
@@ -224,7 +228,10 @@ export class GroupMember implements Deliveries {
   }
 
   #warn(text: string): void {
-    if (text !== this.#lastWarning && !isOfRebalance(text)) this.#intake.warn((this.#lastWarning = text));
+    if (isOfRebalance(text)) return;
+
+    this.#lastWarning = text;
+    if (this.#recentWarnings.isNew(text, performance.now())) this.#intake.warn(text);
   }
 
   async #leave(): Promise<void> {
@@ -265,6 +272,21 @@ function newClient(KafkaConsumer: new (config: KafkaConfig) => ConsumerClient, c
   });
 
   return client;
+}
+
+/**
+ * A refused client finds no coordinator, and queues the reason like a record. `describeGroups()` would crash the process
+ * then. A user who may only describe the group passes, and is refused when joining.
+ */
+async function refusalOfGroup(client: ConsumerClient, subscription: Subscription): Promise<string | null> {
+  const partition = { topic: namedIn(subscription)[0] ?? 'any', partition: 0 };
+  if (await attempt(() => promisify(client.committed.bind(client))([partition], requestTimeoutMs))) return null;
+
+  client.setDefaultConsumeTimeout(0);
+  const error = await new Promise<KafkaError | null>(resolve => client.consume(1, resolve));
+  const group = subscription.config['group.id'] as string;
+
+  return error?.code === groupAuthorizationFailed ? `this user isn't authorized to join the group "${group}"` : null;
 }
 
 function namedIn({ topics }: Subscription): string[] {

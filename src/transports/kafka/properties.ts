@@ -178,6 +178,9 @@ function checkValue(option: string, name: string, value: unknown): void {
   if (!isText(value) && typeof value !== 'number' && typeof value !== 'boolean') {
     throw invalid(option, 'be a string, a number or a boolean', value);
   }
+  if (/[\r\n]$/.test(String(value)) && !/\.pem$|^bootstrap\./.test(name)) {
+    throw invalid(option, 'not end with a line break', value, 'Trim a value that comes from a file.');
+  }
   if (/\.(ms|seconds|k?bytes|size|messages)$/.test(name) && !/^\s*-?(0|[1-9]\d*)(\.\d+)?\s*$/.test(String(value))) {
     throw invalid(option, 'be a number without a unit', value);
   }
