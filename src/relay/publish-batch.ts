@@ -1,16 +1,17 @@
 import { withCauses } from '../core/basics/error-text.ts';
 import { slicesOf } from '../core/basics/slices.ts';
-import type { OutgoingMessage, PublishAnswer } from '../core/messages/transport.ts';
+import { isUnavailable, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
 import type { Rejections } from './rejections.ts';
 
 /**
  * The result of sending one message. `taken`: the transport accepted it. `refused`: it failed, and the failure counts
  * against it. `unknown`: it may have been delivered, and the failure doesn't count against it. `unsent`: it was never
- * passed to the transport.
+ * passed to the transport. `postponed`: like `unknown`, but only its destination is down, so it waits for a retry.
  */
 export type Delivery =
   | { readonly was: 'taken'; readonly receipt: string | null }
   | { readonly was: 'refused'; readonly error: unknown }
+  | { readonly was: 'postponed'; readonly error: Error }
   | { readonly was: 'unknown' | 'unsent' };
 
 export interface Published {
@@ -199,7 +200,7 @@ function probesOf(group: Group, isThorough: boolean, random: () => number): Set<
 function deliveryOf(answer: PublishAnswer): Delivery {
   return answer === undefined || typeof answer === 'string'
     ? { was: 'taken', receipt: answer ?? null }
-    : { was: 'refused', error: answer };
+    : { was: isUnavailable(answer) ? 'postponed' : 'refused', error: answer };
 }
 
 /**

@@ -129,6 +129,7 @@ export class RelayLoop {
       hasSucceeded ||= sent.hasSucceeded;
       released.push(...sent.released);
       await this.#settle(claimed, sent.outcomes, stopping);
+      this.#status.trackPostponed(sent, this.#options.pollIntervalMs + this.#options.timeoutMs);
     }
 
     if (this.#sender.batchSize < sizeBefore) {

@@ -1,7 +1,8 @@
-import { msBetween, uptime } from '../core/basics/clock.ts';
+import { msBetween, uptime, type Micros } from '../core/basics/clock.ts';
 import type { MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
 import { errorKind, LoopHealth, type ProblemReporter } from '../core/events/problems.ts';
 import type { RelayHost } from './relay-options.ts';
+import type { Sent } from './sender.ts';
 
 const logWindowMs = 60_000;
 const maxCausesPerWindow = 10;
@@ -17,12 +18,14 @@ export class RelayStatus {
   readonly #refusals: LoopHealth;
   readonly #loggedCauses = new Set<string>();
   #windowStart = uptime.now();
+  /** The postponed message whose retry is last. A destination counts as failing until that retry. */
+  #lastPostponed: { readonly id: string; readonly retryAt: Micros; readonly timer: NodeJS.Timeout } | null = null;
 
   constructor(host: RelayHost) {
     const part = () => ({ health: new LoopHealth('relay', host.events), problems: host.messagingProblems.reporter() });
     this.#host = host;
     this.#refusals = new LoopHealth('relay', host.events);
-    this.#parts = { database: part(), transport: part() };
+    this.#parts = { database: part(), transport: part(), destination: part() };
   }
 
   /** The first failure is logged. It is reported to `health()` only if the retry fails too. */
@@ -102,6 +105,27 @@ export class RelayStatus {
     }
   }
 
+  /**
+   * Reports a destination that is unavailable. Messages that are sent to others meanwhile don't end that.
+   *
+   * @param graceMs how late a retry can be. If this relay sees none by then, another relay has taken the message.
+   */
+  trackPostponed({ outcomes, postponed }: Pick<Sent, 'outcomes' | 'postponed'>, graceMs: number): void {
+    const [error] = postponed.values();
+    if (error !== undefined) {
+      this.failed('destination', error);
+    }
+
+    for (const outcome of outcomes) {
+      if (outcome.state === 'pending' && postponed.has(outcome.id)) {
+        this.#awaitRetry(outcome.id, outcome.nextSendAt, graceMs);
+      }
+    }
+    if (outcomes.some(({ id, state }) => state === 'sent' && id === this.#lastPostponed?.id)) {
+      this.#endPostponed();
+    }
+  }
+
   rowRefused(id: string, error: unknown): void {
     if (this.#isNew(errorKind(error))) {
       this.#host.logger.error(
@@ -120,7 +144,22 @@ export class RelayStatus {
   }
 
   close(): void {
+    clearTimeout(this.#lastPostponed?.timer);
     Object.values(this.#parts).forEach(({ problems }) => problems.close());
+  }
+
+  #awaitRetry(id: string, retryAt: Micros, graceMs: number): void {
+    if (retryAt >= (this.#lastPostponed?.retryAt ?? 0)) {
+      clearTimeout(this.#lastPostponed?.timer);
+      const timer = setTimeout(() => this.#endPostponed(), msBetween(this.#host.clock.now(), retryAt) + graceMs);
+      this.#lastPostponed = { id, retryAt, timer: timer.unref() };
+    }
+  }
+
+  #endPostponed(): void {
+    clearTimeout(this.#lastPostponed?.timer);
+    this.#lastPostponed = null;
+    this.worked('destination');
   }
 
   /**
@@ -142,4 +181,4 @@ export class RelayStatus {
   }
 }
 
-type Part = 'database' | 'transport';
+type Part = 'database' | 'transport' | 'destination';

@@ -28,6 +28,8 @@ export interface Sent {
   /** Whether any `transport.publish()` call resolved. */
   readonly hasSucceeded: boolean;
   readonly outage: Published['outage'];
+  /** By id, the errors of the messages that were postponed because their destination is unavailable. */
+  readonly postponed: ReadonlyMap<string, Error>;
 }
 
 /** Passes claimed messages to the transport, and decides the outcome of each. Writes nothing. */
@@ -71,7 +73,7 @@ export class Sender {
     const toSend = claimed.messages.filter((_, index) => stopped[index] === null);
     const unsendable = stopped.filter(outcome => outcome !== null);
     if (toSend.length === 0) {
-      return { outcomes: unsendable, released: [], hasSucceeded: false, outage: null };
+      return { outcomes: unsendable, released: [], hasSucceeded: false, outage: null, postponed: new Map() };
     }
 
     let hasSucceeded = false;
@@ -97,8 +99,10 @@ export class Sender {
     const context = { options: this.#options, now: clock.now(), random };
     const outcomes = toSend.map(message => outcomeOf(message, deliveries.get(message.id)!, context));
     const released = outcomes.filter(({ id }) => ['unknown', 'unsent'].includes(deliveries.get(id)!.was));
+    const postponed = new Map<string, Error>();
+    deliveries.forEach((delivery, id) => delivery.was === 'postponed' && postponed.set(id, delivery.error));
 
-    return { outcomes: [...unsendable, ...outcomes], released, hasSucceeded, outage };
+    return { outcomes: [...unsendable, ...outcomes], released, hasSucceeded, outage, postponed };
   }
 
   /**
@@ -253,6 +257,8 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
 }
 
 const hour: Micros = 3_600_000_000;
+const shortestPostponement: Micros = 1_000_000;
+const longestPostponement: Micros = 30_000_000;
 const maxReceiptBytes = 8192;
 
 interface OutcomeContext {
@@ -274,6 +280,11 @@ function outcomeOf(message: StoredMessage, delivery: Delivery, context: OutcomeC
     }
     case 'refused':
       return failed(message, delivery.error, context);
+    case 'postponed': {
+      // The delay grows with the message's age, because no failure is counted that could set it.
+      const delay = Math.min(Math.max(Math.round((now - createdAt) / 4), shortestPostponement), longestPostponement);
+      return { id, state: 'pending', nextSendAt: now + delay, error: null, wasSent: true };
+    }
     case 'unknown':
     case 'unsent':
       // Due again as of its creation, so that it keeps its position in the outbox. `createdAt` may come from a clock

@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
+import { unavailableError } from '../../src/core/messages/transport.ts';
 import type { OutgoingMessage } from '../../src/index.ts';
 import { dropOrm, forEachDriver, isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
@@ -105,6 +106,39 @@ forEachDriver(driver => {
     await until(() => problems().includes('relay_failing'));
     await world.stop();
     expect(problems()).toEqual([]);
+  });
+
+  test('an unavailable destination counts no failure, and stays a problem while other messages are sent', async () => {
+    world.receiver.answer = messages => messages.map(({ id }) => (id === 'm-1' ? unavailableError('down') : undefined));
+    await world.add(ids(2));
+    await world.relay({ maxFailures: 1 }).start();
+    await world.log.until('relay_failed');
+    expect(problems()).toEqual([]);
+    world.clock.advance(1000);
+    await until(() => problems().includes('relay_failing'));
+
+    await world.add(ids(1, 'later'));
+    await until(async () => (await pending()) === 1);
+    expect(problems()).toEqual(['relay_failing']);
+    expect(world.receiver.calls).toEqual([['m-1', 'm-2'], ['m-1'], ['later-1']]);
+
+    world.receiver.answer = () => {};
+    world.clock.advance(1000);
+    await until(async () => (await pending()) === 0);
+    await world.stop();
+    expect(world.log.of('relay_recovered')).toHaveLength(1);
+    expect(await world.message('m-1')).toMatchObject({ state: 'sent', failureCount: 0 });
+  });
+
+  test('an unavailable destination is no longer a problem if its message does not come back to this relay', async () => {
+    world.receiver.answer = messages => messages.map(() => unavailableError('down'));
+    await world.add(ids(1));
+    await world.relay({ timeout: 200 }).start();
+    await world.log.until('relay_failed');
+    world.clock.advance(1000);
+    await until(() => problems().includes('relay_failing'));
+
+    await until(() => problems().length === 0);
   });
 
   test('refusals among sent messages are logged with their cause, up to a limit', async () => {

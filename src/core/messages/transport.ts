@@ -66,3 +66,17 @@ export function checkedAtStart(check: () => Promise<void>): object {
 export async function checkAtStart(transport: Transport): Promise<void> {
   await (transport as { [startCheck]?: () => Promise<void> })[startCheck]?.();
 }
+
+const unavailableKey = Symbol.for('mikro-orm-jobs.destinationUnavailable');
+
+/**
+ * The result for a message whose destination is down while others may work, such as one partition of a topic. The relay
+ * retries the message without counting a failure, reports the outage, and doesn't pause.
+ */
+export function unavailableError(message: string): Error {
+  return Object.defineProperty(new Error(message), unavailableKey, { value: true });
+}
+
+export function isUnavailable(result: unknown): boolean {
+  return unavailableKey in Object(result);
+}
