@@ -56,8 +56,10 @@ export interface Client extends EventEmitter {
 
 export interface ProducerClient extends Client {
   setPollInBackground(isOn: boolean): void;
+  flush(timeoutMs: number, done: Callback): void;
+  getMetadata(options: object, done: Callback<unknown>): void;
   // prettier-ignore
-  produce(topic: string, partition: null, value: Buffer, key: string | null, at: null, opaque: unknown, headers: object[]): void;
+  produce(topic: string, partition: null, value: Buffer, key: Buffer | string | null, at: null, opaque: unknown, headers: object[]): void;
 }
 
 export interface ConsumerClient extends Client {

@@ -50,6 +50,15 @@ export class ServerProcess {
     }
   }
 
+  /** Suspends the server. Its connections stay open. */
+  freeze(): void {
+    this.#signal('SIGSTOP');
+  }
+
+  thaw(): void {
+    this.#signal('SIGCONT');
+  }
+
   /** A script, too, and the server that it starts. */
   #signal(signal: NodeJS.Signals): void {
     try {
