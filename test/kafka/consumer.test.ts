@@ -40,6 +40,15 @@ describeWithKafka('Kafka consumers', () => {
       await service.untilNoLag();
     });
 
+    test('a record without a key is retried in its process', async () => {
+      const service = await setting.service();
+      let tries = 0;
+      await service.send(['k/0'], { key: null });
+      await service.start(() => ++tries < 3 && notYet());
+
+      expect(await service.untilEffects(1)).toEqual(['k/0']);
+    });
+
     test('a key that fails with a long backlog pauses only its partition, and is reported', async () => {
       const service = await setting.service(2);
       let isBroken = true;
