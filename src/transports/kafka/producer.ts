@@ -72,7 +72,7 @@ export class Producer implements Connection {
   private constructor(client: ProducerClient) {
     this.closed = new Promise(resolve => (this.#fail = resolve));
     this.#client = client;
-    // `disconnect()` calls `flush()`, which would wait 5 s for overdue records, and throws after a failed connect.
+    // `disconnect()` calls `flush()`, which would wait 5 s for overdue records.
     client.flush = (_, done) => done(null);
     client.on('delivery-report', (error: KafkaError | null, report: DeliveryReport) => this.#receive(error, report));
     watchLog(client, text => (this.#warning = text));
