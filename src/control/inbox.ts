@@ -47,7 +47,7 @@ export interface KeptDeadLetters {
   get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
   /**
    * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Messages that
-   * aren't stored, are unreadable or already wait for their replay count as `matched`, and stay unchanged.
+   * aren't stored, aren't replayable or already wait for their replay count as `matched`, and stay unchanged.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    */

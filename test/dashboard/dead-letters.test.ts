@@ -97,9 +97,10 @@ forEachDriver(driver => {
     }
   });
 
-  test('a base64 body is labelled, and hidden unless masking is off', async () => {
+  // An unreadable Kafka record has the state `stored`.
+  test.each(['unreadable', 'stored'] as const)('a base64 body in the state %s is labelled and hidden', async state => {
     const content = Buffer.from('{"password":"geheim\xe4"}', 'latin1').toString('base64');
-    await add('unreadable:1', { name: 'unreadable', version: 'base64', content }, 'unreadable');
+    await add('unreadable:1', { name: 'unreadable', version: 'base64', content }, state);
     const page = { page: 'message', id: 'unreadable:1' };
 
     expect(await read(page, reader)).toMatch(/Encoding Base64.*‹hidden binary content›/);
