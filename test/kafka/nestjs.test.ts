@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { z } from 'zod';
 import { defineMessage, Jobs, PermanentError, type Message, type MessageOf, type Unit } from '../../src/index.ts';
@@ -6,7 +6,7 @@ import { ConsumeMessage } from '../../src/nestjs/index.ts';
 import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { decorate, receipt } from '../nestjs/shop.ts';
+import { decorate, openShop, receipt } from '../nestjs/shop.ts';
 import { until } from '../support/until.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { documentRecord } from './support/kafka-peer.ts';
@@ -96,11 +96,15 @@ describeWithKafka('@ConsumeMessage on Kafka', () => {
 
     await expect(start(Billing)).rejects.toThrow(/groupId.*`group`/s);
   });
+});
+
+describe('the methods of one Kafka group', () => {
+  const shop = openShop();
 
   test.each([
     ['with', (topic: string) => [topic === 'a' ? placed : paid]],
     ['without', () => []],
-  ])('methods of one group with different topics fail the startup, %s definitions', async (_, definitionOf) => {
+  ])('fail the startup if their topics differ, %s definitions', async (_, definitionOf) => {
     class Billing {
       a() {}
       b() {}
@@ -110,7 +114,7 @@ describeWithKafka('@ConsumeMessage on Kafka', () => {
       decorate(Billing, topic, Reflect.apply(ConsumeMessage, null, given));
     }
 
-    await expect(start(Billing)).rejects.toThrow(
+    await expect(shop.start([Billing], { executor: false })).rejects.toThrow(
       /`topics` differs between Billing.a .* and Billing.b .* Pass one constant with all topics/,
     );
   });
