@@ -14,7 +14,8 @@ async function main() {
   ]) {
     const broker = kafka({ connection: { 'bootstrap.servers': `127.0.0.1:${server.address().port}` } });
     const jobs = { unitOfWork: { consume: assert.fail } };
-    const error = await broker.consume(jobs, { group: 'billing', topics: ['orders'] }, assert.fail).catch(each => each);
+    const source = { group: 'billing', topics: ['orders'], keepDeadLetters: false };
+    const error = await broker.consume(jobs, source, assert.fail).catch(each => each);
 
     assert.ok(error instanceof MissingPackageError, error);
     assert.match(error.message, /npm install @confluentinc\/kafka-javascript$/);
