@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
-import { createRequire } from 'node:module';
 import path from 'node:path';
 import { Rolldown } from 'tsdown';
 
@@ -10,6 +9,7 @@ export interface Bundle {
 }
 
 const root = path.join(import.meta.dirname, '../..');
+const nativeAddons = ['better-sqlite3', '@confluentinc/kafka-javascript'];
 
 /**
  * Bundles the application with its packages, because loading their files one by one would take most of a process's
@@ -18,9 +18,13 @@ const root = path.join(import.meta.dirname, '../..');
 export async function bundle(folder: string, commit?: string): Promise<Bundle> {
   const library = commit === undefined ? root : checkOut(commit, path.join(folder, 'source'));
 
+  fs.mkdirSync(folder, { recursive: true });
+  fs.symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'));
+
   await Rolldown.build({
     input: ['worker', 'migrate'].map(name => path.join(import.meta.dirname, `app/${name}.ts`)),
     platform: 'node',
+    external: nativeAddons,
     logLevel: 'silent',
     plugins: [{ name: 'library', resolveId: id => resolve(id, library) }],
     output: {
@@ -47,9 +51,9 @@ function checkOut(commit: string, folder: string): string {
 }
 
 function resolve(id: string, library: string) {
-  // A native addon can't be bundled.
-  if (id === 'better-sqlite3') return { id: createRequire(import.meta.url).resolve(id), external: 'absolute' as const };
-
   const [, file] = /^(?:\.\.\/)+((?:src\/.*|migrations\/index)\.ts)$/.exec(id) ?? [];
-  return file === undefined ? null : path.join(library, file);
+  if (file === undefined) return null;
+
+  // A release without the Kafka transport never loads the part of the application that imports it.
+  return { id: path.join(library, file), external: !fs.existsSync(path.join(library, file)) };
 }

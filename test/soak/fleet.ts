@@ -19,6 +19,7 @@ const forbiddenEvents = [
   'message_not_utf8',
   'message_stopped',
   'message_rejected',
+  'topic_recreated',
 ];
 const programmingError = /^(Type|Range|Reference|Syntax|Step|NoResult)Error|syntax error|ConstraintViolation/;
 
@@ -101,7 +102,7 @@ export class Fleet {
     if (over.aborted) return;
 
     await worker.stop('SIGKILL');
-    this.counts[worker.runningAttempts > 0 ? 'kills' : 'idleKills']++;
+    this.counts[worker.isWorking ? 'kills' : 'idleKills']++;
     this.killedExecutors.add(worker.executorId);
     await this.#start(slot, worker.release);
   }

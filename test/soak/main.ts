@@ -67,7 +67,9 @@ async function deploy(): Promise<void> {
   await createAccounts(em);
   await em.execute(createTrailTable);
   await createJournal(sql => em.execute(sql), driver);
-  await fleet.open(releaseOf(first, hasNewFeatures), options.processes);
+  // No earlier release has the Kafka transport, so the application gets its broker with the upgrade.
+  const lacksBroker = first !== current && options.broker === 'kafka';
+  await fleet.open({ ...releaseOf(first, hasNewFeatures), ...(lacksBroker && { brokerUrl: null }) }, options.processes);
 
   if (first !== current) {
     log(`running ${options.from}`);

@@ -3,24 +3,34 @@ import { connect as connectToNats, nanos } from '@nats-io/transport-node';
 import { connect as connectToRabbitmq } from 'amqplib';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../brokers/support/rabbitmq-server.ts';
+import { KafkaPeer } from '../kafka/support/kafka-peer.ts';
+import { KafkaCluster } from '../kafka/support/kafka-server.ts';
 import { destination } from './app/shop.ts';
 import { pause } from './pause.ts';
 
 const uptimeMs = 45_000;
+/** Its restart takes many seconds, in which no kill can strike a callback. */
+const kafkaUptimeMs = 120_000;
+const kafkaPartitions = 12;
+
+type Server = Pick<NatsServer, 'url' | 'start' | 'crash' | 'stop'>;
 
 /** A broker with the soak's queue, which can be killed repeatedly and restarts with its data. */
 export class RestartableBroker {
   restarts = 0;
-  readonly #server: NatsServer | RabbitmqServer;
+  readonly #server: Server;
+  readonly #uptimeMs: number;
 
-  private constructor(server: NatsServer | RabbitmqServer) {
+  private constructor(server: Server, ms = uptimeMs) {
     this.#server = server;
+    this.#uptimeMs = ms;
   }
 
   static async start(name: string): Promise<RestartableBroker> {
     if (name === 'nats') return new RestartableBroker(await startNats());
     if (name === 'rabbitmq') return new RestartableBroker(await startRabbitmq());
-    throw new Error(`\`--broker\` must be nats, rabbitmq or none, got ${name}`);
+    if (name === 'kafka') return new RestartableBroker(await startKafka(), kafkaUptimeMs);
+    throw new Error(`\`--broker\` must be nats, rabbitmq, kafka or none, got ${name}`);
   }
 
   get url(): string {
@@ -29,7 +39,7 @@ export class RestartableBroker {
 
   async restartUntil(over: AbortSignal): Promise<void> {
     for (;;) {
-      await pause(uptimeMs, over);
+      await pause(this.#uptimeMs, over);
       if (over.aborted) return;
       await this.#server.crash();
       await this.#server.start();
@@ -70,6 +80,21 @@ async function startRabbitmq(): Promise<RabbitmqServer> {
   await connection.close();
 
   return server;
+}
+
+async function startKafka(): Promise<Server> {
+  const cluster = await KafkaCluster.start({ settings: () => ({ 'group.min.session.timeout.ms': 1000 }) });
+  const peer = await KafkaPeer.connect(cluster.brokers);
+  await peer.createTopic(destination, kafkaPartitions);
+  await peer.close();
+  const node = cluster.nodes[0]!.process;
+
+  return {
+    url: `kafka://${cluster.brokers[0]}`,
+    start: () => node.start(),
+    crash: () => node.crash(),
+    stop: () => cluster.stop(),
+  };
 }
 
 function missing(program: string): never {

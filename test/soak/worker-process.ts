@@ -14,13 +14,14 @@ const patienceMs = 180_000;
 /** A process of the application, and what it has reported about itself. */
 export class WorkerProcess {
   state: 'starting' | 'ready' | 'frozen' | 'stopping' | 'exited' = 'starting';
-  runningAttempts = 0;
   executorId: string | null = null;
   wasFrozen = false;
   readonly release: Release;
   readonly spawnedAt = performance.now();
   readonly #child: Child;
   readonly #onProblem: (problem: string) => void;
+  #runningAttempts = 0;
+  #runningCallbacks = 0;
 
   constructor(release: Release, onReport: (report: Report) => void, onProblem: (problem: string) => void) {
     const env = { NODE_COMPILE_CACHE: path.join(path.dirname(release.program), 'compiled') };
@@ -48,6 +49,11 @@ export class WorkerProcess {
     return this.#child.process.pid!;
   }
 
+  /** On Kafka, only a message counts: a process runs jobs long before its group gives it a partition. */
+  get isWorking(): boolean {
+    return (this.release.brokerUrl?.startsWith('kafka:') ? this.#runningCallbacks : this.#runningAttempts) > 0;
+  }
+
   send(command: Command): void {
     this.#child.process.stdin!.write(`${command}\n`);
   }
@@ -57,7 +63,7 @@ export class WorkerProcess {
   }
 
   untilWorking(): Promise<void> {
-    return this.#until('run a job', () => this.runningAttempts > 0);
+    return this.#until('work', () => this.isWorking);
   }
 
   async freezeUntil(thaw: Promise<void>): Promise<void> {
@@ -80,9 +86,11 @@ export class WorkerProcess {
 
   #track(report: Report): void {
     if (report.type === 'ready' && this.state === 'starting') this.state = 'ready';
-    if (report.type === 'ended') this.runningAttempts--;
+    if (report.type === 'ended') this.#runningAttempts--;
+    if (report.type === 'callback began') this.#runningCallbacks++;
+    if (report.type === 'callback ended') this.#runningCallbacks--;
     if (report.type === 'started') {
-      this.runningAttempts++;
+      this.#runningAttempts++;
       this.executorId = report.executorId;
     }
   }

@@ -25,16 +25,20 @@ export const requeue = { onInterrupt: 'requeue' } as const;
 export const cronSeconds = 2;
 export const tenantLimit = { concurrency: 2, max: 4, perMs: 2000 };
 
-/** The queue, or the subject, stream and durable consumer, that receives one message for each order. */
+/** The queue, the topic and group, or the subject, stream and durable consumer, that receives one message for each order. */
 export const destination = 'warehouse';
 
 /** Limit keys. A kill blocks a key until the lease expires, so a few keys couldn't keep up. */
 export const accountIds = Array.from({ length: 30 }, (_, n) => [`tenant:${n}`, `account:${n}`]).flat();
 
-/** Each row counts the jobs of a limit key, and its lock serializes the transactions that stage them. */
+/** The keys of numbered messages on Kafka. A kill blocks them in the same way. */
+export const customerIds = Array.from({ length: 100 }, (_, n) => `customer:${n}`);
+
+/** Each row counts the jobs or messages of a key, and its lock serializes the transactions that add them. */
 export async function createAccounts(em: Em): Promise<void> {
+  const rows = [...accountIds, ...customerIds].map(id => `('${id}', 0)`);
   await em.execute('create table account (id varchar(32) primary key, entries integer)');
-  await em.execute(`insert into account (id, entries) values ${accountIds.map(id => `('${id}', 0)`).join()}`);
+  await em.execute(`insert into account (id, entries) values ${rows.join()}`);
 }
 
 /** The id of a limited job is its key and its position among the entries of that key. */

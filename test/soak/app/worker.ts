@@ -30,7 +30,7 @@ export interface WorkerSettings {
 export type Command = 'serve' | 'burst' | 'poll' | 'operate' | 'unschedule' | 'measure';
 
 export type Report =
-  | { readonly type: 'ready' | 'ended' }
+  | { readonly type: 'ready' | 'ended' | 'callback began' | 'callback ended' }
   | { readonly type: 'started'; readonly executorId: string; readonly name: string }
   | { readonly type: 'heap'; readonly mib: number }
   | { readonly type: 'overlap'; readonly key: string; readonly pid: number }
@@ -48,10 +48,13 @@ void main();
 
 async function main(): Promise<void> {
   const terminated = once(process, 'SIGTERM');
+  const { brokerUrl } = settings;
+  const onKafka = brokerUrl?.startsWith('kafka:') ? await import('./kafka.ts') : null;
   const broker =
-    settings.brokerUrl === null
+    brokerUrl === null
       ? null
-      : brokerAt(settings.brokerUrl, { logger, ...(hasDeadLetters && { keepDeadLetters: true }) });
+      : (onKafka?.kafkaAt(brokerUrl, logger) ??
+        brokerAt(brokerUrl, { logger, ...(hasDeadLetters && { keepDeadLetters: true }) }));
   const orm = await retry(() => openOrm(settings.driver, [...jobEntities, trailSchema], { dbName: settings.dbName }));
   const jobs = new Jobs<Em>({ orm, logger });
   jobs.events.subscribe(reportAttempt);
@@ -62,7 +65,8 @@ async function main(): Promise<void> {
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
   const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
   const dead = broker !== null && hasDeadLetters ? deadLetters(shop) : null;
-  const routes = [shared, dead].flatMap(part => (part === null ? [] : [part.messageHandler]));
+  const sequences = onKafka?.sequences(shop, phase => report({ type: `callback ${phase}` })) ?? null;
+  const routes = [shared, dead, sequences].flatMap(part => (part === null ? [] : [part.messageHandler]));
   const handle = routes.length === 0 ? handleOrder : library.routeMessages(routes, { otherwise: handleOrder });
 
   const executor = jobs.executor({
@@ -74,7 +78,7 @@ async function main(): Promise<void> {
   for (const { schedule } of features) await retry(schedule);
   await retry(async () => relay?.start());
   const consumer = await retry(async () => broker?.consume(jobs as never, handle));
-  const stopCommands = acceptCommands(shop, features, shared, dead);
+  const stopCommands = acceptCommands(shop, features, shared, dead, sequences);
   report({ type: 'ready' });
 
   await terminated;
@@ -94,11 +98,13 @@ function acceptCommands(
   features: readonly Features[],
   shared: ReturnType<typeof sharedTransactions> | null,
   dead: ReturnType<typeof deadLetters> | null,
+  sequences: Pick<Features, 'serve'> | null,
 ): () => Promise<unknown> {
   const pending = new Set<Promise<unknown>>();
   const commands: Record<Command, () => Promise<unknown>> = {
     serve: async () => {
       for (const { serve } of features) await serve(randomUUID());
+      await sequences?.serve(randomUUID());
     },
     burst: async () => {
       await shared?.burst(randomUUID());

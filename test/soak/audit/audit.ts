@@ -24,7 +24,7 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
   const ledger = await em.execute<Entry[]>('select * from ledger order by seq');
   const journal = await readJournal(sql => em.execute(sql));
   const storedCharges = await count(em, `durable_job where name = 'charge'`);
-  const features = featureCounts({ ledger, journal, storedCharges, hasBroker });
+  const features = featureCounts({ ledger, journal, storedCharges, broker });
   const sharedTransactions = sharedTransactionCounts(ledger, hasBroker);
   const quarters = quartersOf(samples);
   const definitions = fleet.startedDefinitions.size;

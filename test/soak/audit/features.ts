@@ -6,11 +6,11 @@ export interface Evidence {
   readonly ledger: readonly Entry[];
   readonly journal: readonly JournalEntry[];
   readonly storedCharges: number;
-  readonly hasBroker: boolean;
+  readonly broker: string;
 }
 
 /** How often each feature took effect. */
-export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evidence): Record<string, number> {
+export function featureCounts({ ledger, journal, storedCharges, broker }: Evidence): Record<string, number> {
   const total = (type: EntryType, kind: string) =>
     ledger.filter(each => each.type === type && each.kind === kind).length;
   const startsBeyond = (lower: Partial<typeof tenantLimit>) =>
@@ -45,9 +45,10 @@ export function featureCounts({ ledger, journal, storedCharges, hasBroker }: Evi
     cancel: total('cancelled', 'charge'),
     retention: total('expected', 'charge') - storedCharges,
     scopes: ledger.filter(({ type, kind }) => type === 'booked' && kind.startsWith('task.')).length,
-    ...(hasBroker && {
+    ...(broker !== 'none' && {
       'relay and consumer': total('booked', 'message'),
       'replayed dead letters': total('booked', 'replayed'),
     }),
+    ...(broker === 'kafka' && { 'numbered messages': total('booked', 'sequenced') }),
   };
 }

@@ -10,6 +10,7 @@ const forbiddenRows = {
   'received messages are not processed': `durable_inbox_message where state <> 'processed'`,
   'messages have not arrived': unbooked('message'),
   'typed messages have not arrived': unbooked('batched.relayed'),
+  'numbered messages have not arrived': unbooked('sequenced'),
   'dead letters are not replayed': unbooked('replayed'),
   'dead letters are still stored': 'durable_inbox_content',
   'polled messages are not handled': unbooked('batched.polled'),

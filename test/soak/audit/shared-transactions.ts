@@ -1,8 +1,12 @@
 import type { Entry } from '../app/ledger.ts';
 import { memberOf } from '../app/shared-transactions.ts';
 
-/** Competing consumers of a broker keep no order, so `batched.relayed` is not among them. */
 const orderedKinds = ['batched.ordered', 'batched.polled'];
+/** Competing consumers of RabbitMQ keep no order, and those of NATS only that of dead letters. */
+const orderedKindsOf: Readonly<Record<string, string[]>> = {
+  nats: ['replayed'],
+  kafka: ['replayed', 'batched.relayed', 'sequenced'],
+};
 /** Ten bursts. Of fewer, every batch may fail by chance. */
 const enoughMembers = 120;
 
@@ -23,8 +27,7 @@ export function sharingProblems(counts: ReturnType<typeof sharedTransactionCount
 }
 
 export function keyOrderProblems(ledger: readonly Entry[], broker: string): string[] {
-  // Competing consumers of RabbitMQ store dead letters in the order of arrival, and those of NATS in that of the stream.
-  const kinds = broker === 'nats' ? [...orderedKinds, 'replayed'] : orderedKinds;
+  const kinds = [...orderedKinds, ...(orderedKindsOf[broker] ?? [])];
   const nextPositions = new Map<string, number>();
 
   return ledger
