@@ -138,6 +138,10 @@ export interface Broker {
   readonly maxBytes: number | null;
   /** For each outage that it can have, what the log must say. */
   readonly causes: Partial<Record<BrokerOutage, RegExp>>;
+  /** Why a fault doesn't apply to any role with this broker, by the fault's name. */
+  readonly exemptions?: Readonly<Record<string, string>>;
+  /** False if none of its cells may be in the sample. @default true */
+  readonly isSampled?: boolean;
   isInstalled(): Promise<boolean>;
   create(): Promise<Receiver>;
   /** Runs in the worker process. */
@@ -159,15 +163,26 @@ export interface Receiver {
   /** The destination of messages for it. */
   readonly name: string;
   readonly proxy: BrokerProxy;
+  /** Only for a broker whose timers stay real. */
+  readonly pace?: Pace;
   /** Makes the broker send what it has for its consumers. */
   flush?(): Promise<void>;
   /** The id of each message that has arrived, in order. Not for a queue that has a consumer. */
   received(): Promise<readonly string[]>;
-  applyFlowControl(): Promise<Restore>;
+  applyFlowControl?(): Promise<Restore>;
   confirmWithoutStoring?(): Promise<Restore>;
   /** Deletes it with its messages, and returns the function that creates it again. */
   delete?(): Promise<Restore>;
   drop(): Promise<void>;
+}
+
+export interface Pace {
+  /**
+   * Resolves when virtual time may move on by `ms`.
+   *
+   * @param partitions for each running consumer, how many partitions it reads
+   */
+  wait(ms: number, partitions: readonly number[]): Promise<void>;
 }
 
 export interface Queue extends Receiver {

@@ -38,6 +38,36 @@ export const natsOneAtATime: QueueBroker = {
   create: async () => (await import('./nats-stream.ts')).NatsStream.create({ max_ack_pending: 1 }),
 };
 
+export const kafka: QueueBroker = {
+  name: 'Kafka',
+  program: 'java',
+  maxBytes: 1024 ** 2,
+  // The suites that run the sample have neither Java nor the client.
+  isSampled: false,
+  causes: {
+    down: /Disconnected|Connection reset|Kafka is unreachable|Could not connect to Kafka/,
+    silent: timedOut,
+    // The producer answers before the relay's timeout, and the retry joins the records that are still on their way.
+    slow: /Kafka has not confirmed a record/,
+    'queue deleted': /doesn\\?'t exist|Unknown topic/i,
+  },
+  exemptions: {
+    'broker applies flow control': "Kafka's flow control is a quota, which delays replies as the slow network does",
+    'previous release beside this one': 'that release has no Kafka transport',
+  },
+  isInstalled: async () => (await import('../../brokers/support/server-process.ts')).folderOf('java') !== null,
+  create: async () => (await import('./kafka-topic.ts')).KafkaTopic.create(),
+  connect: async ({ library, logger, receiver: { port, name } }, options) => {
+    await (await import('../worker/kafka-calls.ts')).kafkaCalls.install();
+    const broker = library.kafka({ connection: { 'bootstrap.servers': `${host}:${port}` }, logger, ...options });
+
+    return {
+      ...broker,
+      consume: (jobs, handle, own) => broker.consume(jobs, { group: name, topics: [name], ...own }, handle),
+    };
+  },
+};
+
 export const bullmq: Broker = {
   name: 'BullMQ',
   program: 'redis-server',

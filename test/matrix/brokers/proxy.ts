@@ -23,6 +23,7 @@ interface Connection<W> {
  */
 export class BrokerProxy<W extends Wire = Wire> {
   readonly clock = new BrokerClock();
+  hasHadOutage = false;
   readonly #server = net.createServer({ noDelay: true }, near => this.#accept(near));
   readonly #connections = new Set<Connection<W>>();
   readonly #targetPort: number;
@@ -49,6 +50,7 @@ export class BrokerProxy<W extends Wire = Wire> {
   }
 
   begin(outage: 'down' | 'silent' | 'slow'): Restore {
+    this.hasHadOutage = true;
     if (outage === 'slow') return this.#slowDown();
 
     this.#state = outage;

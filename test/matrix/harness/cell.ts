@@ -144,9 +144,13 @@ export class Cell {
   /** Lets so many seconds pass. Several workers take turns, a second each, which is well within `clockSkew`. */
   async pass(seconds: number): Promise<void> {
     const end = this.now + seconds * 1000;
+    const pace = this.receiver?.pace;
 
     while (this.now < end) {
-      this.now = Math.min(end, this.now + (this.running.length > 1 ? 1000 : 10_000));
+      const ms = Math.min(end - this.now, this.running.length > 1 || (pace && this.running.length > 0) ? 1000 : 10_000);
+      const partitions = this.running.flatMap(worker => worker.partitions ?? []);
+      if (this.running.length > 0) await pace?.wait(ms, partitions);
+      this.now += ms;
       for (const worker of this.running) await worker.advance(this.now);
       this.receiver?.proxy.clock.advance(this.now);
       await this.#handleExits();

@@ -6,7 +6,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const entryFile = 'test/matrix/worker/library.ts';
-const peers = ['@mikro-orm/core', 'amqplib', '@nats-io/jetstream', '@nats-io/transport-node'];
+const peers = [
+  '@mikro-orm/core',
+  'amqplib',
+  '@nats-io/jetstream',
+  '@nats-io/transport-node',
+  '@confluentinc/kafka-javascript',
+];
 const bundles = new Map<string | null, string>();
 
 export function hasCommit(commit: string): boolean {
@@ -31,7 +37,9 @@ function bundle(commit: string | null): string {
   if (commit !== null) {
     const archive = execFileSync('git', ['archive', commit, 'src'], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    fs.cpSync(path.join(root, entryFile), path.join(folder, entryFile));
+    const source = fs.readFileSync(path.join(root, entryFile), 'utf8');
+    fs.mkdirSync(path.dirname(path.join(folder, entryFile)), { recursive: true });
+    fs.writeFileSync(path.join(folder, entryFile), source.replace(/^export \{ kafka \}.*$/m, ''));
   }
 
   const file = path.join(folder, 'library.mjs');

@@ -23,7 +23,7 @@ export async function breakBroker(cell: Cell, outage: BrokerOutage): Promise<{ c
 
   switch (outage) {
     case 'flow control':
-      return { cause, restore: await receiver.applyFlowControl() };
+      return { cause, restore: await receiver.applyFlowControl!() };
     case 'queue deleted':
       return { cause, restore: await receiver.delete!() };
     case 'down':

@@ -39,11 +39,15 @@ export function sampleOf(table: readonly TableCell[]): TableCell[] {
     sample.filter(({ role, database }) => role === cell.role && database === cell.database).length;
 
   for (const fault of new Set(table.map(cell => cell.fault))) {
-    const row = table.filter(cell => cell.fault === fault && cell.exemption === null && cell.role.isSampled !== false);
+    const row = table.filter(cell => cell.fault === fault && cell.exemption === null && isSampled(cell.role));
     sample.push(...row.sort((a, b) => uses(a) - uses(b)).slice(0, 1));
   }
 
   return sample;
+}
+
+function isSampled(role: Role): boolean {
+  return role.isSampled !== false && role.broker?.isSampled !== false;
 }
 
 /** Exempts the cells whose broker this machine lacks. @throws instead, if `REQUIRE_SERVERS` is set */
@@ -93,6 +97,7 @@ function exemptionOf(fault: Fault, role: Role, database: Database): string | nul
 
   return (
     role.exemptions?.[fault.name] ??
+    role.broker?.exemptions?.[fault.name] ??
     database.exemptions[fault.name] ??
     fault.exemption?.(role) ??
     (lacksFlaw ? `no item of the ${role.name} can have the flaw '${fault.flaw}'` : null) ??

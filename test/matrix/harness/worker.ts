@@ -23,6 +23,8 @@ export class Worker {
   exit: ChildExit | null = null;
   /** The answer to the last `health` command. */
   health: HealthStatus | null = null;
+  /** How many partitions of Kafka it reads; null without such a consumer. */
+  partitions: number | null = null;
   readonly #child: Child;
   readonly #resumeFile: string;
   readonly #database: DatabaseInstance;
@@ -147,6 +149,7 @@ export class Worker {
 
   #receive(report: Report): void {
     if (report.type === 'advanced') this.usage = this.#advanced = report;
+    if (report.type === 'advanced') this.partitions = report.partitions;
     if (report.type === 'log') this.log.push(report);
     if (report.type === 'callback') this.starts.push(report);
     if (report.type === 'health') this.health = report.status;

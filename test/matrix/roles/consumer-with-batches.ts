@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { BatchingOptions, Message } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
-import { nats, rabbitmqQuorum } from '../brokers/brokers.ts';
+import { kafka, nats, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, QueueBroker, Role } from '../contracts.ts';
 import { auditBatches, batching, handleBatch } from '../harness/batches.ts';
 import { consumerOn, dependsOnDatabase, numberOf, together } from '../harness/messaging.ts';
@@ -12,7 +12,7 @@ const currentTenant = new AsyncLocalStorage<number>();
 const leaseLost = /lost its lease on message|the lease of a message expired/;
 
 /** The consumer's items, handled by `messageBatchHandler()`. */
-export const roles = [withBatches(nats, {}), withTenants(rabbitmqQuorum)];
+export const roles = [withBatches(nats, {}), withTenants(rabbitmqQuorum), withTenants(kafka)];
 
 function withBatches(broker: QueueBroker, options: BatchingOptions<Message>): Role {
   const single = consumerOf(broker);

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Message, Unit } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
-import { nats, rabbitmqClassic, rabbitmqQuorum } from '../brokers/brokers.ts';
+import { kafka, nats, rabbitmqClassic, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, Database, Fault, Flaw, Incoming, ItemState, Queue, QueueBroker, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { withoutSplitStarts } from '../harness/batches.ts';
@@ -40,7 +40,7 @@ const edits = [
  * An item is a message whose callback works for a few seconds and then writes an effect. Every fourth one has a key. The process
  * also has an idle executor, because only its row tells `status` and the dashboard of a consumer's problems.
  */
-export const roles = [rabbitmqClassic, rabbitmqQuorum, nats].map(consumerOf);
+export const roles = [rabbitmqClassic, rabbitmqQuorum, nats, kafka].map(consumerOf);
 
 export function consumerOf(broker: QueueBroker): Role {
   return {
@@ -186,9 +186,13 @@ async function states(cell: Cell): Promise<Map<string, ItemState>> {
 }
 
 async function audit(cell: Cell): Promise<string[]> {
-  const starts = withoutSplitStarts(cell.starts).map(({ id }) => id);
-  // The order of a key holds within one process. Each message is placed at its last start, the one that was committed.
-  const committed = cell.workers.length === 1 ? [...new Set(starts.toReversed())].reverse() : [];
+  const latestFirst = withoutSplitStarts(cell.starts)
+    .sort((a, b) => a.at - b.at)
+    .reverse();
+  // Only Kafka keeps the order of a key across processes.
+  const isOrdered = cell.workers.length === 1 || cell.role.broker === kafka;
+  // Each message is placed at its last start, the one that was committed.
+  const committed = isOrdered ? [...new Set(latestFirst.map(({ id }) => id))].reverse() : [];
 
   return [
     ...(await auditEffects(cell)),

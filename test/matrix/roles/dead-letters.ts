@@ -1,6 +1,6 @@
 import type { Message, Unit } from '../../../src/index.ts';
 import type { TestOrm } from '../../support/orm.ts';
-import { nats, rabbitmqQuorum } from '../brokers/brokers.ts';
+import { kafka, nats, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, Flaw, ItemState, QueueBroker, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { consumerOn, dependsOnDatabase, numberOf, together } from '../harness/messaging.ts';
@@ -13,7 +13,7 @@ const cause = 'a bad deployment';
 const editedDocuments = ['not JSON', 'null', '{}', '{"content":"{}","key":null,"added":"not serialized"}'];
 
 /** Consumers with `keepDeadLetters`. Every fourth good item is a healthy live message, and the others are dead letters. */
-export const roles = [rabbitmqQuorum, nats].flatMap(broker => [storing(broker), replaying(broker)]);
+export const roles = [rabbitmqQuorum, nats, kafka].flatMap(broker => [storing(broker), replaying(broker)]);
 
 /** Faults strike while messages die and are stored. Afterwards, the operator replays them all. */
 function storing(broker: QueueBroker): Role {
@@ -25,6 +25,13 @@ function storing(broker: QueueBroker): Role {
     name: `storing dead letters of ${broker.name}`,
     write: { verb: 'insert', table: 'durable_inbox_content' },
     flaws,
+    exemptions: {
+      ...role.exemptions,
+      ...(broker === kafka && {
+        'broker topic deleted and created again at once':
+          "replays are ordered by offset, so a key's dead letters from the new topic can pass those from the old one",
+      }),
+    },
     // A message that is being stored holds no lease, and on SQLite no other callback runs meanwhile.
     signs: { ...role.signs!, takeover: /message_recovered|executors_lapsed/, blocked: /event_loop_blocked/ },
     add: async (cell, ids, flaw) => {
@@ -46,7 +53,8 @@ async function replayAll(cell: Cell): Promise<string[]> {
   const arrived = await cell.sql<{ id: string }>(
     'select message_id as id from durable_inbox_content order by ordinal, message_id',
   );
-  const oldestFirst = cell.role.broker === nats || cell.workers.length === 1 ? dead : arrived.map(({ id }) => id);
+  const oldestFirst =
+    cell.role.broker !== rabbitmqQuorum || cell.workers.length === 1 ? dead : arrived.map(({ id }) => id);
 
   await cell.jobs.inbox.replayAll({}, { limit: 'all' });
   await cell.until("Progress: the replays don't finish", 300, async () => (await cell.itemsIn('pending')).length === 0);

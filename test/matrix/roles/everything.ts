@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { rabbitmqQuorum } from '../brokers/brokers.ts';
-import type { App, Flaw, ItemState, Role, Service } from '../contracts.ts';
+import { kafka, rabbitmqQuorum } from '../brokers/brokers.ts';
+import type { App, Flaw, ItemState, QueueBroker, Role, Service } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import {
   acknowledgedCommits,
@@ -19,43 +19,53 @@ import { definitionsOf, role as executor } from './executor.ts';
  * a job, whose handler writes the effect. A flawed item is a job from the start. A slow one is both, so that callbacks and handlers
  * compete for connections.
  */
-export const role: Role = {
-  ...executor,
-  name: 'everything in one process',
-  // The budget lets fewer handlers and callbacks run than each part would alone.
-  latency: 120,
-  alarmDelay: maxMessageLag,
-  stopLimit: consumerStopLimit,
-  exemptions: { ...executor.exemptions, 'failover that loses the last commits': acknowledgedCommits },
-  exemptionOn: ({ name }, fault) => {
-    return name === 'sqlite' && !dependsOnDatabase(fault) ? "the database doesn't matter; it runs on PostgreSQL" : null;
-  },
-  broker: rabbitmqQuorum,
-  breakBroker,
-  create,
+export const roles = [
+  everythingOn(rabbitmqQuorum, 'everything in one process'),
+  everythingOn(kafka, 'everything in one process with Kafka'),
+];
 
-  add: async (cell, ids, flaw) => {
-    if (flaw !== null) await executor.add(cell, ids, flaw);
-    // A slow callback would hold SQLite's write lock.
-    if (flaw === null || (flaw === 'slow' && !cell.database.hasSingleWriter)) await addMessages(cell, ids, flaw);
-  },
+function everythingOn(broker: QueueBroker, name: string): Role {
+  return {
+    ...executor,
+    name,
+    // The budget lets fewer handlers and callbacks run than each part would alone.
+    latency: 120,
+    alarmDelay: maxMessageLag,
+    stopLimit: consumerStopLimit,
+    exemptions: { ...executor.exemptions, 'failover that loses the last commits': acknowledgedCommits },
+    exemptionOn: (database, fault) => {
+      if (broker === kafka && database.name !== 'postgresql') return "the broker doesn't matter; it runs with RabbitMQ";
+      return database.name === 'sqlite' && !dependsOnDatabase(fault)
+        ? "the database doesn't matter; it runs on PostgreSQL"
+        : null;
+    },
+    broker,
+    breakBroker,
+    create: app => create(app, broker),
 
-  states: async cell => {
-    const messages = await cell.sql<{ id: string; state: string | null }>(
-      'select o.id, i.state from durable_outbox_message o left join durable_inbox_message i on i.message_id = o.id',
-    );
-    const unprocessed = messages.filter(({ state }) => state !== 'processed');
+    add: async (cell, ids, flaw) => {
+      if (flaw !== null) await executor.add(cell, ids, flaw);
+      // A slow callback would hold SQLite's write lock.
+      if (flaw === null || (flaw === 'slow' && !cell.database.hasSingleWriter)) await addMessages(cell, ids, flaw);
+    },
 
-    return new Map<string, ItemState>([
-      ...(await executor.states(cell)),
-      ...unprocessed.map(({ id, state }) => [id, state === 'dead_lettered' ? 'failed' : 'pending'] as const),
-    ]);
-  },
-};
+    states: async cell => {
+      const messages = await cell.sql<{ id: string; state: string | null }>(
+        'select o.id, i.state from durable_outbox_message o left join durable_inbox_message i on i.message_id = o.id',
+      );
+      const unprocessed = messages.filter(({ state }) => state !== 'processed');
 
-async function create(app: App): Promise<Service> {
+      return new Map<string, ItemState>([
+        ...(await executor.states(cell)),
+        ...unprocessed.map(({ id, state }) => [id, state === 'dead_lettered' ? 'failed' : 'pending'] as const),
+      ]);
+    },
+  };
+}
+
+async function create(app: App, broker: QueueBroker): Promise<Service> {
   const { work } = definitionsOf(app.library);
-  const client = await rabbitmqQuorum.connect(app);
+  const client = await broker.connect(app);
   const consumer = consumerOn(app, client, async (unit, { id, name, content }) => {
     if (name === 'wait') return delay(Number(content) * 1000, undefined, { signal: unit.signal });
 

@@ -1,5 +1,5 @@
 import type { OutgoingMessage, Transport } from '../../../src/index.ts';
-import { bullmq, nats, rabbitmqClassic, webhook } from '../brokers/brokers.ts';
+import { bullmq, kafka, nats, rabbitmqClassic, webhook } from '../brokers/brokers.ts';
 import type { App, Broker, Database, Fault, Flaw, ItemState, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { breakBroker, dependsOnDatabase, maxMessageLag, numberOf, overtakers } from '../harness/messaging.ts';
@@ -15,8 +15,10 @@ export const roles = [
   relayTo(nats, 'NATS', { oversized: /too large/, rejected: /No stream matches/ }),
   relayTo(bullmq, 'BullMQ', { oversized: null }),
   relayTo(webhook, 'webhooks', { oversized: null, rejected: /404/ }),
+  relayTo(kafka, 'Kafka', { oversized: /too large/, rejected: kafka.causes['queue deleted']! }),
   writingRelayTo(rabbitmqClassic, 'RabbitMQ'),
   writingRelayTo(nats, 'NATS'),
+  writingRelayTo(kafka, 'Kafka'),
 ];
 
 function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {

@@ -1,6 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TestOrm } from '../../support/orm.ts';
-import { nats, natsOneAtATime, rabbitmqClassic, rabbitmqQuorum, rabbitmqSingleActive } from '../brokers/brokers.ts';
+import {
+  kafka,
+  nats,
+  natsOneAtATime,
+  rabbitmqClassic,
+  rabbitmqQuorum,
+  rabbitmqSingleActive,
+} from '../brokers/brokers.ts';
 import type { App, Incoming, ItemState, Queue, QueueBroker, Role, Service } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { consumerOn, numberOf, together } from '../harness/messaging.ts';
@@ -38,6 +45,9 @@ export const roles = [
   ...[rabbitmqQuorum, nats].map(broker => ({ name: 'without keys', broker, options: keyless })),
   ...[rabbitmqClassic, rabbitmqQuorum, nats].map(broker => ({ name: 'with keys', broker })),
   ...[rabbitmqQuorum, nats].map(broker => ({ name: 'with keys and batches', broker, hasBatches: true })),
+  { name: 'in order', broker: kafka, isOrdered: true },
+  { name: 'in order with batches', broker: kafka, isOrdered: true, hasBatches: true },
+  { name: 'with ordered jobs', broker: kafka, isOrdered: true, stagesJobs: true },
 ].map(replicasOf); // prettier-ignore
 
 function replicasOf(setup: Setup): Role {

@@ -5,6 +5,7 @@ import { inspect } from 'node:util';
 import { randomNumbers } from '../../support/random.ts';
 import type { App, Database } from '../contracts.ts';
 import { rolesAt } from '../harness/roles-at.ts';
+import { kafkaCalls } from './kafka-calls.ts';
 import type { Command, Quiet, Report, WorkerSetup } from './protocol.ts';
 import { Sockets } from './sockets.ts';
 import { VirtualTime } from './virtual-time.ts';
@@ -48,7 +49,9 @@ const service = await role.create({
   logger,
   receiver: setup.receiver,
   hasExtraStep: setup.hasExtraStep,
-  recordStart: (id, attempt, batchSize = 1) => report({ type: 'callback', id, attempt, batchSize }),
+  recordStart: (id, attempt, batchSize = 1) => {
+    report({ type: 'callback', id, attempt, batchSize, at: Number(process.hrtime.bigint() / 1000n) });
+  },
   checkpoint,
   hang: () => hangs,
 });
@@ -91,14 +94,15 @@ async function advance(to: number, quiet: Quiet): Promise<void> {
   let isIdle: boolean;
   do {
     isIdle = await sockets.untilIdle(quiet);
-  } while (isIdle && time.fireNext(to));
+    // The timeouts of Kafka's client are real, so time can't stand still for its answer. It passes at the real pace.
+  } while (isIdle && ((await kafkaCalls.answersWithin(Math.min(time.nextDueAt, to) - time.now)) || time.fireNext(to)));
 
   const usage = {
     peakConnections: sockets.peak,
-    peakBrokerConnections: sockets.peakToBroker,
+    peakBrokerConnections: sockets.peakToBroker + kafkaCalls.peakClients,
     peakFailuresPerMinute: Math.max(0, ...failuresByMinute.values()),
   };
-  report({ type: 'advanced', isIdle, now: time.now, ...sockets.report(), ...usage });
+  report({ type: 'advanced', isIdle, now: time.now, partitions: kafkaCalls.partitions, ...sockets.report(), ...usage });
 }
 
 /** Queues transactions of 5 s that keep the pool's ten connections busy. */

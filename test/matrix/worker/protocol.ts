@@ -46,6 +46,7 @@ export interface Progress {
   /** The local ports of the connections that wait for the database. */
   readonly waiting: readonly number[];
   readonly traffic: readonly Traffic[];
+  readonly partitions: number | null;
 }
 
 /** The bytes of an open connection to the broker. */
@@ -67,6 +68,8 @@ export interface Start {
   readonly attempt: number;
   /** How many items the callback was called with. */
   readonly batchSize: number;
+  /** In microseconds, on a real clock that all processes share. */
+  readonly at: number;
 }
 
 /** A warning or an error. */

@@ -45,6 +45,11 @@ export class VirtualTime {
     syncBuiltinESMExports();
   }
 
+  /** `Infinity` without a timer. */
+  get nextDueAt(): number {
+    return [...this.#pending].reduce((first, { dueAt }) => Math.min(first, dueAt), Infinity);
+  }
+
   /** Fires the first timer that is due by `limit`. If there is none, moves to `limit` and returns false. */
   fireNext(limit: number): boolean {
     let first: VirtualTimer | undefined;
