@@ -1,6 +1,7 @@
 // One process of the application. It reads commands from stdin, writes reports to stdout, and stops on SIGTERM.
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import nodeModule from 'node:module';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -79,6 +80,8 @@ async function main(): Promise<void> {
   await retry(async () => relay?.start());
   const consumer = await retry(async () => broker?.consume(jobs as never, handle));
   const stopCommands = acceptCommands(shop, features, shared, dead, sequences);
+  // Node.js writes the cache at the exit, which a killed process never reaches.
+  (nodeModule as unknown as { flushCompileCache(): void }).flushCompileCache();
   report({ type: 'ready' });
 
   await terminated;
