@@ -184,7 +184,9 @@ export async function connect(client: Client): Promise<void> {
     const { message, stack } = error as Error;
     // The consumer keeps only a part of librdkafka's text in `message`.
     if (!wasCreated) throw refusalOf(/^Error: (.+)/.exec(stack ?? '')?.[1] ?? message);
-    throw new Error(`Could not connect to Kafka: ${withAdvice(cause ?? message)}`, { cause: error });
+    // A silent broker leaves no log entry.
+    cause ??= message.replace(/transport failure/, '$& (no broker answered before the timeout)');
+    throw new Error(`Could not connect to Kafka: ${withAdvice(cause)}`, { cause: error });
   }
 }
 
