@@ -164,7 +164,9 @@ export function watchLog(client: Client, warn: (text: string) => void): void {
 }
 
 function textOf({ message }: LogEntry): string {
-  return message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, '');
+  const text = message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, '');
+  // Write on any topic grants a producer id, so no right on the cluster is needed.
+  return /idempotence PID.*Cluster authorization/.test(text) ? `${text}. Grant Write on the relay's topics.` : text;
 }
 
 /** @throws InvalidOptionError for properties that contradict each other, or a certificate that can't be read */
