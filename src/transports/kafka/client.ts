@@ -170,7 +170,7 @@ function textOf({ message }: LogEntry): string {
 }
 
 /** @throws InvalidOptionError for properties that contradict each other, or a certificate that can't be read */
-export async function connect(client: Client): Promise<void> {
+export async function connect(client: Client, timeoutMs: number): Promise<void> {
   // `connect()` reports only "transport failure". The cause, such as a wrong password, is logged.
   let cause: string | undefined;
   let wasCreated = false;
@@ -179,7 +179,7 @@ export async function connect(client: Client): Promise<void> {
   client.on('event.log', (entry: LogEntry) => entry.fac === 'FAIL' && (cause ??= textOf(entry)));
   client.once('connection.failure', () => (wasCreated = true));
   try {
-    await promisify(client.connect.bind(client))({ timeout: 5000, allTopics: false });
+    await promisify(client.connect.bind(client))({ timeout: timeoutMs, allTopics: false });
   } catch (error) {
     // Only a disconnect frees the callbacks that retain the client. The producer's public one needs a connection.
     (client._disconnect ?? client.disconnect).call(client, () => release(client));

@@ -68,7 +68,7 @@ export class GroupMember implements Deliveries {
   static async join(subscription: Subscription, intake: Intake<KafkaRecord>): Promise<GroupMember> {
     const { KafkaConsumer, AdminClient } = await loadClients();
     const client = newClient(KafkaConsumer, subscription.config);
-    await connect(client);
+    await connect(client, startTimeoutMs);
 
     try {
       const admin = AdminClient.createFrom(client);

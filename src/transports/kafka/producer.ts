@@ -46,6 +46,8 @@ const stalledPatienceMs = 100;
 /** How long a stall or a late receipt is remembered. It exceeds the relay's delay for an unavailable destination. */
 const memoryMs = 60_000;
 const refreshTimeoutMs = 2000;
+/** Shorter than the relay's timeout, whose error would hide the cause. */
+const connectTimeoutMs = 5000;
 
 /**
  * One client of the relay. The client retries a record until `message.timeout.ms` if its partition has no leader, too
@@ -81,7 +83,7 @@ export class Producer implements Connection {
   static async connect(config: KafkaConfig): Promise<Producer> {
     const client = createClient((await loadClients()).Producer, config);
     const producer = new Producer(client);
-    await connect(client);
+    await connect(client, connectTimeoutMs);
     // Before the connect, this call crashes the process.
     client.setPollInBackground(true);
 
