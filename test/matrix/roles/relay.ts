@@ -53,6 +53,10 @@ function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
     exemptionOn: (database, fault) => exemptionOn(broker, database, fault),
     broker,
     breakBroker: async (cell, outage) => {
+      // Time doesn't stand still for Kafka, so a send could land between the reading and the deletion.
+      if (broker === kafka && outage === 'queue deleted') {
+        await cell.until('Progress: the first sends', 120, async () => (await cell.itemsIn('pending')).length === 0);
+      }
       // What a deleted queue had received was delivered.
       await cell.receiver!.received();
       return breakBroker(cell, outage);
