@@ -6,6 +6,8 @@ export interface Shop {
   readonly jobs: Jobs<Em>;
   readonly fork: () => Em;
   readonly hasBroker: boolean;
+  /** False on Kafka, where a copy of a message can wait in its partition for any time. */
+  readonly prunesReceipts: boolean;
   /** Takes a moment, like a call to another system. Reports a second process that works on the same key. */
   readonly work: (key: string) => Promise<void>;
 }

@@ -60,7 +60,13 @@ async function main(): Promise<void> {
   const jobs = new Jobs<Em>({ orm, logger });
   jobs.events.subscribe(reportAttempt);
 
-  const shop: Shop = { jobs, fork: () => orm.em.fork(), hasBroker: broker !== null, work };
+  const shop: Shop = {
+    jobs,
+    fork: () => orm.em.fork(),
+    hasBroker: broker !== null,
+    prunesReceipts: onKafka === null,
+    work,
+  };
   const features = [baseFeatures(shop)];
   if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));

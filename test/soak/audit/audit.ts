@@ -39,7 +39,8 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
     ...sharingProblems(sharedTransactions),
   ];
   if (isLong) {
-    problems.push(...growthProblems(quarters, fleet.counts.starts));
+    const { durable_inbox_message: _, ...withoutReceipts } = quarters;
+    problems.push(...growthProblems(broker === 'kafka' ? withoutReceipts : quarters, fleet.counts.starts));
     problems.push(...Object.keys(features).flatMap(name => (features[name]! > 0 ? [] : [`never happened: ${name}`])));
     if (!fleet.events['batch_split: Error: a planned failure']) problems.push('no failing member split a batch');
     // Only the consumer stages `ship`.
