@@ -75,7 +75,8 @@ function specifierOf(node: ts.Node): string | null {
   if (named === undefined) {
     return null;
   }
-  return ts.isStringLiteralLike(named) ? named.text : named.getText();
+  const literal = ts.isAsExpression(named) ? named.expression : named;
+  return ts.isStringLiteralLike(literal) ? literal.text : literal.getText();
 }
 
 function isImportCall({ expression }: ts.CallExpression): boolean {
