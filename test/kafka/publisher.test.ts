@@ -150,8 +150,9 @@ describeWithKafka('publishing to Kafka', () => {
 
     const answers = await publish(broker, ...topics.map(topic => outgoing(topic, 'm-1')));
 
-    expect(answers.map(kindOf)).toEqual(['stored', 'failed', 'failed', 'permanent', 'permanent', 'permanent']);
+    expect(answers.map(kindOf)).toEqual(['stored', 'failed', 'failed', 'failed', 'failed', 'failed']);
     expect(String(answers[1])).toContain('The topic "later" doesn\'t exist');
+    expect(String(answers[3])).toContain('Invalid Kafka topic "no spaces"');
     await peer.createTopic('later');
     expect(await publishUntilStored(broker, outgoing('later', 'm-1'))).toBe('later:0:0');
   });

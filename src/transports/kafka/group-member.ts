@@ -227,9 +227,12 @@ export class GroupMember implements Deliveries {
     if (recreated !== undefined) this.#fail(new Error(`The topic "${recreated}" was deleted and created again.`));
   }
 
-  #warn(text: string): void {
-    if (isOfRebalance(text)) return;
+  #warn(warning: string): void {
+    if (isOfRebalance(warning)) return;
 
+    const text = /inconsistent group protocol/i.test(warning)
+      ? `${warning}. The group has members of another client, such as KafkaJS. This consumer joins when they have left.`
+      : warning;
     this.#lastWarning = text;
     if (this.#recentWarnings.isNew(text, performance.now())) this.#intake.warn(text);
   }

@@ -117,7 +117,7 @@ function checkTopics(topics: readonly unknown[]): void {
   }
 }
 
-function isTopicName(topic: string): boolean {
+export function isTopicName(topic: string): boolean {
   return /^(?!\.\.?$)[\w.-]{1,249}$/.test(topic);
 }
 
