@@ -33,7 +33,7 @@ async function expectProducerFreed(): Promise<void> {
   const { Producer } = await loadClients();
   const config = { ...JSON.parse(properties), 'ssl.key.pem': 'none', dr_cb: true };
   const producer = new WeakRef(createClient(Producer, config));
-  await connect(producer.deref()!).catch(() => {});
+  await connect(producer.deref()!, 5000).catch(() => {});
 
   setFlagsFromString('--expose-gc');
   await until(async () => {
