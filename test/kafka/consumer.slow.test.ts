@@ -10,13 +10,21 @@ import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { closeOrm, dbNameOf, openOrm } from '../support/orm.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
-import { byKey, idsOf, useKafka } from './support/service.ts';
+import { byKey, idsOf, useKafka, type Service } from './support/service.ts';
 
 describeWithKafka('Kafka consumers over longer times', () => {
   // With two disks, one can fail.
   const setting = useKafka({
     settings: ({ folder }) => ({ 'log.dirs': `${folder}/a,${folder}/b`, 'metadata.log.dir': `${folder}/a` }),
   });
+
+  async function staysInGroup({ name }: Service, ms: number): Promise<void> {
+    const since = performance.now();
+    await eventually(async () => {
+      expect(await setting.peer.groupState(name)).toBe('Stable 1');
+      return performance.now() - since > ms;
+    });
+  }
 
   test('a consumer whose callbacks outlast `max.poll.interval.ms` stays in its group', async () => {
     const service = await setting.service();
@@ -26,11 +34,7 @@ describeWithKafka('Kafka consumers over longer times', () => {
     await service.start(() => gate.opened, { config });
     await service.untilGroup('Stable 1');
 
-    const since = performance.now();
-    await eventually(async () => {
-      expect(await setting.peer.groupState(service.name)).toBe('Stable 1');
-      return performance.now() - since > 2 * config['max.poll.interval.ms'];
-    }).finally(() => gate.open());
+    await staysInGroup(service, 2 * config['max.poll.interval.ms']).finally(() => gate.open());
     expect(await service.untilEffects(60)).toHaveLength(60);
     expect(service.log.troubles).toEqual([]);
   });
@@ -67,35 +71,88 @@ describeWithKafka('Kafka consumers over longer times', () => {
     await eventually(() => service.isHealthy());
   });
 
-  test('a replica that has lost the database frees its partitions, and rejoins when it is back', async () => {
-    const service = await setting.service();
-    const proxy = await PostgresProxy.start();
-    const orm = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(setting.orm), port: proxy.port });
-    const jobs = new Jobs({ orm, logger: service.log, notifications: false });
-    const source = { group: service.name, topics: [service.name] };
-    const cutOff = await kafka({ connection: setting.cluster.connection, logger: service.log }).consume(
-      jobs,
-      source,
-      ({ em }, { id }) => service.book(em, [id]),
-    );
+  test.each(['goAway', 'fallSilent'] as const)(
+    'a replica that has lost the database (%s) frees its partitions, and rejoins later',
+    async fault => {
+      const service = await setting.service();
+      const proxy = await PostgresProxy.start();
+      const orm = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(setting.orm), port: proxy.port });
+      const jobs = new Jobs({ orm, logger: service.log, notifications: false });
+      const source = { group: service.name, topics: [service.name] };
+      const cutOff = await kafka({ connection: setting.cluster.connection, logger: service.log }).consume(
+        jobs,
+        source,
+        ({ em }, { id }) => service.book(em, [id]),
+      );
 
-    try {
-      await service.untilGroup('Stable 1');
-      await service.start();
-      await service.untilGroup('Stable 2');
-      proxy.goAway();
-      await service.send(idsOf(3, 5));
+      try {
+        await service.untilGroup('Stable 1');
+        await service.start();
+        await service.untilGroup('Stable 2');
+        proxy[fault]();
+        await service.send(idsOf(3, 5));
 
-      await service.untilEffects(15);
-      expect(await setting.peer.groupState(service.name)).toBe('Stable 1');
-      proxy.comeBack();
-      await service.untilGroup('Stable 2');
-      expect(byKey(await service.effects())).toEqual(byKey(idsOf(3, 5)));
-    } finally {
-      await cutOff.stop();
-      await closeOrm(orm);
-      await proxy.stop();
+        await eventually(async () => (await service.effects()).length === 15, 120_000);
+        expect(await setting.peer.groupState(service.name)).toBe('Stable 1');
+        proxy.comeBack();
+        await service.untilGroup('Stable 2');
+        expect(byKey(await service.effects())).toEqual(byKey(idsOf(3, 5)));
+      } finally {
+        await cutOff.stop();
+        await closeOrm(orm);
+        await proxy.stop();
+      }
+    },
+  );
+
+  test('a record that the database always fails keeps no replica out of its group', async () => {
+    const service = await setting.service(2);
+    await setting.orm.em.fork().execute(`
+      create function fail_receipt() returns trigger language plpgsql as $$ begin raise 'bad page' using errcode = 'XX001'; end $$;
+      create trigger fail_receipt before insert on durable_inbox_message for each row
+        when (new.message_id = 'poison/0') execute function fail_receipt()`);
+    await service.start();
+    await service.send(['poison/0', ...idsOf(1, 30).map(id => id.replace('k0/', 'poison/1'))], { partition: 0 });
+    await service.log.until('message_not_handled');
+
+    await staysInGroup(service, 45_000);
+    await service.send(['other/0'], { partition: 1 });
+    expect(await service.untilEffects(1)).toEqual(['other/0']);
+  });
+
+  test("slow handlers of one partition don't starve the others", async () => {
+    const service = await setting.service(3);
+    await service.send(idsOf(10, 1), { partition: 0 });
+    await service.start(id => id[0] === 'k' && setting.orm.em.fork().execute('select pg_sleep(2.2)'), {
+      concurrency: 2,
+    });
+    await service.untilEffects(2);
+    for (const partition of [1, 2]) await service.send([`other/${partition}`], { partition });
+
+    // Partition 0 never runs empty.
+    for (let done = 2; (await service.effects()).filter(id => id[0] === 'o').length < 2; done += 2) {
+      expect(done).toBeLessThan(24);
+      await service.send(idsOf(4, 1, `k${done}-`), { partition: 0 });
+      await service.untilEffects(done + 2);
     }
+    expect(service.log.troubles).toEqual([]);
+  });
+
+  test('a damaged record takes no effect, blocks only its partition, and is reported', async () => {
+    const service = await setting.service(2);
+    for (const id of ['k/0', 'k/1111', 'k/2']) await service.send([id], { partition: 0 });
+    await service.send(['other/0'], { partition: 1 });
+    const [file] = ['a', 'b']
+      .map(disk => `${setting.cluster.nodes[0]!.folder}/${disk}/${service.name}-0/${'0'.repeat(20)}.log`)
+      .filter(each => fs.existsSync(each));
+    const bytes = fs.readFileSync(file!);
+    bytes.write('9', bytes.indexOf('1111'));
+    fs.writeFileSync(file!, bytes, { flag: 'r+' });
+    await service.start();
+
+    expect((await service.log.until('consumer_blocked')).reason).toMatch(/^partition 0 .* can't be read at offset 1$/);
+    expect((await service.effects()).toSorted()).toEqual(['k/0', 'other/0']);
+    expect(await service.isHealthy()).toBe(false);
   });
 
   test('an added partition is read', async () => {

@@ -388,6 +388,20 @@ describeWithKafka('Kafka consumers', () => {
       ]);
     });
 
+    test("a replayed record whose dead letter can't be stored stays stored itself", async () => {
+      const service = await setting.service();
+      await service.send(['k/0']);
+      const bad = await service.start(undefined, { read: notYet });
+      await service.untilNoLag();
+      await bad.stop();
+      await service.replayAll();
+      await service.start(reject, { read: record => ({ ...parse(record), decode() {} }) });
+
+      await service.log.until('dead_letter_not_kept');
+      await eventually(async () => (await rowsOf('content', service.name)).join() === 'stored');
+      expect(await rowsOf('message', service.name)).toEqual(['dead_lettered', 'dead_lettered']);
+    });
+
     test('a record whose id has other content is stored whole', async () => {
       const service = await setting.service();
       await service.sendRecords([documentRecord('k/0', 'k', 1), documentRecord('k/0', 'k', 2)]);

@@ -91,7 +91,7 @@ class Owner {
       }
       this.#position = offset + 1;
     }
-    if (offsets.length < count) this.assignments.moveTo({ ...partition, offset: (this.#position = state.end) });
+    if (offsets.length < count) this.assignments.reachEnd({ ...partition, offset: (this.#position = state.end) });
   }
 
   finish(index: number): void {
@@ -203,6 +203,17 @@ test('after a truncation, the offsets that were finished are read again, and ear
 
   expect(progress.read(5)).toBe(true);
   expect(parseCommit(progress.commit(log)!)).toEqual({ log, unfinished: [3], end: 6 });
+});
+
+test('a log that ends before the finished offsets was truncated, so its new records are read', () => {
+  const commit = { ...partition, offset: 5, metadata: 'mikro-orm-jobs:1:cluster:id0:5,z' };
+  const state = { commit, topicId: 0, end: 7, offsets: [5, 6], finished: new Set(['0/6']) };
+  const owner = new Owner(state as never);
+  owner.fetch(10);
+  state.offsets.push(state.end++);
+  owner.fetch(10);
+
+  expect(owner.open.map(({ record }) => record)).toEqual(['0/5', '0/7']);
 });
 
 test("a mirror's commit keeps its offset, and neither skips records nor rewinds", () => {

@@ -115,6 +115,10 @@ export class HeldMessages {
     return this.#outage.isPaused;
   }
 
+  get isInboxDown(): boolean {
+    return this.#outage.hasFailedProbe;
+  }
+
   get isIdle(): boolean {
     return this.#firstTries === 0 && !this.isPaused;
   }

@@ -19,6 +19,7 @@ export class InboxOutage {
   #state: 'none' | 'waiting' | 'trying' = 'none';
   #hasFailedTry = false;
   #wantsMessage = false;
+  #hasFailedProbe = false;
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> | null = null;
 
@@ -31,6 +32,10 @@ export class InboxOutage {
 
   get isPaused(): boolean {
     return this.#state !== 'none';
+  }
+
+  get hasFailedProbe(): boolean {
+    return this.#hasFailedProbe;
   }
 
   get allowsTries(): boolean {
@@ -68,7 +73,7 @@ export class InboxOutage {
     if (this.#state !== 'none') {
       clearTimeout(this.#timer);
       this.#state = 'none';
-      this.#hasFailedTry = this.#wantsMessage = false;
+      this.#hasFailedTry = this.#hasFailedProbe = this.#wantsMessage = false;
       this.#delays.reset();
       this.#status.resumed();
     }
@@ -103,6 +108,7 @@ export class InboxOutage {
     if (signal.aborted) {
       return;
     }
+    this.#hasFailedProbe = answer === false;
     this.#wantsMessage = answer !== false && this.#hasFailedTry;
     if (answer === false) {
       this.#wait(undefined, new Error('A test write to the inbox failed or timed out.'));

@@ -1,6 +1,6 @@
 import type { DeliveryHandle, Intake } from '../source.ts';
 import { nameOf, type ConsumerClient, type Offset, type Partition, type RawRecord } from './client.ts';
-import { parseCommit, PartitionProgress, type LogId } from './partition-progress.ts';
+import { parseCommit, PartitionProgress } from './partition-progress.ts';
 import { recordOf, type KafkaRecord } from './record.ts';
 import type { Topics } from './topics.ts';
 
@@ -49,7 +49,7 @@ export class Assignments {
   assign({ topic, partition }: Partition, commit: Offset | undefined, topics: Topics): Offset {
     const { clusterId, firstTopicIds, intake } = this.#parts;
     const parsed = parseCommit(commit ?? {});
-    // A mirror has other topic ids. Its offsets are right, but its gaps may differ.
+    // A commit that was copied from another cluster has a valid offset, but its metadata describes another log.
     const committed = parsed?.log.cluster === clusterId ? parsed : null;
     const hasNoCommit = commit !== undefined && !(commit.offset! >= 0);
     const previousId = hasNoCommit ? firstTopicIds.get(topic) : committed?.log.topic;
@@ -86,15 +86,19 @@ export class Assignments {
   }
 
   receive(raw: RawRecord): void {
-    const assignment = this.moveTo(raw);
+    const assignment = this.#moveTo(raw);
     if (!assignment?.progress.read(raw.offset)) return;
 
     const record = recordOf(raw);
     this.#parts.intake.take(record, this.#open(assignment, record));
   }
 
-  /** Also call it for the end of a partition: transaction markers there would otherwise count as lag forever. */
-  moveTo(position: Partition & { readonly offset: number }): Assignment | undefined {
+  /** Transaction markers at the end of a partition would otherwise count as lag forever. */
+  reachEnd(end: Partition & { readonly offset: number }): void {
+    this.#moveTo(end)?.progress.forgetCommitted();
+  }
+
+  #moveTo(position: Partition & { readonly offset: number }): Assignment | undefined {
     const assignment = this.#byName.get(nameOf(position));
     if (assignment === undefined) return undefined;
 
@@ -117,7 +121,7 @@ export class Assignments {
   commit(assignments: Iterable<Assignment> = this.#uncommitted): void {
     const { client, clusterId, intake } = this.#parts;
     const offsets = [...assignments].flatMap(({ topic, partition, progress, topicId }) => {
-      const commit = progress.commit({ cluster: clusterId, topic: topicId } satisfies LogId);
+      const commit = progress.commit({ cluster: clusterId, topic: topicId });
       return commit === null ? [] : { topic, partition, ...commit };
     });
     this.#uncommitted.clear();

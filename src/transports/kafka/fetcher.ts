@@ -19,8 +19,12 @@ const fatalCodes = new Set([-150, -172]);
 const idlePollMs = 500;
 /** `queue_non_empty_cb` is undocumented, so the fetcher polls often until it has been called once. */
 const unsignalledPollMs = 20;
-/** A pause discards what librdkafka has fetched ahead, so a consumer that is only briefly busy doesn't pause. */
-const pauseAfterMs = 2000;
+/**
+ * A busy consumer takes one more record with each poll. Pausing instead would discard what librdkafka has fetched ahead,
+ * and the partition that it fetches first would starve the others.
+ */
+const busyPollMs = 2000;
+const stuckAfterMs = 2000;
 
 /**
  * Takes from the client as many records as the consumer has room for. It never waits in the client, because that would
@@ -62,7 +66,7 @@ export class Fetcher {
   /** Resolves when a fetch is due. A busy consumer must still poll, or it would miss rebalances and lose its group. */
   async wait(signal: AbortSignal): Promise<void> {
     while (!this.#isReady && !signal.aborted) {
-      const intervalMs = this.#parts.intake.freeCapacity() > 0 ? this.#pollMs : pauseAfterMs;
+      const intervalMs = this.#parts.intake.freeCapacity() > 0 ? this.#pollMs : busyPollMs;
       const leftMs = this.#fetchedAt + intervalMs - performance.now();
       if (leftMs <= 0) break;
 
@@ -76,7 +80,7 @@ export class Fetcher {
   async fetch(): Promise<void> {
     const { client, intake, assignments, warn } = this.#parts;
     const count = intake.freeCapacity();
-    this.#pausePartitions(count === 0);
+    this.#pausePartitions(count > 0);
     this.#hasEvents = false;
     const [error, records] = await new Promise<[KafkaError | null, RawRecord[]]>(resolve =>
       client.consume(Math.max(count, 1), (error, records = []) => resolve([error, records])),
@@ -90,11 +94,11 @@ export class Fetcher {
     // An end comes before the records that were appended after it.
     const ends = this.#ends.splice(0).filter(end => !records.some(record => isAtOrAfter(record, end)));
     for (const record of records) assignments.receive(record);
-    for (const end of ends) assignments.moveTo(end);
+    for (const end of ends) assignments.reachEnd(end);
   }
 
   /** A partition may hold as many waiting records as the consumer has room left, so a failing key leaves room for others. */
-  #pausePartitions(isBusy: boolean): void {
+  #pausePartitions(hasCapacity: boolean): void {
     const { client, intake, assignments } = this.#parts;
     const { size, maxHeld } = intake.window;
     const { all } = assignments;
@@ -104,12 +108,16 @@ export class Fetcher {
     for (const each of all) {
       const waiting = each.load - size;
       const isOverShare = waiting > 0 && waiting >= (each.isPaused ? room / 2 : room);
-      if (isOverShare && performance.now() - each.answeredAt > pauseAfterMs) stuck ??= each;
-      if (each.isPaused === (isBusy || isOverShare)) continue;
+      const mustPause = isOverShare || room <= 0;
+      if (mustPause && each.load > 0 && performance.now() - each.answeredAt > stuckAfterMs) stuck ??= each;
+      if (each.isPaused === mustPause) continue;
 
       each.isPaused = !each.isPaused;
       client[each.isPaused ? 'pause' : 'resume']([{ topic: each.topic, partition: each.partition }]);
     }
+    // While all slots are busy, it is just a backlog.
+    if (stuck !== undefined && !hasCapacity) return;
+
     intake.setFull(stuck ? `too many records of partition ${nameOf(stuck)} wait for a retry or their key` : null);
   }
 }

@@ -8,6 +8,7 @@ import { Fetcher, queueNonEmpty } from './fetcher.ts';
 import type { KafkaConfig } from './options.ts';
 import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
+import { StallWatch, type Statistics } from './statistics.ts';
 import { Topics } from './topics.ts';
 
 export interface Subscription {
@@ -38,7 +39,8 @@ const leaveAfterMs = 3000;
 /** How many statistics in a row must find a problem. A rebalance, a leader election or a failover ends sooner. */
 const missesOfGroup = 3;
 const missesOfTopics = 2;
-const missesOfInbox = 6;
+const missesOfInbox = 5;
+const silentAfterMs = 10_000;
 
 /** One membership in a consumer group. The client reconnects and rejoins by itself, so only a fatal error ends it. */
 export class GroupMember implements Deliveries {
@@ -51,6 +53,7 @@ export class GroupMember implements Deliveries {
   readonly #assignments: Assignments;
   readonly #fetcher: Fetcher;
   readonly #recentWarnings = new RecentWarnings();
+  readonly #stallWatch = new StallWatch();
   readonly #closing = new AbortController();
   /** The loop applies them between two fetches, so that no fetch returns a record of an old assignment. */
   readonly #rebalances: Rebalance[] = [];
@@ -59,6 +62,8 @@ export class GroupMember implements Deliveries {
   #loop: Promise<void>;
   #topicCheck: Promise<void> | null = null;
   #left: Promise<void> | undefined;
+  #topicProblem: string | null = null;
+  #stall: string | null = null;
   #lastWarning = '';
   #groupMisses = 0;
   #topicMisses = 0;
@@ -171,16 +176,16 @@ export class GroupMember implements Deliveries {
   }
 
   async #revoke(partitions: Partition[]): Promise<void> {
-    this.#commitAndRevoke(partitions);
+    this.#commitAll();
+    this.#assignments.revoke(partitions);
     if (this.#isIncremental) this.#client.incrementalUnassign(partitions);
     else this.#client.unassign();
   }
 
   /** librdkafka completes a revocation only when the commit has been answered. */
-  #commitAndRevoke(partitions: readonly Partition[]): void {
+  #commitAll(): void {
     const { all } = this.#assignments;
     if (all.length > 0 && !this.#client.assignmentLost()) this.#assignments.commit(all);
-    this.#assignments.revoke(partitions);
   }
 
   #committed(partitions: Partition[]): Promise<Offset[]> {
@@ -190,7 +195,8 @@ export class GroupMember implements Deliveries {
   #onStatistics(json: string): void {
     if (this.#closing.signal.aborted) return;
 
-    const { state, join_state } = (JSON.parse(json) as { cgrp: { state: string; join_state: string } }).cgrp;
+    const statistics = JSON.parse(json) as Statistics;
+    const { state, join_state } = statistics.cgrp;
     const isInGroup = state === 'up' && join_state === 'steady';
     const wasOut = this.#groupMisses >= missesOfGroup;
     this.#groupMisses = isInGroup ? 0 : this.#groupMisses + 1;
@@ -201,16 +207,29 @@ export class GroupMember implements Deliveries {
       this.#intake.setDisconnected(null);
     }
 
-    // Only this replica may have lost the database, so it frees its partitions until that is back.
-    const lacksInbox = this.#intake.isPaused() && this.#intake.freeCapacity() === 0;
-    this.#inboxMisses = lacksInbox ? this.#inboxMisses + 1 : 0;
-    if (isInGroup && this.#inboxMisses >= missesOfInbox) this.#intake.reconnect();
-
-    // It repeats the commits that have failed.
-    if (isInGroup) this.#assignments.commit(this.#assignments.all);
+    if (isInGroup) this.#checkPartitions(statistics);
     if (state === 'up') {
       this.#topicCheck ??= attempt(() => this.#checkTopics()).then(() => void (this.#topicCheck = null));
     }
+  }
+
+  #checkPartitions(statistics: Statistics): void {
+    const { all } = this.#assignments;
+    // Unchanged offsets too, because their last commit may have failed.
+    this.#assignments.commit(all);
+    this.#stall = this.#stallWatch.check(
+      statistics,
+      all.filter(({ isPaused }) => !isPaused),
+    );
+    this.#intake.setBlocked(this.#topicProblem ?? this.#stall);
+
+    // A try that hangs reports no outage.
+    if (all.some(({ load, answeredAt }) => load > 0 && performance.now() - answeredAt > silentAfterMs)) {
+      void this.#intake.checkInbox();
+    }
+    // Other replicas may still reach the database, so this one frees its partitions until it does too.
+    this.#inboxMisses = this.#intake.isInboxDown() ? this.#inboxMisses + 1 : 0;
+    if (this.#inboxMisses >= missesOfInbox) this.#intake.reconnect();
   }
 
   /** librdkafka reports none of these reliably. After a topic is created again, it even keeps its position. */
@@ -221,7 +240,8 @@ export class GroupMember implements Deliveries {
 
     const problem = topics.problem(this.#assignments.all);
     this.#topicMisses = problem === null ? 0 : this.#topicMisses + 1;
-    this.#intake.setBlocked(this.#topicMisses >= missesOfTopics ? problem : null);
+    this.#topicProblem = this.#topicMisses >= missesOfTopics ? problem : null;
+    this.#intake.setBlocked(this.#topicProblem ?? this.#stall);
     // The next assignment of its partitions starts at their beginning.
     const recreated = this.#assignments.findRecreated(topics);
     if (recreated !== undefined) this.#fail(new Error(`The topic "${recreated}" was deleted and created again.`));
@@ -245,7 +265,7 @@ export class GroupMember implements Deliveries {
     await this.#applyRebalances();
 
     const { all } = this.#assignments;
-    await attempt(() => this.#commitAndRevoke(all));
+    await attempt(() => this.#commitAll());
     this.#assignments.revoke(all);
     if (all.length === 0) await attempt(() => this.#unsubscribe());
     await this.#topicCheck;

@@ -155,6 +155,10 @@ export function consumerConfigOf({ connection }: KafkaOptions, options: KafkaCon
 
   return {
     'auto.offset.reset': 'earliest',
+    // As in Java. Without it, a record that is damaged on the broker's disk would take effect.
+    'check.crcs': true,
+    // All partitions share this queue, so a short one keeps a backlog in one from delaying the others.
+    'queued.min.messages': 2000,
     'queued.max.messages.kbytes': 8192,
     // It counts compressed bytes, and a whole response is decompressed at once.
     // librdkafka refuses less than `message.max.bytes`.

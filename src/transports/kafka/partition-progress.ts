@@ -65,12 +65,17 @@ export class PartitionProgress<Item> {
    */
   moveTo(offset: number): void {
     if (this.isBehind(offset)) {
-      this.#unread = [];
-      this.#skipTo = 0;
+      this.forgetCommitted();
       for (const each of this.open.keys()) if (each >= offset) this.open.delete(each);
     }
     while (this.#unread.at(-1)! < offset) this.#unread.pop();
     this.#next = offset;
+  }
+
+  /** Skips no more records. A log that ends before the previous owner's position was truncated, and reuses offsets. */
+  forgetCommitted(): void {
+    this.#unread = [];
+    this.#skipTo = 0;
   }
 
   /** Moves past a record, and returns whether it is unfinished. If so, add it to `open` before the next commit. */

@@ -122,7 +122,7 @@ export class Producer implements Connection {
       if (delivery.report !== null) continue;
 
       this.#keepOverdue(records[index]!, delivery);
-      // Missing the short wait doesn't prolong a stall, or ordinary jitter could do so forever.
+      // During a stall, even a healthy record can miss the short wait, so only a timed-out one prolongs it.
       if (!isStalled) this.#noteStall();
     }
     this.#throwIfEnded(signal);
