@@ -15,7 +15,11 @@ import { byKey, idsOf, useKafka, type Service } from './support/service.ts';
 describeWithKafka('Kafka consumers over longer times', () => {
   // With two disks, one can fail.
   const setting = useKafka({
-    settings: ({ folder }) => ({ 'log.dirs': `${folder}/a,${folder}/b`, 'metadata.log.dir': `${folder}/a` }),
+    settings: ({ folder }) => ({
+      'log.dirs': `${folder}/a,${folder}/b`,
+      'metadata.log.dir': `${folder}/metadata`,
+      'offsets.topic.num.partitions': 1,
+    }),
   });
 
   async function staysInGroup({ name }: Service, ms: number): Promise<void> {
@@ -106,18 +110,20 @@ describeWithKafka('Kafka consumers over longer times', () => {
   );
 
   test('a record that the database always fails keeps no replica out of its group', async () => {
-    const service = await setting.service(2);
+    const service = await setting.service();
     await setting.orm.em.fork().execute(`
       create function fail_receipt() returns trigger language plpgsql as $$ begin raise 'bad page' using errcode = 'XX001'; end $$;
       create trigger fail_receipt before insert on durable_inbox_message for each row
-        when (new.message_id = 'poison/0') execute function fail_receipt()`);
+        when (new.message_id = 'poison0/0') execute function fail_receipt()`);
     await service.start();
-    await service.send(['poison/0', ...idsOf(1, 30).map(id => id.replace('k0/', 'poison/1'))], { partition: 0 });
+    const ids = idsOf(1, 31, 'poison');
+    await service.send(ids);
     await service.log.until('message_not_handled');
 
     await staysInGroup(service, 45_000);
-    await service.send(['other/0'], { partition: 1 });
-    expect(await service.untilEffects(1)).toEqual(['other/0']);
+    expect(await service.isHealthy()).toBe(false);
+    await setting.orm.em.fork().execute('drop trigger fail_receipt on durable_inbox_message');
+    expect(await service.untilEffects(31)).toEqual(ids);
   });
 
   test("slow handlers of one partition don't starve the others", async () => {
@@ -220,12 +226,14 @@ describeWithKafka('Kafka consumers over longer times', () => {
 
   // It must be the last, because the disk stays offline.
   test('a partition without a leader is reported', async () => {
-    const service = await setting.service(4);
+    const service = await setting.service(12);
     const { folder } = setting.cluster.nodes[0]!;
     await service.start();
     await service.untilGroup('Stable 1');
-    expect(fs.readdirSync(`${folder}/b`).some(name => name.startsWith(service.name))).toBe(true);
-    fs.renameSync(`${folder}/b`, `${folder}/gone`);
+    // The group's coordinator must stay.
+    const disk = ['a', 'b'].find(each => !fs.existsSync(`${folder}/${each}/__consumer_offsets-0`));
+    expect(fs.readdirSync(`${folder}/${disk}`).some(name => name.startsWith(service.name))).toBe(true);
+    fs.renameSync(`${folder}/${disk}`, `${folder}/gone`);
 
     expect((await service.log.until('consumer_blocked')).reason).toMatch(/has no leader/);
     expect(await service.isHealthy()).toBe(false);
