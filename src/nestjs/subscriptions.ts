@@ -3,7 +3,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Message } from '../core/messages/message.ts';
-import type { HandleMessage } from '../transports/message-handler.ts';
+import { consumesInGroups, type HandleMessage } from '../transports/message-handler.ts';
 import {
   messageBatchHandler,
   messageHandler,
@@ -15,7 +15,7 @@ import type { ConsumerMethodMetadata } from './decorators.ts';
 import type { DiscoveredMethod } from './discover-methods.ts';
 import { tenantSafeBatching } from './tenant-safe-batching.ts';
 
-type Method = DiscoveredMethod<ConsumerMethodMetadata>;
+type Method = DiscoveredMethod<ConsumerMethodMetadata> & { readonly kafkaGroup?: string | undefined };
 
 /** The arguments of one `consume()` call of the broker. */
 export interface Subscription {
@@ -31,12 +31,19 @@ export interface Subscription {
  *
  * @throws InvalidOptionError
  */
-export function subscriptionsOf(methods: readonly Method[], logger: Logger): Subscription[] {
+export function subscriptionsOf(
+  discovered: readonly Method[],
+  broker: object | undefined,
+  logger: Logger,
+): Subscription[] {
+  const isKafka = consumesInGroups in Object(broker);
+  const methods = isKafka ? discovered.map(each => ({ ...each, kafkaGroup: each.metadata.options.group })) : discovered;
+
   return groupedByQueue(methods).flatMap(group => {
     if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group, logger);
 
     // Any consumer of a Kafka group may replay its dead letters, so they must not read different topics.
-    if (kafkaGroupOf(group[0]!) !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
+    if (group[0]!.kafkaGroup !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
     if (group.length > 1) {
       logger.warn(
         { event: 'queue_shared', queue: queueOf(group[0]!), methods: namesOf(group) },
@@ -70,12 +77,7 @@ function isSameQueue(a: Method, b: Method): boolean {
 
 function queueOf(method: Method): string | undefined {
   const { queue, stream, durable } = method.metadata.options;
-  return queue ?? (durable === undefined ? kafkaGroupOf(method) : `${stream}/${durable}`);
-}
-
-/** Without `topics`, `group` is an option of a custom broker. */
-function kafkaGroupOf({ metadata: { options } }: Method): string | undefined {
-  return options.topics === undefined ? undefined : options.group;
+  return queue ?? (durable === undefined ? method.kafkaGroup : `${stream}/${durable}`);
 }
 
 function routed(group: readonly Method[], logger: Logger): Subscription {
@@ -99,7 +101,7 @@ function refuseRepeated(group: readonly Method[]): void {
     const type = definition === undefined ? 'without a definition' : `for ${definition.name}@${definition.version}`;
     const other = byType.get(type);
     if (other !== undefined) {
-      const own = kafkaGroupOf(method) === undefined ? 'queue' : 'group';
+      const own = method.kafkaGroup === undefined ? 'queue' : 'group';
       const advice = `Both ${other.name} and ${method.name} have it. To run both, give each its own ${own}.`;
       throw new InvalidOptionError('@ConsumeMessage', `decorate only one method ${type} per queue`, queueOf(method), {
         advice,
@@ -113,7 +115,7 @@ function refuseOtherOptions(first: Method, method: Method): void {
   const option = differingOption(first, method);
   if (option === undefined) return;
 
-  const rule = `have the same options on all methods of a ${kafkaGroupOf(first) === undefined ? 'queue' : 'group'}`;
+  const rule = `have the same options on all methods of a ${first.kafkaGroup === undefined ? 'queue' : 'group'}`;
   const constant = option === 'topics' ? 'one constant with all topics' : 'one constant';
   throw new InvalidOptionError('@ConsumeMessage', rule, queueOf(first), {
     advice: `\`${option}\` differs between ${first.name} and ${method.name}. Pass ${constant} to both.`,

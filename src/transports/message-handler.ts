@@ -14,3 +14,6 @@ export interface HandlesMessages<Em extends EntityManager> {
 
 /** A consumer's callback. What it writes through `unit` commits together with the message's inbox receipt. */
 export type HandleMessage<Em extends EntityManager> = (unit: Unit<Em>, message: Message) => Promise<void>;
+
+/** A property of `kafka()`'s result, whose consumers are named by `group`. A custom broker may use that option otherwise. */
+export const consumesInGroups: unique symbol = Symbol.for('mikro-orm-jobs.consumesInGroups');

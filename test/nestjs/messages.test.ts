@@ -176,6 +176,14 @@ describe('several methods on one queue', () => {
     expect(broker.log).toHaveLength(3);
   });
 
+  test("stay apart if a custom broker's options differ, even if those are named like Kafka's", async () => {
+    const broker = new Broker();
+    const queues = ['orders', 'returns'].map(topic => ({ group: 'stock', topics: [topic] }));
+    await shop.start(providersWith(...queues.map(each => ConsumeMessage(placed, each))), { broker });
+
+    expect(broker.log).toHaveLength(2);
+  });
+
   test.each([
     ['for order.placed@1', [ConsumeMessage(placed, queue)]],
     ['without a definition', [ConsumeMessage(queue), ConsumeMessage(queue)]],

@@ -1,7 +1,7 @@
 import { checkedAtStart } from '../../core/messages/transport.ts';
 import { brokerOf, type Broker } from '../broker.ts';
 import type { RunningConsumer } from '../consumer.ts';
-import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
+import { consumesInGroups, type HandleMessage, type HandlesMessages } from '../message-handler.ts';
 import { createClient, loadClients } from './client.ts';
 import { kafkaConsumer } from './consumer.ts';
 import {
@@ -38,6 +38,7 @@ export function kafka(options: KafkaOptions): Kafka {
 
   return Object.freeze({
     ...broker,
+    [consumesInGroups]: true,
     ...checkedAtStart(async () => void createClient((await loadClients()).Producer, producerConfigOf(resolved))),
   });
 }
