@@ -114,8 +114,8 @@ describe('the methods of one Kafka group', () => {
       decorate(Billing, topic, Reflect.apply(ConsumeMessage, null, given));
     }
 
-    await expect(shop.start([Billing], { executor: false })).rejects.toThrow(
-      /`topics` differs between Billing.a .* and Billing.b .* Pass one constant with all topics/,
-    );
+    await expect(
+      shop.start([Billing], { broker: kafka({ connection: { 'bootstrap.servers': 'unused:9092' } }), executor: false }),
+    ).rejects.toThrow(/`topics` differs between Billing.a .* and Billing.b .* Pass one constant with all topics/);
   });
 });
