@@ -15,6 +15,7 @@ import { KafkaPublisher } from './publisher.ts';
 import type { KafkaRecord } from './record.ts';
 
 export { MissingPackageError } from '../missing-package-error.ts';
+export type { WriteResult } from '../write-message.ts';
 export type { HandleMessage, HandlesMessages, KafkaConsumerOptions, KafkaOptions, KafkaRecord, RunningConsumer };
 
 /** What `kafka()` returns: a transport for the relay that also consumes records. */

@@ -12,7 +12,7 @@ import {
   type Jobs,
   type RunningJob,
 } from 'mikro-orm-jobs';
-import { kafka, type KafkaRecord } from 'mikro-orm-jobs/kafka';
+import { kafka, type KafkaOptions, type KafkaRecord } from 'mikro-orm-jobs/kafka';
 import type { DrainResult } from 'mikro-orm-jobs/testing';
 import type { sendReceipt } from './jobs';
 
@@ -59,4 +59,5 @@ export const unacked = async () => (await consumeBatch([], 'billing', router)).f
 export const broker = kafka({ connection: { 'bootstrap.servers': 'kafka:9092' } });
 export const copiedBroker = { ...broker };
 export const consuming = () => broker.consume(jobs, { group: 'billing', topics: ['orders'] }, router);
+export const connectionOf = (options: KafkaOptions) => ({ ...options });
 export const copiedRecord = (record: KafkaRecord) => ({ ...record });
