@@ -8,7 +8,11 @@ import { checkedInteger } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot } from '../../core/job/snapshot.ts';
 
 export interface AttemptsOptions {
-  /** Adds each executor's name and host, which are kept for a week after it has stopped. @default false */
+  /**
+   * Adds each executor's name and host, which are kept for a week after it has stopped. After that, an attempt has only
+   * `executorId`, which the log entry `executor_started` has beside the name.
+   * @default false
+   */
   readonly executor?: boolean;
 }
 

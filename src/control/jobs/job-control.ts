@@ -78,7 +78,11 @@ export interface SingleJobs extends StepControl {
   /**
    * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. In a handler,
    * it skips that handler's job. It skips failure jobs (`onFailure`) unless `names` lists them, and can't see jobs that
-   * other transactions haven't committed.
+   * other transactions haven't committed. A child that has the subject is cancelled directly, so retrying its parent with
+   * `children: true` doesn't requeue it.
+   *
+   * On MySQL and MariaDB, it also reads the subject's finished jobs in the scope, so a long retention slows it down. It can
+   * deadlock there with the merge that follows a `dedupe.replace` submission of that subject; repeat your transaction then.
    *
    * @throws InvalidOptionError for an invalid argument, or if more than 1,000 jobs match; nothing is cancelled then
    */

@@ -54,6 +54,12 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * Adds a line to this attempt's log, which the dashboard and `jobs.logs()` show. Returns immediately and never throws;
    * the line is written in the background, and survives a rollback. An error is logged with its stack trace, and another
    * object as JSON. A line is cut at 2,000 characters, and an attempt keeps its first and last lines within 32 KiB.
+   * A line takes 19 bytes besides its text, a character outside ASCII six, and most emoji twelve. NUL and unpaired
+   * surrogates become U+FFFD.
+   *
+   * An entity's hidden properties are left out. A buffer is logged as its size, and an instance without enumerable
+   * properties as its class, such as `"[Response]"`. With `keep: 'job'`, an attempt that logs only after
+   * `transactional()` may have no row for its lines.
    */
   log(this: void, message: unknown): void;
   /**

@@ -32,7 +32,10 @@ export interface Attempt extends AttemptRef, StoredOptions {
   readonly retryUntil: Micros | null;
   readonly scheduledFor: Micros;
   readonly metadata: Readonly<Record<string, string>>;
-  /** What the job is about, such as `order:42`. Absent unless it has a subject. */
+  /**
+   * What the job is about, such as `order:42`. Absent unless it has a subject. A custom store must copy it from the
+   * submission, or handlers don't get it.
+   */
   readonly subject?: string;
   /** The W3C trace context with which the job was enqueued; null if there was none. */
   readonly trace: TraceContext | null;

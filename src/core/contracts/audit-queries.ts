@@ -46,7 +46,10 @@ export interface AuditEntry {
   readonly answer: string | null;
   /** The entry id of the bulk call that made this change; null for a single call. */
   readonly callId: string | null;
-  /** The other arguments, such as the filter of a bulk call, a cancel reason or a concurrency limit. */
+  /**
+   * The other arguments, such as the filter of a bulk call, a cancel reason or a concurrency limit. For `limit_key`, it is
+   * `{ concurrency, rate: { max, perMs } }`, each null if not overridden. For a received message, it has the `consumer`.
+   */
   readonly details: Readonly<Record<string, unknown>>;
 }
 
