@@ -54,6 +54,18 @@ export interface JobsOptions<Em extends EntityManager> {
   /**
    * Whether concurrent `submit()`, `consume()`, `watch()` and `wait()` calls may share a statement. Pass `false` if your
    * code routes statements to a tenant by the caller's async context, and `true` if your ORM's hooks don't.
+   *
+   * The library detects these hooks:
+   * - `onQuery`, `onReserveConnection` and `sessionContext: 'connection'`
+   * - your own Kysely instance or dialect
+   * - a wrapper of the pool's checkout method
+   * - a subclass of the driver or connection that overrides `execute()`, `executeQuery()`, `prepareQuery()`,
+   *   `transactional()`, `begin()`, `getClient()` or `getKnex()`
+   * - your own client class in `driverOptions`: `Client` for `pg`, or `client` for knex
+   *
+   * Among `submit()` calls, only those for a single job without `id`, `uniqueKey`, `dedupe`, `after` or an ordered key
+   * ever share a statement. Without sharing, up to 100 of them use or wait for a connection at a time, and the others
+   * wait in memory. `connectionTimeout` applies to each of the two waits.
    * @default true, unless the ORM has a hook that could do so, such as `onQuery`
    */
   readonly sharedStatements?: boolean;

@@ -107,7 +107,10 @@ const citusAdvice =
   '\nOn Citus, the tables of mikro-orm-jobs must be ordinary tables on the coordinator. Call undistribute_table() for ' +
   'each, or citus_schema_undistribute() for their schema: see docs/scaling.md in the package.';
 
-/** Adds the fix to the driver's error, in place, if Citus can't plan a statement on the library's tables. */
+/**
+ * Adds the fix to the driver's error, in place, if Citus can't plan a statement on the library's tables. It can't route
+ * the claim, which has an `INSERT` in a CTE and uses `ctid`. After the fix, queued jobs run without a restart.
+ */
 export function withCitusAdvice<E>(error: E): E {
   if (codeOf(error) !== notSupportedCode || !(error instanceof DriverException)) {
     return error;

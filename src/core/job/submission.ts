@@ -79,6 +79,7 @@ export interface SubmissionOptions {
   /**
    * The W3C trace context of the request, passed to the handler as `job.trace`. Not part of the identity. An invalid
    * one is dropped.
+   * Retries and repeated submissions keep the first one, with its baggage. A dependent job doesn't inherit its parents'.
    * @default what the `trace` option of `Jobs` returns
    */
   readonly trace?: TraceContext | null;
