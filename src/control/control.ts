@@ -38,6 +38,10 @@ export interface JobsById extends WorkflowControl, SingleJobs {
    * Enqueues a copy of a finished job, with a new id and due now. The job's effects repeat, including all its steps.
    * The original is unchanged. For a job that didn't succeed, `retry` or `resurrect` is usually right.
    *
+   * The copy has the original's stored options, but `keep: 'nothing'` becomes `'job'`, and `retry.lifetime` begins anew.
+   * A definition's lifetime is stored only as a deadline, so the copy gets the time from the original's first due time
+   * to that deadline: more or less if the deadline has moved, and no limit after `resurrect`.
+   *
    * @throws InvalidOptionError for an invalid option, or if `copyId` belongs to a job that isn't a copy of this one
    * @throws PayloadInvalidError if a manual edit made the job's row unreadable
    */

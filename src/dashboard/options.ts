@@ -11,7 +11,7 @@ import type { DashboardJobs } from './access/authorized-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
-  /** The `Jobs` instance to display. */
+  /** The `Jobs` instance to display. Messages can be searched only through the library's own `inbox`. */
   readonly jobs: DashboardJobs;
   /**
    * Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition.

@@ -5,9 +5,11 @@ import type { DoneBy } from './audit-queries.ts';
  * The result of `runAgain()`. Only `queued` has changed anything.
  *
  * - `already_copied`: an earlier call with this `copyId` has made the copy.
- * - `key_held`: an unfinished job has the original's `uniqueKey` or `dedupe` key.
+ * - `key_held`: the unfinished job `holder` has the original's `uniqueKey` or `dedupe` key. Wait until it has finished.
+ * - `not_finished`: the job is waiting or running.
  * - `not_succeeded`: the job failed or was cancelled. Retry it, or pass `force`.
- * - `parents_not_succeeded`: the job itself couldn't start either.
+ * - `parents_not_succeeded`: the job failed or was cancelled, and a parent hasn't succeeded. Retry the parent. `force`
+ *   overrides neither this nor the refusals below.
  * - `interrupted`: its outcome is unknown. Retry it, or mark it as succeeded.
  * - `recurring`: a schedule created it. Use `recurring.runNow()`.
  */

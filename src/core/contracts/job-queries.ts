@@ -144,7 +144,10 @@ export interface JobFilter {
   readonly idPrefix?: string;
   /** Matches jobs whose metadata contains all of these keys with exactly these values. */
   readonly metadata?: Readonly<Record<string, string>>;
-  /** A substring to search for, ignoring case and without wildcards. Up to 1,000 characters. */
+  /**
+   * A substring to search for, ignoring case and without wildcards. Up to 1,000 characters. It is compared letter by
+   * letter, under any database locale: `ü` matches neither `u` nor its JSON escape, and `ß` doesn't match `SS`.
+   */
   readonly text?: string;
   /** The fields in which to search for `text`. @default all, including the payload */
   readonly textIn?: readonly SearchedText[];

@@ -26,7 +26,10 @@ export interface LimitKeyStatus {
   readonly backlog?: { readonly count: number; readonly isMore: boolean };
   /** Whether starting its jobs is suspended. Running jobs continue. */
   readonly isPaused: boolean;
-  /** The limits that apply: the override, otherwise those of the definitions that active executors handle. */
+  /**
+   * The limits that apply: the override, otherwise those of the definitions that active executors handle. If several
+   * share the key, it is the definition of the key's oldest unfinished job, or else of its newest attempt.
+   */
   readonly limit: Limit;
   /** What `limits.set` has set; null if nothing. */
   readonly override: Pick<Limit, 'concurrency' | 'rate'> | null;
@@ -37,7 +40,7 @@ export interface LimitKeyStatus {
   readonly nextStartAt: Date | null;
   /** The `actor` of the last change to the settings; null if none was given. */
   readonly changedBy: string | null;
-  /** Null if the settings were never changed. */
+  /** Null if the settings were never changed, or if the key was pruned because it had neither settings nor jobs. */
   readonly updatedAt: Date | null;
 }
 

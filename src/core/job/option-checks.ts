@@ -212,6 +212,7 @@ export function checkedParents(key: JobKey, parents: ReadonlyArray<JobKey>): rea
 /**
  * What is kept of a job that succeeds on its first attempt without a result. `job`: the job without its attempt row.
  * `nothing`: the job is deleted too. Jobs that failed or were cancelled, retried or interrupted keep all their rows.
+ * With `job`, an attempt still gets a row if it reports progress or logs, and `jobs.attempts()` reports it either way.
  */
 export type Keep = 'everything' | 'job' | 'nothing';
 

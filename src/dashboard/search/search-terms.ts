@@ -20,7 +20,11 @@ export interface SearchTerms {
 const maxTextLength = 1000;
 const maxSubjectLength = 255;
 
-/** @param text trimmed */
+/**
+ * Unicode isn't normalized: `é` doesn't match `e` with a combining accent, nor a space a no-break space.
+ *
+ * @param text trimmed
+ */
 export function searchTermsOf(text: string): SearchTerms {
   // The search for the text itself rejects these.
   if (text.includes('\0') || text.length > maxTextLength) {
