@@ -18,7 +18,10 @@ export interface TimelineEntry extends StepSnapshot {
   readonly endedAt: Date | null;
   /** How often it ran. Runs that a crash or a shutdown ended aren't counted. */
   readonly attempts: number;
-  /** The last error with its stack trace, if it is `retrying` or `failed`. */
+  /**
+   * The last error with its stack trace, if it is `retrying` or `failed`. If several parallel steps fail in one attempt,
+   * only the first has its whole error. The others have the first line of theirs, and are listed up to 4 KB in total.
+   */
   readonly error: string | null;
   /** False for a step that only a failed attempt names. `steps()` doesn't list it, and a retry runs it without `redo`. */
   readonly isStored: boolean;
