@@ -17,6 +17,7 @@ export interface JobsOutbox extends OutboxControl {
    * Adds an outgoing message, and enqueues its subscribers, in the open transaction of `em`: they are stored only if
    * that transaction commits. Adding the same message again has no effect. With a `key`, update the related rows first:
    * their locks determine the order of concurrent transactions.
+   * If `unit.outbox.add()` has buffered a message with the same key, this one is written behind it, at the commit.
    *
    * @throws InvalidMessageError, TransactionRequiredError, EntityManagerMismatchError before any SQL
    * @throws InvalidSubmissionError before any SQL, if a subscriber refuses the payload

@@ -9,7 +9,8 @@ interface Entry {
 
 /**
  * Remembers which messages were in `transport.publish()` calls that rejected, to distinguish a bad message from an
- * outage: in an outage, no call succeeds between two rejections of a message.
+ * outage: in an outage, no call succeeds between two rejections of a message. So if an outage returns after a few
+ * successful calls, the messages that it rejects again look like bad ones, and each can count one failure.
  */
 export class Rejections {
   readonly #entries = new Map<string, Entry>();

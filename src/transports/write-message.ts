@@ -11,7 +11,8 @@ export interface WriteResult {
   readonly body?: string | Uint8Array;
   /**
    * Up to 4 KiB of headers, sent beside the ordering key and the trace context. Those whose value is `undefined` are
-   * omitted. The headers of the library and of the broker can't be set.
+   * omitted. A name has 1 to 255 visible ASCII characters, without a colon, and each header counts 6 more bytes.
+   * The headers of the library and of the broker can't be set.
    */
   readonly headers?: Readonly<Record<string, string | undefined>>;
 }

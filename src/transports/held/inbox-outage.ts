@@ -14,6 +14,7 @@ export class InboxOutage {
   readonly #probe: () => Promise<boolean | null>;
   readonly #onChange: () => void;
   readonly #stopped = new AbortController();
+  /** The backoff between probes of the database. */
   readonly #delays = new Backoff(1000, 30_000);
   /** `waiting`: for the next probe. `trying`: the probe has succeeded, and no try has ended since. */
   #state: 'none' | 'waiting' | 'trying' = 'none';

@@ -14,7 +14,7 @@ export interface RabbitmqOptions {
    * @default '', the default exchange, which routes by queue name
    */
   readonly exchange?: string;
-  /** Socket options, such as `{ ca }` for TLS. */
+  /** Socket options, such as `{ ca }` for TLS. The `timeout` of a connection attempt defaults to 10 s. */
   readonly socket?: SocketOptions;
   /**
    * Returns the body, headers and routing of an outgoing message, for consumers that expect another format.
