@@ -14,11 +14,11 @@ export function writePages(results) {
   const { runs, rows } = results;
   const sections = [conditions(results), ...verdicts(rows), ...measurements(rows), '### Settings', settingsTable()];
   writeBetweenMarkers('bench/results.md', 'figures', sections);
+  writeBetweenMarkers('bench/results.md', 'batches', [batchSizes(rows), ...batchHeap(rows)]);
 
   const { paired = [], repeated = [], kafka = [] } = Object.groupBy(rows, groupOf);
   const write = (marker, ...parts) => writeBetweenMarkers('docs/benchmarks.md', marker, parts);
   write('overview', overview(rows), ...machines(runs, paired));
-  write('batches', batchSizes(rows), ...batchHeap(rows));
   write('kafka', ...kafkaTables(rows), ...machines(runs, kafka));
   write('unpaired', unpaired(rows));
   write('features', featureCosts(rows));
