@@ -35,7 +35,8 @@ const isDirect = new WeakMap<PgClient, boolean>();
 /**
  * Sends a statement in the round trip of this transaction's commit. `pg` 8 sends a query only after the reply to the
  * previous one, and neither Kysely nor knex can add a statement to a commit. Does nothing if a target is missing, or
- * if the commit has a follow-up already.
+ * if the commit has a follow-up already. A target is missing with the application's own Kysely instance, `pg-native`,
+ * `pg`'s `pipeline` option, or instrumentation that delays or rewrites the commit.
  */
 export async function followCommit(
   em: EntityManager,
