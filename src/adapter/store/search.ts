@@ -50,7 +50,9 @@ interface Found<R> extends Omit<SearchAnswer, 'jobs'> {
 /**
  * Finds jobs by any filter, in statements that each scan a bounded number of rows. If an index contains exactly the
  * matches, it reads that index. If a few jobs that an index finds (`SmallSet`, for example by id) include all matches,
- * it reads and sorts them all. Otherwise it scans the index of the sort order.
+ * it reads and sorts them all. Otherwise it scans the index of the sort order. The choice is a fixed overhead in a
+ * large table: it counts up to `maxSmallSetSize` entries of each index that fits the filter. If all have more, it reads
+ * `examinedPerStatement` entries to limit the range that the next statement searches.
  */
 export class JobSearch<R extends BriefRow> {
   readonly #session: Session;

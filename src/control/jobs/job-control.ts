@@ -287,8 +287,8 @@ interface OnlyIfOption {
 export interface ChildrenOption {
   /**
    * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
-   * was cancelled directly, or if another of its parents failed or was cancelled. This also works later, when the job
-   * itself is running or has succeeded.
+   * was cancelled directly, or if another of its parents failed or was cancelled. So does one that isn't committed yet.
+   * This also works later, when the job itself is running or has succeeded.
    * @default false
    */
   readonly children?: boolean;

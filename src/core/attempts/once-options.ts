@@ -8,7 +8,10 @@ import type { FromJson } from '../basics/from-json.ts';
 
 /** The options of `job.once()`. */
 export interface OnceOptions {
-  /** How long the result is kept, during which the work isn't repeated; 1 ms to 100 years. */
+  /**
+   * How long the result is kept, during which the work isn't repeated; 1 ms to 100 years. Expired keys are deleted
+   * about once an hour.
+   */
   readonly ttl: Duration;
   /**
    * How long other attempts wait for the one that is running the work; 1 ms to 100 years. After that the work may run

@@ -20,8 +20,9 @@ export interface RecurringOptions {
   /** The IANA time zone of the expression. The machine's time zone is never used. @default 'UTC' */
   readonly timeZone?: string;
   /**
-   * How to handle missed occurrences: those that no executor fired within a minute of their time. `'one'`: one job for
-   * the latest. `'none'`: no job. `{ upTo }`: one job for each of the latest occurrences, up to that number.
+   * How to handle missed occurrences: those that no executor fired within a minute of their time. An occurrence that
+   * only waits behind other due schedules isn't missed. `'one'`: one job for the latest. `'none'`: no job. `{ upTo }`:
+   * one job for each of the latest occurrences, up to that number.
    * @default 'one'
    */
   readonly missed?: Missed;
@@ -31,8 +32,8 @@ export interface RecurringOptions {
    */
   readonly overlap?: Overlap;
   /**
-   * The template for each job: a submission with the payload, queue and other options. Its id is ignored. It can't have
-   * a due time, a unique key or parents.
+   * The template for each job: a submission with the payload, queue and other options. Its id and `keep` are ignored.
+   * It can't have a due time, `dedupe`, a unique key or parents.
    */
   readonly job: Submission;
 }

@@ -330,7 +330,11 @@ export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;
   readonly endedAt: Micros;
-  /** Returns the settlement to write. It is called before each try, because a failover may lie between two. */
+  /**
+   * Returns the settlement to write. It is called before each try, because a failover may lie between two. Its read
+   * precedes the write, so it misses a failover between them that causes no error. Only `job.transactional()` checks
+   * the checkpoints in the outcome's own transaction.
+   */
   readonly confirm?: ((settlement: Settlement) => Promise<Settlement>) | null;
 }
 

@@ -13,7 +13,10 @@ import { settlesWithin } from '../../core/loops/waiting.ts';
  * after its second crash: the time for which it runs before the next such job may start.
  */
 const isolationMs = 5000;
-/** Each further crash multiplies the probation, until it exceeds the time the culprit needs to kill the process. */
+/**
+ * Each further crash multiplies the probation, until it exceeds the time the culprit needs to kill the process. A
+ * culprit that outlives its probation can cost other suspects further attempts, but never their last.
+ */
 const probationFactor = 4;
 /** Deployments also count as interruptions. Without a limit, often interrupted jobs would run serially forever. */
 const longestProbationMs = 80_000;

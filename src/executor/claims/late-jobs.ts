@@ -46,7 +46,8 @@ export class LateJobs {
 
   /**
    * Expires one page of one lane, so that claims of other jobs continue in between. If the lane has more late jobs, a
-   * claim finds the next. Never rejects.
+   * claim finds the next. Never rejects. If the response to the commit is lost, the page has expired without events or
+   * statistics, but with its failure jobs.
    */
   async expirePage(): Promise<void> {
     const { store, executorId, logger } = this.#parts;

@@ -15,7 +15,7 @@ interface Parts {
 
 /**
  * The check is rare, because a store without the optional `lanes()` summary of queued jobs has to count all queued
- * jobs.
+ * jobs. So does a store with 10,000 or more lanes. Otherwise it reads a few index entries for each lane.
  */
 const checkEveryMs = 3_600_000;
 const maxNamed = 3;

@@ -39,6 +39,8 @@ interface Entry {
 /**
  * Finds the keys that one executor may claim from, with a bounded number of rows per statement. A scan reads the next
  * keys of each lane. What scans can miss, a sweep finds: it reads the lane's due jobs in order, a part at a time.
+ * Finding a job that may start can therefore take a second for every 20,000 jobs, or 1,000 blocked keys, that are due
+ * before it. `runUntilIdle()` and `drain()` read all keys before they end.
  */
 export class KeyFinder {
   readonly #deps: StoreDeps;
