@@ -35,6 +35,8 @@ const libraryTable = /["`]durable_/;
 /**
  * Mirrors the database's stack of savepoints, to tell which of the library's calls a rollback has undone. The database
  * undoes all that the connection has written since the savepoint, including the writes of parallel branches.
+ * Conversely, a write can survive the rollback of its own savepoint if MikroORM 7 runs two nested transactions in
+ * parallel. Both fail the outer commit.
  */
 export class SavepointLog {
   readonly #savepoints: Array<{ readonly name: string; readonly writesBefore: number }> = [];
