@@ -73,7 +73,8 @@ export interface MemoryExecutorOptions extends ExecutorOptions {
  * - No transactions and no `jobs.unitOfWork`: `stage(em, …)` accepts any `em` and enqueues the job immediately, even if
  *   your transaction is rolled back.
  * - No EntityManager: `job.em` is undefined.
- * - `job.transactional(work)` calls `work` and then completes the attempt. If either fails, nothing is rolled back.
+ * - `job.transactional(work)` calls `work` and then completes the attempt. If either fails, nothing is rolled back. The
+ *   same holds for steps: batch members that a step staged before it threw still run.
  *
  * ```ts
  * const jobs = new MemoryJobs();
@@ -185,7 +186,8 @@ export class MemoryJobs extends WithoutScope {
 
   /**
    * Awaits `em.flush()`, if `em` has that method, and then enqueues the job. A failed flush enqueues nothing, but a
-   * failed enqueue doesn't undo the flush.
+   * failed enqueue doesn't undo the flush. Let a mock's `flush` assign any generated ids. A real EntityManager can't
+   * flush inside its own hooks, so test those with `Jobs`.
    */
   stageAndFlush(em: unknown, submission: Submission | (() => Submission)): Promise<StageResult>;
   stageAndFlush(

@@ -31,7 +31,10 @@ export interface DrainResult {
   readonly errors: readonly DrainError[];
   /** For each limit key whose due jobs were left queued, the reason as `whyWaiting()` gives it. Sorted by key. */
   readonly heldBack: readonly KeyReason[];
-  /** When the next job for these handlers is due and its rate limit allows it, or null if there is none. Never enumerable. */
+  /**
+   * When the next job for these handlers is due and its rate limit allows it, or null if there is none. The deadline of
+   * a workflow's wait counts. Never enumerable.
+   */
   readonly nextDueAt: Date | null;
 }
 

@@ -37,12 +37,14 @@ export interface DrainOptions<Em> {
   readonly middleware?: ReadonlyArray<JobMiddleware<Em>>;
   /**
    * Runs everything inside the open transaction of this EntityManager, so that a rollback undoes the handlers' writes,
-   * their follow-up jobs and the state changes. Without it, `drain()` runs committed jobs and commits.
+   * their follow-up jobs and the state changes. Without it, `drain()` runs committed jobs and commits. With it, each
+   * transactional step and page runs in a savepoint. A plain step that ends meanwhile shares that savepoint, and runs
+   * again if it is rolled back.
    */
   readonly em?: Em;
   /**
    * The maximum number of attempts. If jobs are still due after that, `drain()` throws. Each member of a batch counts,
-   * and so does each resumption of a suspended job, except those that `replay` adds.
+   * and so does each resumption of a suspended job, except those that `replay` adds. Steps and pages don't count.
    * @default 1000
    */
   readonly limit?: number;
@@ -53,7 +55,10 @@ export interface DrainOptions<Em> {
   readonly throwErrors?: boolean;
   /**
    * Whether to suspend a workflow after each step, page and wait, and run its handler again from the top, as a retry
-   * would. Each resumption is a new attempt of the job, but counts neither in the result nor towards `limit`.
+   * would. Each resumption is a new attempt of the job, but counts neither in the result nor towards `limit`. It uses
+   * none of the job's `maxAttempts`, but does count for a rate limit. If that holds the job back, set the clock to
+   * `nextDueAt` and drain again. After 5,000 resumptions in a row, the job runs straight through to its next wait or
+   * its end.
    * @default false
    */
   readonly replay?: boolean;

@@ -20,7 +20,7 @@ export interface TestKit<Em> {
   readonly clock: TestClock;
   /**
    * Returns the jobs of a definition in any state, oldest first: those staged in the open transaction of `em`, and
-   * those already committed.
+   * those already committed. For only the committed ones, pass a fork without a transaction.
    *
    * @throws InvalidOptionError if `definition` wasn't created by `defineJob`
    * @throws PayloadInvalidError if a stored payload doesn't match the definition's schema
@@ -30,9 +30,11 @@ export interface TestKit<Em> {
   staged(em: Em): Promise<Array<StagedJob<unknown>>>;
   /**
    * Runs due jobs one at a time, in the order an executor would, until none is due. This includes jobs staged by
-   * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, or a job that
-   * waits for a rate limit, advance the clock and drain again. A job with steps runs up to a wait that can't end yet:
-   * advance the clock or send its signal, and drain again. Handlers behave as in an executor.
+   * handlers, jobs whose dependencies have finished, and due occurrences of recurring jobs. To run a retry, or a job
+   * that waits for a rate limit, advance the clock and drain again. A job with steps runs up to a wait that can't end
+   * yet: advance the clock or send its signal, and drain again. Handlers behave as in an executor. One that hangs is
+   * abandoned 5 s after its timeout. Limit keys take turns, in the same order in every run, and obey `jobs.limits`. The
+   * drain's own jobs never fill a key's `concurrency`.
    *
    * @throws DrainLimitError if jobs are still due after `limit` attempts
    * @throws AmbientTransactionError inside a transaction, if `em` wasn't passed
