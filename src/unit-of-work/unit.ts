@@ -64,7 +64,8 @@ export type Consumed =
  * The result of one message of `unitOfWork.consumeBatch()`. Where `consume()` throws because of its message, a batch
  * returns one of two further outcomes, and handles the other messages:
  *
- * - `invalid`: the message is malformed, or its id was received with another name, version or content.
+ * - `invalid`: the message is malformed, or its id was received with another name, version or content. No dead letter
+ *   is stored.
  * - `refused`: the database refused the message's receipt, for example through a constraint or a trigger.
  */
 export type BatchConsumed = Consumed | Refusal;

@@ -30,8 +30,10 @@ const periodFactor = 10;
 const deadlockCost = microsOfMs(1000);
 
 /**
- * Reduces the size of a handler's batches while they deadlock or time out repeatedly, and lets it grow back. Other errors
- * say nothing about the size, and the first quick commit after a stalled database undoes the reduction.
+ * Reduces the size of a handler's batches while they deadlock or time out repeatedly, and lets it grow back. Other
+ * errors say nothing about the size, and the first quick commit after a stalled database undoes the reduction.
+ * Deadlocks reduce it down to 1, and it then doubles at least every 10 s. Timeouts reduce it down to 2, and it then
+ * doubles in ten times the time limit.
  */
 export class BatchSizes {
   readonly #clock: Clock;
