@@ -2,7 +2,8 @@ import { BooleanType, IntegerType, p, StringType, TextType, type EntityProperty,
 import { schemaDialectOf } from './schema-dialect.ts';
 
 // MikroORM resolves its built-in types through the application's `discovery.getMappedType`, but uses a subclass as it
-// is. These subclasses therefore keep the library's column types fixed.
+// is. These subclasses therefore keep the library's column types fixed. While that option is set, the schema diff
+// ignores their types.
 
 class FixedStringType extends StringType {
   override getColumnType(prop: EntityProperty, platform: Platform): string {

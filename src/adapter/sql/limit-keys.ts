@@ -38,7 +38,10 @@ export function standardKeyStatements(fragments: KeyFragments): Omit<KeyStatemen
   };
 }
 
-/** The most running jobs, starts or interrupted jobs that a statement reads. */
+/**
+ * The most running jobs, starts or interrupted jobs that a statement reads. On MySQL and MariaDB, `jobs.limits.list()`
+ * therefore finds rate-limited keys without due jobs only among this many newest attempts of all jobs.
+ */
 const examined = 10_000;
 /** The most keys that are taken from the newest starts. */
 const maxStartedKeys = 1000;

@@ -21,6 +21,8 @@ const sessionResets = [
  * Makes a transaction fail as it would on PostgreSQL, on a database that goes on after errors. There a deadlock rolls
  * the transaction back and later statements autocommit, and other errors undo only their statement. Once the
  * transaction is aborted, the guard refuses every statement but a rollback or a reset of the session, whoever sends it.
+ * It can't tell the implicit commit of DDL that has timed out on a lock from a rollback, so it refuses statements after
+ * that too.
  */
 export class MysqlTransactionGuard {
   /** Whether plain reads miss what was committed after the transaction's first read. */

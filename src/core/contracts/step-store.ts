@@ -99,7 +99,11 @@ export interface Redo {
   readonly redo?: readonly string[] | undefined;
 }
 
-/** A store that older releases share. They delete a job without its steps. */
+/**
+ * A store that older releases share. They delete a job without its steps. So do a manual `DELETE` and a role without
+ * privileges on the steps. No other job inherits such steps, and executors that have a definition with steps delete
+ * them periodically.
+ */
 export interface PrunesOrphanedSteps {
   /**
    * Examines up to `limit` steps, and deletes the steps and batches of those of their jobs that no longer exist.

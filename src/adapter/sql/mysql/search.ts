@@ -24,7 +24,10 @@ import { firstQueued, queuedLanes } from './claim.ts';
 import { dependenciesBy } from './dependencies.ts';
 import { firstInRange, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 
-/** Each fold nests a `replace()`, and 700 of them overflow MariaDB's default thread stack. */
+/**
+ * Each fold nests a `replace()`, and 700 of them overflow MariaDB's default thread stack. A search therefore ignores
+ * case only for this many different letters of its text.
+ */
 const maxFolds = 200;
 
 /** InnoDB appends the primary key to every index, so an index also has the order of a page's ties. */

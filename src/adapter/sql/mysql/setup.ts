@@ -29,7 +29,10 @@ const settings = sql<SettingsRow>`
     @@sql_safe_updates as safe_updates
 `;
 
-/** After these times the server closes a connection whose client has stopped, and so frees its locks. */
+/**
+ * After these times the server closes a connection whose client has stopped, and so frees its locks. They are lowered
+ * only for the library's own transactions, not for `job.transactional()` or the application's.
+ */
 const timeouts = ['wait_timeout', 'net_read_timeout', 'net_write_timeout'];
 
 /** @throws UnsupportedDatabaseError */
