@@ -22,7 +22,8 @@ export interface BoundFact {
 export interface FactsOptions {
   /**
    * The timeout of one fact, from 1 ms to 24 days. If a store call never resolves, that fact fails and the others still
-   * run. The pending call isn't cancelled, and its store isn't closed.
+   * run. The pending call isn't cancelled, and its store isn't closed. The test runner's own limit applies as well, and
+   * neither can interrupt code that blocks the event loop.
    * @default '30s'
    */
   readonly timeLimit?: Duration;

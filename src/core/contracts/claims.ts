@@ -27,8 +27,9 @@ export type DueLanes = 'anywhere' | readonly NotifiedLane[];
 
 /**
  * A notification from a store to executors. `due`: jobs may be due; `lanes`, if present, counts the new jobs by queue,
- * definition and priority. `recurring`: recurring jobs were changed. `cancel`: a running job was cancelled. `room`: a
- * job of a queue with a concurrency limit has ended, so another may start. `missed`: notifications may have been lost.
+ * definition and priority. It also says that nothing else became due, so executors that serve none of them aren't
+ * woken. `recurring`: recurring jobs were changed. `cancel`: a running job was cancelled. `room`: a job of a queue with
+ * a concurrency limit has ended, so another may start. `missed`: notifications may have been lost.
  */
 export type StoreHint =
   | { readonly kind: 'due'; readonly lanes?: readonly DueLane[] }

@@ -87,8 +87,8 @@ export interface JobStore extends BulkChanges, Repairs {
 
   /**
    * Writes progress to the job and the attempt if the attempt's fencing token is current, no cancellation was
-   * requested, and the value isn't below the stored one. Returns the attempt's status, and whether the value was
-   * written.
+   * requested, and the value isn't below the stored one. A null message keeps the stored one. Returns the attempt's
+   * status, and whether the value was written.
    */
   progress(reports: readonly ProgressReport[]): Promise<ProgressAnswer[]>;
 
@@ -215,7 +215,8 @@ export interface ClaimRequest {
   readonly limit: number;
   /**
    * The lanes (queue, name, version and priority) with due jobs, according to a notification. The store may ignore
-   * this, or claim only from these lanes, in which case `nextDueAt` and `isHeldBack` of the result aren't used.
+   * this, or claim only from these lanes, in which case `nextDueAt` and `isHeldBack` of the result aren't used. Pauses
+   * and limits still apply.
    */
   readonly lanes?: readonly DueLane[];
   /**

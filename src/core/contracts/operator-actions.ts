@@ -73,8 +73,8 @@ export interface Conditional {
 }
 
 /**
- * Operations on many jobs in few statements. All are optional: executors never call them. Results are
- * returned in the order of the keys, and each job is changed independently.
+ * Operations on many jobs in few statements. A call has up to a few hundred keys. All are optional: executors never
+ * call them. Results are returned in the order of the keys, and each job is changed independently.
  */
 export interface BulkChanges {
   /** Like `JobStore.cancel`, for each job. */
@@ -96,7 +96,9 @@ export interface BulkChanges {
    * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget` of attempts, all
    * descendants that were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on
    * another job that ended without succeeding, including one that was cancelled directly. If the job itself is active
-   * or has succeeded, only the descendants are requeued. With `onlyIf`, they are requeued only if the job is.
+   * or has succeeded, only the descendants are requeued. With `onlyIf`, they are requeued only if the job is. A
+   * descendant without attempts left stays as it is. One whose `nextRunAt` has passed is due now, and its `retryUntil`
+   * moves by the same time. If `how` has a `repair` and the job itself isn't requeued, nothing changes.
    */
   returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }

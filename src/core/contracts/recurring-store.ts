@@ -111,7 +111,8 @@ export interface RecurringStore {
   fire(firing: Firing): Promise<FireAnswer>;
   /**
    * Like `fire`, for several recurring jobs in one transaction, with results in the same order. Each `expected` is
-   * compared independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each.
+   * compared independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each. Lock
+   * the recurring jobs in a fixed order, because several executors fire them concurrently.
    */
   fireAll?(firings: readonly Firing[]): Promise<FireAnswer[]>;
   /**
