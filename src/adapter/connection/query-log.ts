@@ -5,8 +5,11 @@ import { runnerOf, type Run, type Statement } from '../sql/statement.ts';
 export const unlogged = Object.freeze({ enabled: false });
 
 /**
- * Whether a call is left out of the query log. With `debug: true`, the polls of executors and relays would
- * bury the application's queries. An application that asks for the `query` namespace by name gets every statement.
+ * Whether a call is left out of the query log. With `debug: true`, the polls of executors and relays would bury the
+ * application's queries. An application that asks for the `query` namespace by name gets every statement. Calls of
+ * `jobs.store`, and the polls of `watch()` and the shared ones of `wait()`, are hidden too. The slow query log and
+ * `onQuery` aren't affected. With `true`, an idle executor logs only its checks at the start and the pruning of
+ * idempotency keys.
  *
  * @param onAcquired given for the application's calls, because only they have a connection timeout
  */
@@ -20,7 +23,10 @@ export function hiding(run: Run, isHidden: boolean): Run {
   return isHidden ? runnerOf(statement => run({ ...statement, isHidden })) : run;
 }
 
-/** Sends a statement with the context `unlogged`. That context hides failures too, so they are logged here. */
+/**
+ * Sends a statement with the context `unlogged`. That context hides failures too, so they are logged here. That entry
+ * omits the statement's values.
+ */
 export async function sendHidden<T>(
   em: EntityManager,
   { sql, params }: Statement,

@@ -13,7 +13,7 @@ type Listener = (relation: EntityProperty) => void;
 interface Driver {
   /**
    * Gets the rows of every joined load, also those of a query builder, before they are hydrated. It is internal to
-   * MikroORM, so its absence must not fail a job.
+   * MikroORM, so its absence must not fail a job. Joined loads are then no longer reported, without a warning.
    */
   mergeJoinedResult?: (rows: unknown, meta: EntityMetadata, joined: Hints) => unknown;
   loadFromPivotTable(relation: EntityProperty, ...args: unknown[]): Promise<unknown>;

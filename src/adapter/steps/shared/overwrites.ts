@@ -24,7 +24,12 @@ export interface Overwrite {
   readonly property: string;
 }
 
-/** Finds updates that replace a value which their entity has never seen. No event shows that, so it reads the rows. */
+/**
+ * Finds updates that replace a value which their entity has never seen. No event shows that, so it reads the rows. It
+ * does so before a step or `job.transactional()` first updates each property, and reports an intended overwrite too. It
+ * misses an outdated value that is only read, or copied to another entity. It skips entities that have a version
+ * property or were upserted, and foreign keys of several columns.
+ */
 export class Overwrites {
   /** The database may have rounded what the attempt has written, so those properties aren't compared again. */
   readonly #written = new WeakMap<object, readonly string[]>();
