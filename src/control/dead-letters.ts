@@ -137,7 +137,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         const retry = isWithChildren(children)
           ? requeueManyWithDescendants(jobs, events, 'rest', getActor)
           : retryMany(jobs, events, getActor);
-        return bulk(lister, found, how, retry, hasAttemptsLeft);
+        return bulk(lister, found, how, retry, page => page.filter(hasAttemptsLeft));
       });
     },
     resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {

@@ -3,13 +3,16 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { ListedJob } from '../core/contracts/job-queries.ts';
 import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
+import type { Signal } from '../core/contracts/step-store.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
-import { checkedStepName, type SignalAnswer } from '../core/job/steps.ts';
+import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
+import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
+import { nextRound } from '../core/input/next-round.ts';
 import { timeLimited } from '../core/input/time-limited.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
-import { checkedSignal, sendSignal, signalValueText } from './steps.ts';
+import { checkedSignal, sendNextRound, sendSignal, signalValueText } from './steps.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
 const membersPerPage = 200;
@@ -30,6 +33,7 @@ export interface WorkflowControl {
   /**
    * Like `signal()`, but audited if it has an `actor`. Without `definition`, the job must be waiting for this signal,
    * and validates the value itself: if the schema rejects it, the job logs `signal_rejected` and keeps waiting.
+   * Of a repeated signal it sends one exact round, named as in `steps()`, so it stays safe to repeat.
    *
    * @throws InvalidOptionError for an invalid name or value
    */
@@ -63,9 +67,15 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
         };
         const job = await control.get(id);
         if (job === null) return 'not_found';
-        if (!definition) await refuseUnawaited(jobs, job, name);
 
-        return sendSignal(jobs.steps, events, { scope, id }, { definition: job.name, ...signal });
+        const addressed: Signal = { definition: job.name, ...signal };
+        if (nextRound in options && name === listedName(name) && (await freeRound(jobs, job, name)).repeats) {
+          return sendNextRound(jobs.steps, events, { scope, id }, addressed);
+        }
+        if (!definition || (addressed.isRepeated && (await leavesGap(jobs, job, name)))) {
+          await refuseUnawaited(jobs, job, name);
+        }
+        return sendSignal(jobs.steps, events, { scope, id }, addressed);
       });
     },
   };
@@ -95,6 +105,16 @@ async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, o
   }
 
   return cancelled;
+}
+
+async function freeRound({ steps }: ControlStores['jobs'], job: JobKey, name: string): Promise<FreeRound> {
+  return freeRoundOf(name, await steps.rounds(job, name));
+}
+
+/** Whether a new row with this name would be any other than the free round. Later values could overtake it. */
+async function leavesGap(store: ControlStores['jobs'], job: JobKey, name: string): Promise<boolean> {
+  const { round, isNumberedByHand } = await freeRound(store, job, listedName(name));
+  return name !== roundName(listedName(name), round, isNumberedByHand);
 }
 
 /** Without the definition, only a stored wait shows that the name is right. */

@@ -17,7 +17,7 @@ class DurableJobStep {
   jobId!: string;
   /** The job's `createdAt`, so that a new job doesn't inherit the steps of a deleted one with the same id. */
   jobCreatedAt!: number;
-  /** The name that the handler or the signal's sender gave, with its suffix. */
+  /** The name that the handler or the signal's sender gave, with its suffix. The library's own rows begin with a colon. */
   name!: string;
   /** Which method of the job created it. The column holds `failure` while a step with its own `maxAttempts` has failed. */
   kind!: StepKind;
@@ -27,7 +27,7 @@ class DurableJobStep {
   value!: string | null;
   /** When a wait ends at the latest, in microseconds since the Unix epoch. */
   deadline!: number | null;
-  /** The pages of an iteration or the members of a batch so far, or the failures of a step with its own `maxAttempts`. */
+  /** The pages of an iteration or the members of a batch so far, or the failures of a step with its own `maxAttempts`. Internal in a signal. */
   total!: number;
   /** For a batch, the `jobId` of the `JobDependency` rows whose parents are its members. */
   batchId!: string | null;

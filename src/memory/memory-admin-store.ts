@@ -4,6 +4,7 @@ import type { CancelAnswer, Conditional, RetryAnswer, ReturnAnswer } from '../co
 import type { JobFilter, SearchAnswer, SearchRequest } from '../core/contracts/job-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { StoredResult } from '../core/job/result.ts';
+import { isCancellation } from '../core/job/cancel-job.ts';
 import { dedupeHash, type DedupeKey } from '../core/job/dedupe.ts';
 import type { JobSnapshot, StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
@@ -64,8 +65,12 @@ export class MemoryAdminStore extends MemoryJobStore implements Store {
     return listed.filter(({ job }) => filter.names !== undefined || !isFailureJob(job)).map(({ job }) => job.id);
   }
 
+  async cancelJobsAmong(keys: readonly JobKey[]): Promise<JobKey[]> {
+    return keys.filter(key => isCancellation(this.#database.jobs.get(key)?.failure));
+  }
+
   async cancelAtomically(...[keys, how]: Parameters<Store['cancelAtomically']>): Promise<CancelAnswer[]> {
-    return runActionOnAll(this.#database, keys, cancel(how), this.#creationClock.now());
+    return runActionOnAll(this.#database, keys, cancel(how), this.#creationClock);
   }
 
   async retryAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]> {

@@ -10,13 +10,15 @@ import {
   type Signal,
   type StepStore,
 } from '../core/contracts/step-store.ts';
+import { isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
+import { firstRoundNames, roundName, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
   batchCountsOf,
   endedMemberStates,
   exceededLimit,
+  flagsOfSent,
   signalRefusal,
-  uncheckedSignal,
   type BatchCounts,
   type Checkpoint,
   type SignalAnswer,
@@ -98,15 +100,13 @@ export class MemoryStepStore implements StepStore {
     this.#update(attempt, () => ({ nextRunAt: deadline }));
   }
 
-  async signal(
-    key: JobKey,
-    { definition, name, value, checkedBy, actor }: Signal,
-  ): Promise<SignalAnswer | SignalLimit> {
+  async signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
+    const { definition, name, value, actor } = signal;
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
     const refusal =
       signalRefusal(jobs.get(key), wait, definition) ??
-      exceededLimit(usageOf(steps.of(key)), value, wait !== undefined);
+      exceededLimit(usageOf(steps.of(key).filter(step => !isCancelRow(step))), value, wait !== undefined);
     if (refusal !== null) {
       return refusal;
     }
@@ -119,7 +119,7 @@ export class MemoryStepStore implements StepStore {
         state: 'sent',
         value,
         deadline,
-        total: checkedBy === jobs.get(key)!.version ? 0 : uncheckedSignal,
+        total: flagsOfSent(signal, jobs.get(key)!.version, wait),
         batchId: null,
       });
       this.#database.audit.note({ actor }, signalNote(key, name), this.#clock.now());
@@ -128,6 +128,18 @@ export class MemoryStepStore implements StepStore {
       }
     });
     return 'sent';
+  }
+
+  async rounds(key: JobKey, name: string): Promise<StoredRounds> {
+    const { jobs, steps } = this.#database;
+    const isClosed = (round: number) => (steps.get(key, roundName(name, round))?.state ?? 'open') !== 'open';
+    let lastClosed = 1;
+    for (let stride = 1024; stride > 0; stride >>= 1) {
+      if (isClosed(lastClosed + stride)) lastClosed += stride;
+    }
+
+    const first = firstRoundNames(name).flatMap(each => steps.get(key, each) ?? []);
+    return { version: jobs.get(key)?.version ?? null, first, lastClosed };
   }
 
   #ownedBy(attempt: AttemptRef): StoredJob | undefined {

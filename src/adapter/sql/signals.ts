@@ -1,10 +1,12 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import { cancelRows } from '../../core/job/cancel-job.ts';
+import { firstRoundNames } from '../../core/job/signal-rounds.ts';
 import type { Checkpoint, StepKind, StepState } from '../../core/job/steps.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
-import { Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
+import { list, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
 import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './steps.ts';
-import { columnsOf, type Nullable, type Numeric } from './table-rows.ts';
+import { columnsOf, type Nullable, type Numeric, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 const recipientNames = ['name', 'version', 'state', 'created_at'] as const;
@@ -38,15 +40,44 @@ export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: St
     select count(case when s.state = 'sent' then 1 end) as unread,
            coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
            coalesce(sum(${bytes}), 0) as bytes
-    from ${t.step} s where ${isOfJob}
+    from ${t.step} s where ${isOfJob} and s.name not in (${list(Object.values(cancelRows))})
   `;
 }
 
 /** Reads a job's step with this name. `step_value` only tells whether there is a value. */
 export function readSignalStep(t: Tables, isOfJob: Statement, name: string) {
-  return sql<{ step_kind: StepKind; step_state: StepState; step_value: '' | null }>`
-    select s.kind as step_kind, s.state as step_state, case when s.value is not null then '' end as step_value
+  return sql<{ step_kind: StepKind; step_state: StepState; step_total: Numeric; step_value: '' | null }>`
+    select s.kind as step_kind, s.state as step_state, s.total as step_total,
+           case when s.value is not null then '' end as step_value
     from ${t.step} s where ${isOfJob} and s.name = ${name}
+  `;
+}
+
+type RoundsRow = TableRow<'job', 'version'> &
+  Nullable<TableRow<'step', 'name' | 'state' | 'total' | 'deadline'>> & { last_closed: Numeric };
+
+/**
+ * Reads `StoredRounds`. The primary key sorts `item:10` before `item:2`, so a binary search of eleven lookups finds the
+ * last closed round. It reaches round 2,048, which is more than a job's steps and unread signals together.
+ */
+export function readRounds(t: Tables, job: RowKey, name: string) {
+  const [scopeHash, id] = job;
+  const probed = t.syntax.concat(`${name}:`, new Raw('r.closed + r.stride'));
+
+  return sql<RoundsRow>`
+    with recursive rounds(closed, stride) as (
+      select 1, 1024
+      union all
+      select r.closed + case when (
+               select s.state from ${t.step} s where ${isStepOf(t, job)} and s.name = ${probed}
+             ) <> 'open' then r.stride else 0 end,
+             r.stride >> 1
+      from rounds r where r.stride > 0
+    )
+    select j.version, (select max(closed) from rounds) as last_closed, s.name, s.state, s.total, s.deadline
+    from ${t.job} j
+    left join ${t.step} s on ${isStepOf(t, job)} and s.name in (${list(firstRoundNames(name))})
+    where j.scope_hash = ${scopeHash} and j.id = ${id}
   `;
 }
 

@@ -13,6 +13,8 @@ export interface Syntax {
   /** A query for a non-empty list of rows, whose columns are `column1`, `column2`, … */
   rows(rows: ReadonlyArray<readonly Value[]>): Statement;
   cast(value: Value | Raw | Statement, type: ColumnType): Statement;
+  /** Appends a number to a string. */
+  concat(text: string, number: Raw): Statement;
   /** The argument of a LIMIT or OFFSET whose query must scan an index in order. See `opaqueLimit`. */
   limit(count: number): Statement;
   /** Follows a table and its alias, for a database that must be told which index to use. */
@@ -166,6 +168,7 @@ export const standardSyntax: Syntax = {
   materialized: new Raw('materialized'),
   rows: values,
   cast: (value, type) => sql`cast(${value} as ${new Raw(type)})`,
+  concat: (text, number) => sql`(cast(${text} as text) || cast(${number} as text))`,
   limit: opaqueLimit,
   useIndex: () => new Raw(''),
   indexPrefix: () => new Raw(''),

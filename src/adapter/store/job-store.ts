@@ -49,6 +49,7 @@ import { hashedKey, toRunningAttempt } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import { DueJobs } from './claims/due-jobs.ts';
 import { startJob } from './claims/lane-claims.ts';
+import { cancelJobsAmong } from './cancel-jobs.ts';
 import { Continuations } from './continuations.ts';
 import { ExecutorRegistry } from './executor-registry.ts';
 import { expireLane } from './expiry.ts';
@@ -99,7 +100,7 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
     this.#continuations = new Continuations(deps);
     this.#failureJobs = new FailureJobs(deps);
     this.#attempts = new AttemptWriter(deps, this.#continuations, this.#failureJobs);
-    this.#actions = new JobActions(deps, this.#continuations);
+    this.#actions = new JobActions(deps, this.#continuations, this.#failureJobs);
     this.#requeues = new Requeues(deps, this.#actions, this.#continuations);
     this.#finished = new FinishedJobs(deps, this.#continuations);
     this.#dialect = dialect;
@@ -231,6 +232,11 @@ export class MikroOrmJobStore extends MikroOrmJobQueries implements JobStore {
 
   async idsOfSubject(...[filter, limit]: Parameters<Store['idsOfSubject']>): Promise<string[]> {
     return idsOfSubject({ session: this.#session, dialect: this.#dialect }, filter, limit);
+  }
+
+  /** @internal */
+  async cancelJobsAmong(keys: readonly JobKey[]): Promise<JobKey[]> {
+    return cancelJobsAmong(this.#deps, keys);
   }
 
   async cancelAtomically(...[keys, how]: Parameters<Store['cancelAtomically']>): Promise<CancelAnswer[]> {

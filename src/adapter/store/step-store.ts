@@ -4,12 +4,13 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
+import type { StoredRounds } from '../../core/job/signal-rounds.ts';
 import { isFinished } from '../../core/job/states.ts';
 import {
   exceededLimit,
+  flagsOfSent,
   listedName,
   signalRefusal,
-  uncheckedSignal,
   type Checkpoint,
   type SignalAnswer,
   type SignalLimit,
@@ -21,12 +22,13 @@ import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
 import { dueHint } from '../../core/stores/notification-channel.ts';
 import { isDataException, withoutData } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { hashedKey, type RowKey } from '../sql/job-row.ts';
+import { hashedKey, numberOrNull, type RowKey } from '../sql/job-row.ts';
 import {
   deliverSignal,
   insertSignal,
   readRecipient,
   readRecipientJob,
+  readRounds,
   readSignalStep,
   readStepUsage,
   wakeJob,
@@ -87,6 +89,24 @@ export class MikroOrmStepStore implements StepStore {
   signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
     return sendSignal(this.#deps, key, signal);
   }
+
+  async rounds(key: JobKey, name: string): Promise<StoredRounds> {
+    const { session, dialect } = this.#deps;
+    if (dialect.hasOneWriter && session.isTransaction) {
+      await session.write(takeWriteLock(session.tables));
+    }
+
+    const rows = await session.read(readRounds(session.tables, hashedKey(key), name));
+    const first = rows.flatMap(({ name, state, total, deadline }) => {
+      return name === null ? [] : [{ name, state: state!, total: Number(total), deadline: numberOrNull(deadline) }];
+    });
+    return { version: rows[0]?.version ?? null, first, lastClosed: Number(rows[0]?.last_closed ?? 1) };
+  }
+}
+
+/** On SQLite, a transaction that reads first can't write once another process has written. */
+function takeWriteLock(tables: Tables): Statement {
+  return sql`delete from ${tables.step} where 1 = 0`;
 }
 
 /** The error is logged, so it must not quote the step's value. */
@@ -128,8 +148,7 @@ async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise
   const { session, dialect, hints } = deps;
   const { answer, woken = [] } = await withIdleTimeout(session, dialect, async run => {
     if (dialect.hasOneWriter) {
-      // Take the write lock: a transaction that reads first can't write once another process has written.
-      await run(sql`delete from ${session.tables.step} where 1 = 0`);
+      await run(takeWriteLock(session.tables));
     }
 
     const reader = new RecipientReader(run, session.tables, dialect);
@@ -182,7 +201,8 @@ async function trySignal(
   }
 
   const stepKey = { scopeHash, jobId, jobCreatedAt: Number(job!.created_at), name: signal.name };
-  const sent = { value: signal.value, total: signal.checkedBy === job!.version ? 0 : uncheckedSignal };
+  const total = flagsOfSent(signal, job!.version, step && { total: Number(job!.step_total) });
+  const sent = { value: signal.value, total };
   const now = deps.creationClock.next();
   if (step === undefined) {
     if ((await run(insertSignal(tables, stepKey, sent, now))).length > 0) {

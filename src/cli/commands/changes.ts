@@ -1,3 +1,4 @@
+import { asCompensated } from '../../core/job/cancel-job.ts';
 import { pendingMembers, stepsOf } from '../../dashboard/queries/job.ts';
 import {
   activeStates,
@@ -22,6 +23,7 @@ const requeueResults = {
   not_finished: "hasn't finished: cancel it first, or wait until it finishes",
   succeeded: 'has already succeeded',
   parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
+  compensated: 'has had its onCancel job: use `resurrect --redo` for every step that was undone',
   ...notFound,
 };
 const childrenOption: Options = {
@@ -40,7 +42,7 @@ const retry: Change = {
   states: deadLetterStates,
   defaultStates: ['failed'],
   previewText: 'would be retried with their remaining attempts',
-  changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }),
+  changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }).catch(asCompensated),
   resultTexts: {
     ...requeueResults,
     no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts',
@@ -69,7 +71,11 @@ const resurrect: Change = {
   previewText: 'would be retried with new attempts',
   changeOne: (jobs, id, { actor, values }) => {
     const redo = values.list('redo');
-    return jobs.resurrect(id, { actor, ...withChildren(values), ...(redo !== undefined && { redo }) });
+    const options = { actor, ...withChildren(values) };
+
+    return redo === undefined
+      ? jobs.resurrect(id, options).catch(asCompensated)
+      : jobs.resurrect(id, { ...options, redo });
   },
   resultTexts: requeueResults,
   changeMany: (jobs, filter, options, values) =>

@@ -1,3 +1,4 @@
+import { isCancellation } from '../../core/job/cancel-job.ts';
 import { executorLabel, maskedLogOf, type MaskedLog } from '../../dashboard/queries/job-log.ts';
 import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
@@ -235,14 +236,19 @@ function printLog({ stdout }: Invocation, { lines, isMore }: MaskedLog): void {
   });
 }
 
-/** For a failure job (`onFailure`): the job that failed, and why. */
+/** For an `onFailure` or `onCancel` job: the job that ended, and why. */
 function printFailure({ stdout }: Invocation, { failure }: JobDetails): void {
   if (failure === undefined) {
     return;
   }
 
-  stdout.line(styled('dim', 'CREATED BY A FAILURE'));
-  stdout.line(`  ${failure.id}  `, stateOf(failure.state), `  ${failure.name}  ${failure.reason}`);
+  const isCancelled = isCancellation(failure);
+  stdout.line(styled('dim', `CREATED BY A ${isCancelled ? 'CANCELLATION' : 'FAILURE'}`));
+  stdout.line(
+    `  ${failure.id}  `,
+    stateOf(isCancelled ? 'cancelled' : failure.state),
+    `  ${failure.name}  ${failure.reason}`,
+  );
   if (failure.message !== null) {
     stdout.text(failure.message, '  ');
   }

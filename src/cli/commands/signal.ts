@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { nextRound } from '../../core/input/next-round.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { redacted } from '../../dashboard/redaction/secrets.ts';
 import type { JobDetails } from '../../index.ts';
@@ -45,7 +46,7 @@ export const signal: Command = {
     return changeByIds(
       { ...invocation, args: [id] },
       {
-        changeOne: (jobs, found, { actor }) => jobs.sendSignal(found, name, { value, actor }),
+        changeOne: (jobs, found, { actor }) => jobs.sendSignal(found, name, { value, actor, ...{ [nextRound]: true } }),
         resultTexts,
         // Only a custom `redact` function reads the job.
         valueText: job => redacted(JSON.stringify(value), 'secrets', job as JobDetails).text,

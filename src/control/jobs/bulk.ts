@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '../../core/basics/errors.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
+import { keyText, type JobKey } from '../../core/basics/job-key.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { AuditAction, DoneBy } from '../../core/contracts/audit-queries.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';
@@ -31,14 +31,14 @@ export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'pre
 /**
  * Changes matching jobs in batches, newest first, until `limit` are changed or none is left. Each write checks the
  * filter again, so a job that stopped matching after its page was read stays unchanged.
- * @param isChangeable whether a job, as it was read, can be changed; other jobs are skipped
+ * @param changeableAmong returns those of the jobs that, as they were read, can be changed; the others are skipped
  */
 export async function bulk(
   store: JobLister,
   filter: JobFilter,
   options: BulkOptions,
   change: ChangeMany,
-  isChangeable: (job: JobSnapshot) => boolean = () => true,
+  changeableAmong: (jobs: JobSnapshot[]) => JobSnapshot[] | Promise<JobSnapshot[]> = jobs => jobs,
 ): Promise<BulkAnswer> {
   const { limit, preview, onProgress } = checkedBulk(options);
   const hasTimeout = timeLimited in options;
@@ -59,7 +59,7 @@ export async function bulk(
   let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch), hasTimeout });
   while (page.length > 0 && totals.affected < limit) {
     const next = page.slice(0, limit - totals.affected);
-    const changeable = next.map(({ job }) => job).filter(isChangeable);
+    const changeable = await changeableAmong(next.map(({ job }) => job));
     totals.matched += next.length;
     // Oldest first within a batch, so that a parent is requeued before its children.
     left.unshift(await changeBatch(changeable.map(({ scope, id }) => ({ scope, id })).reverse()));
@@ -261,7 +261,10 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
   };
 }
 
-/** Cancels matching jobs that haven't finished and have no cancel request yet. */
+/**
+ * Cancels matching jobs that haven't finished and have no cancel request yet. Cancel jobs (`onCancel`) inherit their
+ * original's subject and metadata, so a repeated call would cancel the compensation. Only `names` or `ids` select them.
+ */
 export async function cancelAll(
   { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
   filter: JobFilter,
@@ -271,12 +274,12 @@ export async function cancelAll(
   const getActor = bulkActor(jobs, 'cancel', () => filter, options);
   const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
   const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
+  const isNamed = filter.names !== undefined || filter.ids !== undefined;
 
-  return bulk(jobs, active, bulkOptions, cancel, isNotCancelled);
-}
-
-function isNotCancelled({ cancelRequestedAt }: JobSnapshot): boolean {
-  return cancelRequestedAt === null;
+  return bulk(jobs, active, bulkOptions, cancel, async page => {
+    const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
+    return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
+  });
 }
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {

@@ -77,8 +77,8 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. In a handler,
-   * it skips that handler's job. It skips failure jobs (`onFailure`) unless `names` lists them, and can't see jobs that
-   * other transactions haven't committed. A child that has the subject is cancelled directly, so retrying its parent with
+   * it skips that handler's job. It skips `onFailure` and `onCancel` jobs unless `names` lists them, and can't see jobs
+   * that other transactions haven't committed. A child that has the subject is cancelled directly, so retrying its parent with
    * `children: true` doesn't requeue it.
    *
    * On MySQL and MariaDB, it also reads the subject's finished jobs in the scope, so a long retention slows it down. It can
@@ -92,7 +92,7 @@ export interface SingleJobs extends StepControl {
    * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
    * none. Jobs that were cancelled because of it stay cancelled unless you pass `children: true`.
    *
-   * @throws InvalidOptionError for an invalid option
+   * @throws InvalidOptionError for an invalid option, or a cancelled workflow that has had its `onCancel` job
    */
   retry(id: string, options?: RetryOptions): Promise<RetryAnswer>;
 
@@ -100,6 +100,7 @@ export interface SingleJobs extends StepControl {
    * Like `retry`, but grants `maxAttempts` new attempts, resets the failure count and removes the retry lifetime. The
    * job's identity is unchanged. Of several concurrent calls, only one takes effect.
    *
+   * @throws InvalidOptionError for a workflow that has had its `onCancel` job, unless that has finished and you pass `redo`
    * @throws RepairMismatchError if the repaired payload was created by another definition or version
    */
   resurrect(id: string, options?: ResurrectOptions): Promise<ResurrectAnswer>;

@@ -36,7 +36,7 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   readonly subject?: string;
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
-  /** If this job was enqueued by another's `onFailure`: which job failed, and why. Otherwise null. */
+  /** If this job was enqueued by another's `onFailure` or `onCancel`: which job ended, and why. Otherwise null. */
   readonly failure: JobFailure | null;
   /**
    * Aborted when the handler should stop: the job was cancelled or timed out, the executor is stopping, or the attempt

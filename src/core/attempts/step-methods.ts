@@ -55,6 +55,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   sleep(name: StepName<Step>, until: Duration | Date): Promise<void>;
   /**
    * Suspends the job until `jobs.signal()` sends it this signal. A signal that was sent earlier is returned at once.
+   * To wait for a name more than once, list it in `repeatedSignals`: each call then takes the next value.
    *
    * @returns the value, as the signal's schema outputs it; null if the timeout has passed
    */

@@ -122,6 +122,10 @@ const ofRetries: Advice = [
   ['attempts limit', 'Use `maxAttempts`, outside `retry`.'],
 ];
 
+const ofSteps: Advice = [
+  ['timeout startToCloseTimeout', 'Limit the call inside the step, as in `fetch(url, { signal: AbortSignal.timeout(5000) })`.'],
+]; // prettier-ignore
+
 const ofDedupe: Advice = [
   ['id', 'Use `dedupe.key`.'],
   ['keepLastIfActive', 'Use `dedupe.replace`, which also runs the last job after an active one.'],
@@ -211,6 +215,7 @@ function adviceForForeign(option: string, known: readonly string[], path: string
     [path === 'retention.', ofRetention],
     [path === 'limit.', ofLimits],
     [path.endsWith('rate.'), ofRates],
+    [known.join() === 'maxAttempts,retry', ofSteps],
     [known.includes('keep'), known.includes('notBefore') ? ofJobs : ofDefinitions],
     [known.includes('drainTimeout'), ofExecutors],
     [known.includes('clock') && known.includes('trace'), ofInstances],

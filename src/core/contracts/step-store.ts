@@ -1,5 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
+import type { StoredRounds } from '../job/signal-rounds.ts';
 import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StepState, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
 
@@ -42,6 +43,9 @@ export interface StepStore {
    */
   signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit>;
 
+  /** Reads the rounds of a signal without locks, so the result may be outdated. Its cost doesn't depend on their number. */
+  rounds(key: JobKey, name: string): Promise<StoredRounds>;
+
   readonly batches: BatchStore;
 }
 
@@ -60,6 +64,8 @@ export interface Signal {
   readonly value: string;
   /** The version of the definition whose schema has validated the value. A job of any other version validates it again. */
   readonly checkedBy?: string;
+  /** Whether that definition lists it in `repeatedSignals`. */
+  readonly isRepeated?: boolean;
   /** Who to record in the audit trail. */
   readonly actor?: string;
 }

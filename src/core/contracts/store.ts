@@ -45,6 +45,8 @@ export interface Store
    * inherit their subject, and often compensate, as a refund does.
    */
   idsOfSubject(filter: SubjectFilter, limit: number): Promise<string[]>;
+  /** Those of the jobs that the `onCancel` of another has enqueued. */
+  cancelJobsAmong(keys: readonly JobKey[]): Promise<JobKey[]>;
   /** Like `cancelAll`, but in one transaction, which locks the jobs in key order. */
   cancelAtomically(keys: readonly JobKey[], how: Parameters<JobStore['cancel']>[1]): Promise<CancelAnswer[]>;
 }

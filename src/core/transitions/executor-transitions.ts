@@ -9,7 +9,8 @@ import { isExpiry } from '../contracts/expiry.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
 import { resultIn } from '../attempts/settlement.ts';
-import type { FailureJobOptions, JobFailure } from '../job/failure-job.ts';
+import { isCancellation, type CancelJobOptions } from '../job/cancel-job.ts';
+import type { JobFailure } from '../job/failure-job.ts';
 import { expiryMessage, expiryReason, isTooLate, type Expiry } from '../job/expiry.ts';
 import { fromStoredKey } from '../job/limit.ts';
 import type { JobState } from '../job/states.ts';
@@ -241,15 +242,21 @@ export function failureOf(
   return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
 }
 
-/** A failure job with a new id. The store takes its payload, metadata and trace context from the original. */
+/** Whether a transition cancels a job that has begun, which is when `onCancel` applies. */
+export function cancelsBegunJob(attemptCount: number, { job }: Transition<unknown>): boolean {
+  return job?.state === 'cancelled' && attemptCount > 0;
+}
+
+/** A failure or cancel job with a new id. The store takes its payload, metadata and trace context from the original. */
 export function failureSubmission(
-  options: FailureJobOptions,
+  { hasLimit, ...options }: CancelJobOptions,
   { scope, failureLimitKey }: { readonly scope: string; readonly failureLimitKey?: string | null },
+  failure: JobFailure,
   now: Micros,
 ): Submission {
   return {
     ...options,
-    ...fromStoredKey(failureLimitKey),
+    ...((hasLimit || !isCancellation(failure)) && fromStoredKey(failureLimitKey)),
     scope,
     id: timedId(now),
     payload: 'null',

@@ -15,6 +15,7 @@ import {
   type RunNowAnswer,
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
+import { compensatedError } from '../job/cancel-job.ts';
 import { limitKeysOf } from '../job/limit.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
@@ -37,8 +38,8 @@ import {
  */
 export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional & Redo;
-  /** Whether `decide` reads `context.parents`, so that the store must load the states of the job's parent jobs. */
-  readonly needsParents?: boolean;
+  /** Whether `decide` reads `context.parents` and `context.isCompensated`, so that the store must load them. */
+  readonly isRequeue?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
@@ -146,13 +147,18 @@ export type RequeueOptions = FamilyReturn & Conditional & Redo & { readonly chil
 /**
  * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and
  * clears the outcome of its last run. It becomes `awaiting` if a parent may still succeed, and stays unchanged if a
- * parent failed, was cancelled or was deleted.
+ * parent failed, was cancelled or was deleted. After its `onCancel`, it needs `redo`.
  */
 export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
   return {
     options,
-    needsParents: true,
+    isRequeue: true,
     decide(job, context) {
+      if (context.isCompensated && options.redo === undefined) {
+        // A bulk call skips the job, as it does one that no longer matches its filter.
+        if (options.onlyIf !== undefined) return { result: 'not_found' };
+        throw compensatedError({ scope: job.scope, id: job.id });
+      }
       if (options.budget === 'rest') {
         return requeued(job, context, options, { nextRunAt: options.at ?? context.now });
       }

@@ -77,10 +77,12 @@ export type ParentsState = 'ready' | 'waiting' | 'dead';
 export interface TransitionContext {
   readonly now: Micros;
   /**
-   * The combined state of the job's parents. Present only if the `OperatorAction` sets `needsParents`, because reading
+   * The combined state of the job's parents. Present only if the `OperatorAction` sets `isRequeue`, because reading
    * it takes further lookups.
    */
   readonly parents?: ParentsState | undefined;
+  /** Whether the job is cancelled, and has had a cancel job (`onCancel`). Present under the same condition. */
+  readonly isCompensated?: boolean | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;

@@ -10,13 +10,13 @@ import { successNotice, warningNotice, type Action, type ActionResult } from './
 export const bulkRetry = bulkAction('bulk-retry', {
   one: 'The job was requeued.',
   done: '{n} jobs were requeued.',
-  none: 'No jobs were requeued: they depend on failed or cancelled jobs, or have changed since the preview.',
+  none: 'No jobs were requeued: they depend on failed or cancelled jobs, have had an onCancel job, or have changed since the preview.',
   part: '{n} jobs were requeued. {left} remaining: continue below.',
 });
 export const bulkCancel = bulkAction('bulk-cancel', {
   one: 'The job was cancelled. If it is running, it stops when its handler reacts to the abort signal.',
   done: '{n} jobs were cancelled. Running jobs stop when their handlers react to the abort signal.',
-  none: 'No jobs were cancelled: they have finished, or their cancellation was already requested.',
+  none: 'No jobs were cancelled: they have finished, their cancellation was already requested, or they are onCancel jobs, which you must select or filter by name.',
   part: '{n} jobs were cancelled. {left} remaining: continue below.',
 });
 export const bulkPurge = bulkAction('bulk-purge', {

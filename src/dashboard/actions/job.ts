@@ -1,3 +1,4 @@
+import { asCompensated } from '../../core/job/cancel-job.ts';
 import type { Control, JobKey } from '../../index.ts';
 import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
@@ -8,6 +9,10 @@ import { successNotice, warningNotice, type Action, type ResultNotice, type Acti
 
 const notFound = warningNotice('The job no longer exists.');
 const unfinished = warningNotice('The job hasn’t finished yet. Nothing was changed.');
+
+export const compensatedNotice = warningNotice(
+  'Nothing was changed, because the workflow’s onCancel job may have undone its steps. When that job has finished, retry the workflow and select those steps to redo.',
+);
 
 const requeueNotices = {
   queued: successNotice('The job was requeued.'),
@@ -27,21 +32,24 @@ export const retry = jobAction('retry', {
     no_starts_left: warningNotice('The job has no attempts left. Retry it with new attempts.'),
     redo_needs_attempts: warningNotice('Steps can be redone only with new attempts. Nothing was changed.'),
     changed: warningNotice('The job has changed since you opened it. Nothing was changed. Select the steps again.'),
+    compensated: compensatedNotice,
   },
-  act: async (jobs, id, form, actor) => {
-    const options = { actor, children: form.get('children') === 'yes' };
-    const keepsBudget = form.get('budget') === 'rest';
-    if (!form.has('redo')) {
-      return keepsBudget ? jobs.retry(id, options) : jobs.resurrect(id, options);
-    }
-    if (keepsBudget) {
-      return 'redo_needs_attempts';
-    }
-
-    const redo = await stepsToRedo(jobs, id, form);
-    return redo === null ? 'changed' : jobs.resurrect(id, { ...options, redo });
-  },
+  act: (jobs, id, form, actor) => requeue(jobs, id, form, actor).catch(asCompensated),
 });
+
+async function requeue(jobs: Control, id: string, form: URLSearchParams, actor: string) {
+  const options = { actor, children: form.get('children') === 'yes' };
+  const keepsBudget = form.get('budget') === 'rest';
+  if (!form.has('redo')) {
+    return keepsBudget ? jobs.retry(id, options) : jobs.resurrect(id, options);
+  }
+  if (keepsBudget) {
+    return 'redo_needs_attempts';
+  }
+
+  const redo = await stepsToRedo(jobs, id, form);
+  return redo === null ? 'changed' : jobs.resurrect(id, { ...options, redo });
+}
 
 /**
  * The names of the steps whose numbers the form sends. Null if the job has changed since the form was rendered, because

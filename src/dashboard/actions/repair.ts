@@ -1,3 +1,4 @@
+import { asCompensated } from '../../core/job/cancel-job.ts';
 import {
   defineJob,
   InvalidOptionError,
@@ -13,6 +14,7 @@ import type { Context } from '../pages/page.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
+import { compensatedNotice } from './job.ts';
 
 /** Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes. */
 export const repair: Action = {
@@ -24,6 +26,7 @@ export const repair: Action = {
     parents_not_succeeded: warningNotice('A parent job failed or was cancelled. Retry the parent first.'),
     not_waiting: warningNotice('The job has just started or finished. Nothing was changed.'),
     not_finished: warningNotice('The job is running. Cancel it first, and wait until it has stopped.'),
+    compensated: compensatedNotice,
     not_found: warningNotice('The job no longer exists.'),
   },
   run: async (context, form) => {
@@ -52,7 +55,7 @@ export const repair: Action = {
     const result =
       job.finishedAt === null
         ? await jobs.repair(id, { ...changes, actor })
-        : await jobs.resurrect(id, { ...changes, actor, children: true });
+        : await jobs.resurrect(id, { ...changes, actor, children: true }).catch(asCompensated);
 
     return { to: { page: 'job', scope, id }, code: `repair.${result}` };
   },

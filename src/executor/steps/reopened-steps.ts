@@ -3,20 +3,21 @@ import { isReceived } from './final-failures.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
 type Parts = Pick<AttemptParts, 'run' | 'sequence' | 'checkpoints'>;
+type NameTest = (name: string) => boolean;
 
 /**
  * Call if the error fails the job. Gives failed steps new attempts for an operator's retry, unless the handler may have
  * compensated for them.
  *
- * @param called the names of the steps that this attempt has called
+ * @param isCalled whether this attempt has called the step with this name
  */
-export async function reopenFailedSteps(error: unknown, called: ReadonlySet<string>, parts: Parts): Promise<void> {
+export async function reopenFailedSteps(error: unknown, isCalled: NameTest, parts: Parts): Promise<void> {
   const { finalFailures } = parts.sequence;
   const causes = finalFailures.causing(error);
   const isUnhandled =
     causes.length > 0
       ? causes.some(({ isCompensated }) => !isCompensated)
-      : hasEndedAtFailure(parts) && !(await hasGoneFurther(called, parts));
+      : hasEndedAtFailure(parts) && !(await hasGoneFurther(isCalled, parts));
   if (!isUnhandled) return;
 
   for (const { step } of finalFailures.uncompensated) {
@@ -35,7 +36,7 @@ function hasEndedAtFailure({ sequence }: Parts): boolean {
 }
 
 /** An earlier attempt may have stored a compensation that this one has failed to reach. */
-async function hasGoneFurther(called: ReadonlySet<string>, { run, checkpoints }: Parts): Promise<boolean> {
+async function hasGoneFurther(isCalled: NameTest, { run, checkpoints }: Parts): Promise<boolean> {
   const stored = await checkpoints.persistently(steps => steps.history(run.ref));
-  return stored.some(({ name, kind, state }) => state !== 'sent' && kind !== 'batch' && !called.has(name));
+  return stored.some(({ name, kind, state }) => state !== 'sent' && kind !== 'batch' && !isCalled(name));
 }

@@ -2,23 +2,27 @@ import type { CreationClock, Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { ExpiredJob, LaneExpiry } from '../../core/contracts/expiry.ts';
-import type { NotEnded, RecoverAnswer, Recovery } from '../../core/contracts/job-store.ts';
+import type { NotEnded, RecoverAnswer, Recovery, ReleaseAnswer } from '../../core/contracts/job-store.ts';
 import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import { isRequeued } from '../../core/events/event-stream.ts';
+import { cancellationOf, cancelRow, cancelRows, type CancelJobOptions } from '../../core/job/cancel-job.ts';
+import type { JobFailure } from '../../core/job/failure-job.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
 import { isRedone } from '../../core/job/steps.ts';
 import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { failureJobLookup } from '../../core/stores/executor-metadata.ts';
+import { cancelJobLookup, failureJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
 import { creationTimeOf } from '../../core/stores/insert-rules.ts';
 import {
+  cancelsBegunJob,
   expire,
   failureOf,
   failureSubmission,
   isOwner,
   noAttemptsLeftError,
   recover,
+  release,
   settle,
 } from '../../core/transitions/executor-transitions.ts';
 import {
@@ -43,9 +47,9 @@ export function runAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
   action: OperatorAction<Result>,
-  now: Micros,
+  clock: CreationClock,
 ): Result | 'not_found' {
-  return runActionOnAll(database, [key], action, now)[0]!;
+  return runActionOnAll(database, [key], action, clock)[0]!;
 }
 
 /** Like `runAction`. All jobs are changed before their dependents are, because they may depend on each other. */
@@ -53,13 +57,13 @@ export function runActionOnAll<Result>(
   database: MemoryDatabase,
   keys: readonly JobKey[],
   action: OperatorAction<Result>,
-  now: Micros,
+  clock: CreationClock,
 ): Array<Result | 'not_found'> {
   const running = keys.flatMap(key => database.jobs.get(key) ?? []).filter(({ state }) => state === 'running');
   const results = database.atomically(() => {
     const finished: StoredJob[] = [];
-    const applied = keys.map(key => applyAction(database, key, action, now, (_, job) => finished.push(job)));
-    finished.forEach(job => afterFinish(database, job, now));
+    const applied = keys.map(key => applyAction(database, key, action, clock, (_, job) => finished.push(job)));
+    finished.forEach(job => afterFinish(database, job, clock.now()));
 
     return applied;
   });
@@ -76,7 +80,7 @@ function applyAction<Result>(
   database: MemoryDatabase,
   key: JobKey,
   { options, decide, auditNote }: OperatorAction<Result>,
-  now: Micros,
+  clock: CreationClock,
   onFinish = afterFinish,
 ): Result | 'not_found' {
   const stored = database.jobs.get(key);
@@ -84,7 +88,10 @@ function applyAction<Result>(
     return 'not_found';
   }
 
-  const { result, job } = decide(stored, { now, parents: parentsStateOf(database, stored) });
+  const now = clock.now();
+  const isCompensated = stored.state === 'cancelled' && database.steps.get(key, cancelRows.enqueued) !== undefined;
+  const transition = decide(stored, { now, parents: parentsStateOf(database, stored), isCompensated });
+  const { result, job } = withFailureJob(database, stored, transition, clock);
   if (job !== undefined) {
     writeJob(database, stored, job, now, onFinish);
     redoSteps(database, key, options, now);
@@ -123,13 +130,23 @@ export function applyFenced<Result>(
 }
 
 /** Applies a transition that ends an attempt. @returns its result, or the reason why it wasn't applied */
-export function endAttempt<Result>(
+function endAttempt<Result>(
   database: MemoryDatabase,
   ref: AttemptRef,
   decide: (job: StoredJob) => Transition<Result>,
   now: Micros,
 ): Result | NotEnded {
   return applyFenced(database, ref, decide, now) ?? whyNotEnded(ref, attemptStatusOf(database, ref));
+}
+
+/** Undoes a claim whose handler never started. */
+export function releaseAttempt(
+  database: MemoryDatabase,
+  ref: AttemptRef,
+  now: Micros,
+  clock: CreationClock,
+): ReleaseAnswer {
+  return endAttempt(database, ref, job => withFailureJob(database, job, release(job, now), clock), now);
 }
 
 /** Ends an attempt whose executor is gone. */
@@ -207,8 +224,8 @@ function afterFinish(database: MemoryDatabase, stored: StoredJob, now: Micros): 
 }
 
 /**
- * Inserts the failure job (`onFailure`) of a running job if the transition makes it `failed` or `interrupted`. Call it
- * in the `atomically()` that applies the transition.
+ * Inserts the `onFailure` job if the transition makes a job `failed` or `interrupted`, and the `onCancel` job if it
+ * cancels one that has begun. Call it in the `atomically()` that applies the transition.
  *
  * @returns the transition
  */
@@ -220,21 +237,47 @@ function withFailureJob<Result>(
 ): Transition<Result> {
   const failure = failureOf(job, transition);
   const options = failure && failureJobLookup([database.executors.get(job.executorId!)?.metadata])(job);
-
   if (failure && options) {
-    const proposed = clock.next();
-    const submission = failureSubmission(options, job, proposed);
-    const createdAt = creationTimeOf(submission, proposed, newestOfKeys(database, [submission]));
-    database.jobs.insert({
-      ...newJob(submission, { now: clock.now(), createdAt }, null),
-      payload: job.payloadOverride ?? job.payload,
-      metadata: job.metadata,
-      ...(job.subject !== undefined && { subject: job.subject }),
-      trace: job.trace,
-      failure,
-    });
+    insertFailureJob(database, job, options, failure, clock);
+  }
+
+  const cancelJob = cancelsBegunJob(job.attemptCount, transition) && declaredCancelJob(database, job);
+  if (cancelJob) {
+    const { id, createdAt } = insertFailureJob(database, job, cancelJob, cancellationOf(job), clock);
+    database.steps.put(job, { ...cancelRow(cancelRows.enqueued, id), createdAt, updatedAt: createdAt });
   }
   return transition;
+}
+
+/** A workflow whose last attempt predates its `onCancel` follows the active executors. */
+function declaredCancelJob({ steps, executors }: MemoryDatabase, job: StoredJob): CancelJobOptions | null {
+  const active = executors.all().filter(({ state }) => state === 'active');
+  const stored = storedCancelJob(steps.get(job, cancelRows.declared)?.value);
+
+  return stored ?? cancelJobLookup(active.map(({ metadata }) => metadata))(job);
+}
+
+function insertFailureJob(
+  database: MemoryDatabase,
+  original: StoredJob,
+  options: CancelJobOptions,
+  failure: JobFailure,
+  clock: CreationClock,
+): StoredJob {
+  const proposed = clock.next();
+  const submission = failureSubmission(options, original, failure, proposed);
+  const createdAt = creationTimeOf(submission, proposed, newestOfKeys(database, [submission]));
+  const job = {
+    ...newJob(submission, { now: clock.now(), createdAt }, null),
+    payload: original.payloadOverride ?? original.payload,
+    metadata: original.metadata,
+    ...(original.subject !== undefined && { subject: original.subject }),
+    trace: original.trace,
+    failure,
+  };
+  database.jobs.insert(job);
+
+  return job;
 }
 
 /**
@@ -245,9 +288,9 @@ export function requeueWithDescendants(
   database: MemoryDatabase,
   key: JobKey,
   options: RequeueOptions,
-  now: Micros,
+  clock: CreationClock,
 ): FamilyAnswer {
-  const answer = applyAction(database, key, requeue({ ...options, children: true }), now);
+  const answer = applyAction(database, key, requeue({ ...options, children: true }), clock);
   if (needsRootRequeued(options) && !isRequeued(answer)) {
     return { answer, children: [] };
   }
@@ -258,7 +301,7 @@ export function requeueWithDescendants(
   // An array iterator also visits elements that are appended during the loop.
   for (const parent of parents) {
     for (const { scope, id } of database.jobs.childrenOf(parent)) {
-      const state = applyAction(database, { scope, id }, action, now);
+      const state = applyAction(database, { scope, id }, action, clock);
       if (isRequeued(state)) {
         parents.push({ scope, id });
         children.push({ scope, id, state });
@@ -271,7 +314,11 @@ export function requeueWithDescendants(
 
 /** Implements `Redo`. Call it inside `atomically()`. */
 function redoSteps({ steps }: MemoryDatabase, key: JobKey, { redo }: Redo, now: Micros): void {
-  for (const step of redo === undefined ? [] : steps.of(key).filter(({ name }) => isRedone(name, redo))) {
+  if (redo === undefined) {
+    return;
+  }
+
+  for (const step of steps.of(key).filter(({ name }) => isRedone(name, redo) || name === cancelRows.enqueued)) {
     if (step.kind === 'batch') {
       steps.put(key, { ...step, state: 'open', value: null, deadline: null, updatedAt: now });
     } else {

@@ -14,6 +14,7 @@ export const mysqlSyntax: Syntax = {
   },
   // Values need no type, and a cast to `char` would have the connection's collation.
   cast: value => sql`${value}`,
+  concat: (text, number) => sql`concat(${text}, ${number})`,
   limit: count => sql`${count}`,
   useIndex,
   indexPrefix: condition => new Raw(`and ${condition}`),

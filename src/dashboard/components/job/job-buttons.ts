@@ -145,6 +145,11 @@ export function signalForm(
   const invalid = rejected && html`aria-invalid="true" autofocus`;
   const input = html`<textarea name="value" rows="3" spellcheck="false" ${invalid}>${rejected?.value}</textarea>`;
   const error = rejected && untrustedText(redactor.text(rejected.error));
+  const name = html`<span class="id">${untrustedText(redactor.name(step.name))}</span>`;
+  const about =
+    step.total > 0
+      ? html`<p>This sends ${name}, round ${numberText(step.total)} of a repeated signal.</p>`
+      : html`<p>The job accepts ${name} once.</p>`;
 
   return actionForm({
     access,
@@ -155,15 +160,15 @@ export function signalForm(
       since: step.createdAt.getTime(),
       ...(rejected?.loss && { accepted: rejected.loss }),
     },
-    content: html`<p>The job accepts <span class="id">${untrustedText(redactor.name(step.name))}</span> once.</p>
-      ${field({ label: 'Value', hint: signalHint(definition, step.name), error, input })}
+    content: html`${about} ${field({ label: 'Value', hint: signalHint(definition, step.name), error, input })}
       <button class="button primary">Send signal</button>`,
   });
 }
 
 function cancelWorkflowForm(access: Context['access']): Html {
   const content = html`<p>
-      Cancels this job and every unfinished member of its batches, including nested ones. Completed work isn’t undone.
+      Cancels this job and every unfinished member of its batches, including nested ones. Only
+      <code>onCancel</code> jobs undo completed work.
     </p>
     <button class="button danger">Cancel workflow</button>`;
 

@@ -1,3 +1,4 @@
+import { isCancellation } from '../../../core/job/cancel-job.ts';
 import type { AttemptSnapshot, AuditEntry, Dedupe, JobDetails, JobFailure, JobFamily } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
@@ -105,15 +106,16 @@ export function resultCard(text: string): Html {
   </section>`;
 }
 
-/** For a failure job (`onFailure`): the job that failed, and why. */
+/** For an `onFailure` or `onCancel` job: the job that ended, and why. */
 export function failureCard(scope: string, failure: JobFailure, renderRedacted: RenderRedacted): Html {
   const { id, name, state, reason, message } = failure;
+  const isCancelled = isCancellation(failure);
 
   return html`<section class="card">
-    <h2>Created by a failure</h2>
+    <h2>Created by a ${isCancelled ? 'cancellation' : 'failure'}</h2>
     <p>
       The ${untrustedText(name)} job <a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
-      ${state === 'failed' ? 'failed' : 'was interrupted'}. ${reasonText(reason)}.
+      ${isCancelled ? 'was cancelled' : html`${state === 'failed' ? 'failed' : 'was interrupted'}. ${reasonText(reason)}`}.
     </p>
     ${message !== null && html`<p class="error">${renderRedacted(message)}</p>`}
   </section>`;

@@ -2,7 +2,11 @@ import type { BatchCounts, TimelineEntry } from '../../../index.ts';
 import { numberText } from '../elements.ts';
 
 /** A step's kind, named after the handler's call. */
-export function kindText({ kind }: TimelineEntry): string {
+export function kindText({ kind, total }: TimelineEntry): string {
+  if (kind === 'signal' && total > 0) {
+    return `signal, round ${numberText(total)}`;
+  }
+
   return kind === 'cursor' ? 'iteration' : kind;
 }
 
@@ -17,7 +21,8 @@ export function stepStateText({ kind, status, deadline, valueText, counts }: Tim
       return 'unread';
     case 'done':
       if (counts !== null && counts.succeeded < counts.total) return 'incomplete';
-      return kind === 'signal' && valueText === null ? 'timed out' : 'done';
+      if (kind !== 'signal' || valueText !== null) return 'done';
+      return deadline === null ? 'rejected' : 'timed out';
   }
 }
 

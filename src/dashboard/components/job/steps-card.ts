@@ -79,6 +79,7 @@ const markers: Readonly<Record<string, string>> = {
   retrying: 'interrupted',
   incomplete: 'interrupted',
   'timed out': 'interrupted',
+  rejected: 'interrupted',
 };
 
 function stateOf(job: JobDetails, step: TimelineEntry, now: Date): Html {

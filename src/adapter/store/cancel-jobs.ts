@@ -1,0 +1,100 @@
+import type { Micros } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { cancelRow, cancelRows, isCancellation, type CancelJobOptions } from '../../core/job/cancel-job.ts';
+import { storedFailureOf } from '../../core/job/stored-fields.ts';
+import { cancelJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
+import type { RecordRow } from '../sql/job-patch.ts';
+import { hashedKey } from '../sql/job-row.ts';
+import { readLatest } from '../sql/read-latest.ts';
+import { readExecutors } from '../sql/search/queries.ts';
+import { sql, type Run } from '../sql/statement.ts';
+import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
+import type { TransitionDeps } from './store-deps.ts';
+
+type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
+
+/** SQLite allows 500 branches in a union. */
+const jobsPerStatement = 100;
+
+/**
+ * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
+ * attempt predates the option follows the active executors, as all do for a role that can't read steps.
+ */
+export async function declaredCancelJobs(
+  deps: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+): Promise<Map<RecordRow, CancelJobOptions>> {
+  const { session, dialect } = deps;
+  const values = await readCancelRows(deps, run, jobs, cancelRows.declared);
+  const stored = jobs.map(job => storedCancelJob(values.get(job)));
+
+  const asksExecutors = stored.includes(null) && (await dialect.hasTable(run, session.tables.executor, 'select'));
+  const active = readExecutors(session.tables, { onlyActive: true, skipsRunning: true });
+  const lookup = cancelJobLookup(asksExecutors ? (await run(active)).map(({ metadata }) => metadata) : []);
+
+  return new Map(
+    jobs.flatMap((job, index) => {
+      const options = stored[index] ?? lookup(job);
+      return options === null ? [] : [[job, options] as const];
+    }),
+  );
+}
+
+/** Records the ids of cancel jobs in their originals' steps. Call it in the transaction that inserts them. */
+export async function recordCancelJobs(
+  { session: { tables }, dialect }: Deps,
+  run: Run,
+  inserted: ReadonlyArray<{ readonly original: RecordRow; readonly id: string }>,
+  now: Micros,
+): Promise<void> {
+  if (inserted.length > 0 && (await dialect.hasTable(run, tables.step, 'select'))) {
+    const rows = inserted.map(({ original, id }) => {
+      return { ...cancelRow(cancelRows.enqueued, id), ...stepKeyOf(original, cancelRows.enqueued) };
+    });
+    await run(upsertSteps(tables, rows, now));
+  }
+}
+
+/** Those of the jobs that are cancelled, and have had a cancel job. */
+export async function compensatedAmong(deps: Deps, run: Run, jobs: readonly RecordRow[]): Promise<Set<RecordRow>> {
+  const cancelled = jobs.filter(job => job.state === 'cancelled' && Number(job.attempt_count) > 0);
+  return new Set((await readCancelRows(deps, run, cancelled, cancelRows.enqueued)).keys());
+}
+
+/** Implements `Store.cancelJobsAmong`. */
+export async function cancelJobsAmong({ session, dialect }: Deps, keys: readonly JobKey[]): Promise<JobKey[]> {
+  const columns = sql<RecordRow>`j.scope, j.id, j.failure`;
+  const read = { keys: keys.map(hashedKey), columns, lock: 'none', isFrequent: false } as const;
+  const rows: Array<JobKey & { readonly failure?: unknown }> =
+    keys.length === 0 ? [] : await dialect.readJobs(session.read, session.tables, read);
+
+  return rows.filter(row => isCancellation(storedFailureOf(row.failure))).map(({ scope, id }) => ({ scope, id }));
+}
+
+/** An application without steps may lack their table, or the privilege to read it. */
+async function readCancelRows(
+  { session: { tables }, dialect }: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+  name: string,
+): Promise<Map<RecordRow, string>> {
+  const values = new Map<RecordRow, string>();
+  if (jobs.length === 0 || !(await dialect.hasTable(run, tables.step, 'select'))) {
+    return values;
+  }
+
+  for (const slice of slicesOf(jobs, jobsPerStatement)) {
+    const keys = slice.map(job => stepKeyOf(job, name));
+    for (const { step_index, value } of await run(readLatest(lock => readValueOfEach(tables, keys, lock)))) {
+      const job = slice[Number(step_index)]!;
+      if (value !== null && !values.has(job)) values.set(job, value);
+    }
+  }
+  return values;
+}
+
+function stepKeyOf(job: RecordRow, name: string): StepKey {
+  return { scopeHash: job.scope_hash, jobId: job.id, jobCreatedAt: Number(job.created_at), name };
+}
