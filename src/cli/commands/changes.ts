@@ -1,4 +1,4 @@
-import { asCompensated } from '../../core/job/cancel-job.ts';
+import { asCompensated } from '../../dashboard/queries/compensated.ts';
 import { pendingMembers, stepsOf } from '../../dashboard/queries/job.ts';
 import {
   activeStates,

@@ -1,4 +1,3 @@
-import { isCancellation } from '../../core/job/cancel-job.ts';
 import { executorLabel, maskedLogOf, type MaskedLog } from '../../dashboard/queries/job-log.ts';
 import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../dashboard/queries/job.ts';
 import { indentedWithin } from '../../dashboard/redaction/json-text.ts';
@@ -242,7 +241,7 @@ function printFailure({ stdout }: Invocation, { failure }: JobDetails): void {
     return;
   }
 
-  const isCancelled = isCancellation(failure);
+  const isCancelled = failure.reason === 'cancel_requested';
   stdout.line(styled('dim', `CREATED BY A ${isCancelled ? 'CANCELLATION' : 'FAILURE'}`));
   stdout.line(
     `  ${failure.id}  `,

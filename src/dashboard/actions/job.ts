@@ -1,5 +1,5 @@
-import { asCompensated } from '../../core/job/cancel-job.ts';
 import type { Control, JobKey } from '../../index.ts';
+import { asCompensated } from '../queries/compensated.ts';
 import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';

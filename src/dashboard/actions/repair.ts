@@ -1,4 +1,3 @@
-import { asCompensated } from '../../core/job/cancel-job.ts';
 import {
   defineJob,
   InvalidOptionError,
@@ -7,6 +6,7 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
+import { asCompensated } from '../queries/compensated.ts';
 import { definitionOf, jobKeyFromUrl } from '../queries/job.ts';
 import { compacted } from '../redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';

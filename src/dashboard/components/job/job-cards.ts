@@ -1,4 +1,3 @@
-import { isCancellation } from '../../../core/job/cancel-job.ts';
 import type { AttemptSnapshot, AuditEntry, Dedupe, JobDetails, JobFailure, JobFamily } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
@@ -109,7 +108,7 @@ export function resultCard(text: string): Html {
 /** For an `onFailure` or `onCancel` job: the job that ended, and why. */
 export function failureCard(scope: string, failure: JobFailure, renderRedacted: RenderRedacted): Html {
   const { id, name, state, reason, message } = failure;
-  const isCancelled = isCancellation(failure);
+  const isCancelled = reason === 'cancel_requested';
 
   return html`<section class="card">
     <h2>Created by a ${isCancelled ? 'cancellation' : 'failure'}</h2>
