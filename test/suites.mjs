@@ -136,7 +136,7 @@ const withoutDatabase = [
   'test/control/control.test.ts',
   'test/control/watch-timers.test.ts',
   'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries).test.ts',
-  'test/steps/definition.test.ts',
+  'test/steps/(definition|races).test.ts',
 ];
 
 /** What runs on MikroORM at all: `npm test -- --suite v6-all`. */
@@ -199,6 +199,7 @@ const ofMajor = [
   'test/recurring/in-transaction.test.ts',
   'test/relay/{outbox-store,sending}.test.ts',
   'test/steps/{control-in-transaction,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
+  'test/steps/{on-cancel,repeated-signals}.test.ts',
   'test/steps/isolated/',
   'test/steps/shared/{entities,overwrites,parallel-warnings,rollbacks-and-pages}.test.ts',
   'test/steps/{branch-tenants,once-changes,random-workflows,soft-deletes}.test.ts',
@@ -276,7 +277,7 @@ const onMysql = {
       'test/outages/tcp-keepalive.test.ts',
       'test/relay/faults.test.ts',
       'test/released/data.test.ts',
-      'test/steps/lost-checkpoints.test.ts',
+      'test/steps/{lost-checkpoints,on-cancel,repeated-signals}.test.ts',
       'test/unit-of-work/batches.test.ts',
       'test/unit-of-work/outbox.test.ts',
       'test/unit-of-work/savepoints.test.ts',
@@ -306,7 +307,7 @@ const onMysql = {
       'test/processes/closing.test.ts',
       'test/relay/outbox-store.test.ts',
       'test/released/data.test.ts',
-      'test/steps/{blocked-members,store-contract}.test.ts',
+      'test/steps/{blocked-members,repeated-signals,store-contract}.test.ts',
       'test/steps/isolated/commits.test.ts',
       'test/unit-of-work/consume.test.ts',
       'test/unit-of-work/request-context.test.ts',

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { EntityRepository } from '@mikro-orm/core';
 import { Inject } from '@nestjs/common';
-import { defineJob, InvalidOptionError, Jobs, type JobOf } from '../../src/index.ts';
+import { defineJob, defineWorkflow, InvalidOptionError, Jobs, type JobOf } from '../../src/index.ts';
 import { HandleJob, handlersOf } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { decorate, openShop, Payment } from './shop.ts';
@@ -58,6 +58,43 @@ test('a decorated method has the step methods, and an injected repository uses t
   await paymentsAfterRun(null);
 
   expect(await jobs.get(fulfil, job.id)).toMatchObject({ state: 'succeeded', result: { value: 'ann' } });
+});
+
+test('decorated methods receive a repeated signal, and compensate for a cancelled workflow', async () => {
+  const refund = defineJob<null>()({ name: 'plan.refund' });
+  const plan = defineWorkflow<null>()({
+    name: 'plan',
+    steps: ['book'],
+    signals: { paid: true },
+    repeatedSignals: ['paid'],
+    onCancel: refund,
+  });
+  class Plans {
+    async run(job: JobOf<typeof plan>): Promise<void> {
+      for (let paid; (paid = await job.waitForSignal('paid', { timeout: '1d' }));) {
+        const id = `plan ${paid.value as number}`;
+        await job.transactionalStep(`book:${id}`, async em => void em.create(Payment, { id }));
+      }
+    }
+
+    async refund(job: JobOf<typeof refund>): Promise<void> {
+      await job.em.insert(Payment, { id: `plan refund of ${job.failure!.id}` });
+    }
+  }
+  decorate(Plans, 'run', HandleJob(plan));
+  decorate(Plans, 'refund', HandleJob(refund));
+  const module = await shop.compile({ providers: [Plans] });
+  const jobs = module.get(Jobs);
+  const drain = () => testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true });
+
+  await jobs.submit(plan.create(null, { id: 'p' }));
+  for (const month of [1, 2]) await jobs.signal(plan, 'p', 'paid', month);
+  await drain();
+  await jobs.cancel('p');
+  await drain();
+
+  const payments = await shop.orm.em.fork().find(Payment, { id: { $like: 'plan%' } });
+  expect(payments.map(({ id }) => id).sort()).toEqual(['plan 1', 'plan 2', 'plan refund of p']);
 });
 
 test('`transactional` is refused for a job with steps', () => {

@@ -3,6 +3,8 @@ import { z } from 'zod';
 import { defineJob, defineWorkflow, InvalidOptionError, InvalidSubmissionError } from '../../src/index.ts';
 
 const define = (options: object) => defineJob<null>()({ name: 'order', ...options });
+const undo = define({ name: 'undo' });
+const long = 'x'.repeat(121);
 
 test('a definition with either option has both fields, and any other has neither', () => {
   const approved = z.string();
@@ -69,11 +71,48 @@ test.each<[title: string, options: object, message: string]>([
   ['a signal without a schema', { signals: { go: false } }, '`signals.go` must be `true` or a Standard Schema'],
   ['a signal with the name of a step', { steps: ['go'], signals: { go: true } }, "`steps` lists too, got 'go'"],
   ['`keep`', { steps: ['one'], keep: 'job' }, '`keep` must be omitted for a job with `steps` or `signals`'],
+  [
+    'a string for the repeated signals',
+    { signals: { go: true }, repeatedSignals: 'go' },
+    '`repeatedSignals` must be an array',
+  ],
+  [
+    'an undeclared repeated signal',
+    { signals: { go: true }, repeatedSignals: ['toString'] },
+    '`repeatedSignals[0]` must be a name that `signals` declares',
+  ],
+  ['a repeated signal without signals', { repeatedSignals: ['go'] }, '`repeatedSignals[0]` must be a name'],
+  [
+    'a repeated signal without room for its round',
+    { signals: { [long]: true }, repeatedSignals: [long] },
+    'at most 120 characters',
+  ],
+  ['a function for `onCancel`', { steps: [], onCancel: () => {} }, '`onCancel` must be a definition'],
+  [
+    'an `onCancel` with an `onFailure`',
+    { steps: [], onCancel: define({ name: 'a', onFailure: undo }) },
+    'no `onFailure` or `onCancel` itself',
+  ],
+  [
+    'an `onCancel` with an `onCancel`',
+    { steps: [], onCancel: define({ name: 'a', steps: [], onCancel: undo }) },
+    'no `onFailure` or `onCancel` itself',
+  ],
+  ["an `onCancel` with the job's own name", { steps: [], onCancel: define({}) }, 'another name or version'],
+  [
+    'an `onCancel` with a limit',
+    { steps: [], onCancel: define({ name: 'a', limit: { concurrency: 1 } }) },
+    'unless it is also the `onFailure`',
+  ],
   ['a misspelt option', { step: ['one'] }, 'Did you mean `steps`?'],
 ])('%s is refused', (_, options, message) => {
   expect(() => define(options)).toThrow(InvalidOptionError);
   expect(() => define(options)).toThrow(message);
   expect(() => defineWorkflow<null>()({ name: 'order', ...options })).toThrow(message);
+});
+
+test('`onCancel` is refused for a job without steps', () => {
+  expect(() => define({ onCancel: undo })).toThrow('`onCancel` must be omitted in a job without steps');
 });
 
 describe('the option `entities`', () => {

@@ -98,3 +98,29 @@ export function decorators(): void {
   // @ts-expect-error another workflow
   HandleJob(dated)(Refunds.prototype, 'pay', pay);
 }
+
+const undoOrder = defineJob<{ id: string }>()({ name: 'undo' });
+const defineOrder = defineWorkflow<{ id: string }>();
+
+export const cart = defineOrder({
+  name: 'cart',
+  signals: { item: true, paid: true },
+  repeatedSignals: ['item'],
+  onCancel: undoOrder,
+});
+export const singleSignal: keyof typeof cart.signals = 'paid';
+defineWorkflow({
+  name: 'a',
+  schema: z.object({ id: z.string() }),
+  signals: { item: z.string() },
+  repeatedSignals: ['item'],
+  onCancel: undoOrder,
+});
+// @ts-expect-error the signal isn't declared
+defineOrder({ name: 'a', signals: { item: true }, repeatedSignals: ['itme'] });
+// @ts-expect-error the signal isn't declared
+defineWorkflow({ name: 'a', schema: z.null(), signals: { item: z.string() }, repeatedSignals: ['itme'] });
+// @ts-expect-error there are no signals
+defineOrder({ name: 'a', steps: ['item'], repeatedSignals: ['item'] });
+// @ts-expect-error the payloads differ
+defineOrder({ name: 'a', steps: ['charge'], onCancel: defineJob<{ cents: number }>()({ name: 'other' }) });

@@ -1,0 +1,84 @@
+import { expect, test } from '@jest/globals';
+import { hostname } from 'node:os';
+import { z } from 'zod';
+import { defineJob, defineWorkflow } from '../../src/index.ts';
+import { Operator } from '../cli/support/operator.ts';
+import { useJobs } from '../support/builders.ts';
+import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
+
+const release = defineJob<null>()({ name: 'cart.release' });
+const cart = defineWorkflow<null>()({
+  name: 'cart',
+  steps: ['reserve'],
+  signals: { item: z.string() },
+  repeatedSignals: ['item'],
+  onCancel: release,
+});
+
+const on = useJobs('sqlite');
+const visitor = new Visitor(on, { definitions: [cart] });
+const operator = new Operator(on, { host: hostname() });
+const page = { page: 'job', scope: '', id: 'c' };
+const sender = { ...everything, maySignal: true };
+const noticeOf = ({ headers }: Answer) => new URLSearchParams(headers.get('location')!.split('?')[1]).get('told');
+
+/** Runs the cart until it waits. @returns the values that it has received */
+async function runCart(): Promise<unknown[]> {
+  let items: unknown[] = [];
+  const handler = on.jobs.handler(cart, async job => {
+    await job.step('reserve', () => 1);
+    for (items = []; ;) items.push((await job.waitForSignal('item', { timeout: '1d' }))?.value);
+  });
+  await on.jobs.submit(cart.create(null, { id: 'c' }));
+  await on.jobs.executor({ lease: false, handlers: [handler] }).runUntilIdle();
+
+  return items;
+}
+
+test('the dashboard shows the rounds of a signal, and its form sends the next one once', async () => {
+  await runCart();
+  await on.jobs.signal(cart, 'c', 'item', 'tea');
+  await runCart();
+  const { text } = await visitor.get(page, sender);
+  const [, step, since] = /name="step" value="(\d+)".*?name="since" value="(\d+)"/s.exec(text)!;
+  const send = () => visitor.post(page, { action: 'signal', step: step!, since: since!, value: '"cup"' }, sender);
+
+  expect(textOf(text)).toMatch(
+    /This sends item:2 , round 2.*item signal, round 1 done.*item:2 signal, round 2 waiting/,
+  );
+  expect(text).not.toContain(':onCancel');
+  expect([noticeOf(await send()), noticeOf(await send())]).toEqual(['signal.sent', 'signal.already_sent']);
+  expect(await runCart()).toEqual(['tea', 'cup']);
+});
+
+test('the command line sends the next round, or an exact one, and shows a rejected value', async () => {
+  const send = async (name: string, json: string) => (await operator.types('signal', 'c', name, json)).code;
+  await runCart();
+
+  expect([await send('item', '"tea"'), await send('item', '42'), await send('item', '"cup"')]).toEqual([0, 0, 0]);
+  expect(await runCart()).toEqual(['tea', 'cup']);
+  const { out } = await operator.types('show', 'c');
+  expect(out).toMatch(/^item:2 +signal, round 2 +rejected.*^item:4 +signal, round 4 +waiting.*run: signal c item:4/ms);
+  expect([await send('item:4', '"pot"'), await send('item:4', '"pot"')]).toEqual([0, 1]);
+});
+
+test('both explain a cancel job, and why its workflow needs `redo`', async () => {
+  await runCart();
+  await on.jobs.cancel('c');
+  const [{ id }] = (await on.jobs.admin.list({ names: ['cart.release'] })).jobs as [never];
+
+  expect(textOf((await visitor.get({ ...page, id })).text)).toContain(
+    'Created by a cancellation The cart job c was cancelled.',
+  );
+  expect((await operator.types('show', id)).out).toMatch(/CREATED BY A CANCELLATION\n +c .*cancelled +cart/);
+  expect(noticeOf(await visitor.post(page, { action: 'retry' }))).toBe('retry.compensated');
+  expect(noticeOf(await visitor.post(page, { action: 'repair', priority: '2' }))).toBe('repair.compensated');
+  for (const command of ['retry', 'resurrect']) {
+    expect(await operator.types(command, 'c')).toMatchObject({
+      code: 1,
+      out: expect.stringContaining('resurrect --redo'),
+    });
+  }
+  expect((await operator.types('resurrect', 'c', '--redo', 'reserve')).err).toContain('has finished');
+  expect((await on.jobs.get('c'))!.state).toBe('cancelled');
+});
