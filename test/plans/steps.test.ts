@@ -1,16 +1,22 @@
 import { describe, expect, test } from '@jest/globals';
 import type { PrunesOrphanedSteps, Redo } from '../../src/core/contracts/step-store.ts';
+import type { Store } from '../../src/core/contracts/store.ts';
+import { cancelRow, cancelRows } from '../../src/core/job/cancel-job.ts';
+import { ownFailureOptionsOf } from '../../src/core/job/failure-job.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { addSteps, approval, aStep, deadline, openWait, stepsOf } from '../adapter/store/given-steps.ts';
 import { ended, keyOf } from '../adapter/store/given.ts';
 import { Log } from '../executor/support/log.ts';
-import { aClaim, anExecutor, someSubmissions } from '../support/builders.ts';
+import { aClaim, anExecutor, sendMail, someSubmissions } from '../support/builders.ts';
 import { dropOrm, type TestOrm } from '../support/orm.ts';
 import { databases } from './databases/index.ts';
 import { addJobs, insert } from './rows.ts';
 
 const hash = `'${scopeHash('')}'`;
+const measured = /durable_job_step|durable_job\W* set (next_run_at|attempt_limit)|j\.id, j\.failure\b/;
+/** More of the fourteen lookups find a row, and the index is deeper. A scan of the rounds costs several times as much. */
+const roundsSlack = 80;
 
 describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
   const stale = [
@@ -30,20 +36,56 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     300_000,
   );
 
+  describe.each([1, 500])('beside the steps of %i other jobs', others => {
+    test.each(['never', ...stale, 'with three rounds', 'freshly'])(
+      'analyzed %s: finding the free round of a signal reads no more after 1,500 rounds than after 3',
+      async when => {
+        const orm = await database.create();
+        try {
+          await fill(orm, when, others);
+          let cost = 0;
+          await database.measure(orm, reading => {
+            if (reading.statement.includes('last_closed')) cost += reading.cost + (reading.isCompiled ? 1e6 : 0);
+          });
+          const steps = stepsOf(new Jobs({ orm, logger: new Log(), notifications: false }));
+          const costAfter = async (first: number, last: number, isAnalyzed: boolean) => {
+            await addRounds(orm, first, last);
+            if (isAnalyzed) await database.analyze(orm);
+            cost = 0;
+            expect((await steps.rounds({ scope: '', id: 'owner-1' }, 'item')).lastClosed).toBe(last);
+            return cost;
+          };
+
+          const few = await costAfter(1, 3, when === 'with three rounds' || when === 'freshly');
+          const many = await costAfter(4, 1500, when === 'freshly');
+
+          expect(few).toBeGreaterThan(0);
+          expect(many).toBeLessThanOrEqual(Math.min(few, 1000) + roundsSlack);
+        } finally {
+          await dropOrm(orm);
+        }
+      },
+    );
+  });
+
+  async function fill(orm: TestOrm, when: string, size: number): Promise<void> {
+    if (when === 'while empty') await database.analyze(orm);
+    if (when === 'with only deleted rows') await analyzeDeletedRows(orm);
+    await addOwners(orm, size);
+    if (when === 'without steps') await database.analyze(orm);
+    await addStepsOfOwners(orm, size);
+  }
+
   async function costs(when: string, size: number): Promise<Record<string, number>> {
     const orm = await database.create();
     try {
-      if (when === 'while empty') await database.analyze(orm);
-      if (when === 'with only deleted rows') await analyzeDeletedRows(orm);
-      await addOwners(orm, size);
-      if (when === 'without steps') await database.analyze(orm);
-      await addStepsOfOwners(orm, size);
+      await fill(orm, when, size);
       if (when === 'freshly') await database.analyze(orm);
 
       const found: Record<string, number> = {};
       let call = '';
       await database.measure(orm, ({ statement, cost, rejectedPairs = 0, isCompiled }) => {
-        if (call !== '' && /durable_job_step|durable_job\W* set (next_run_at|attempt_limit)/.test(statement)) {
+        if (call !== '' && measured.test(statement)) {
           found[call] = (found[call] ?? 0) + cost + rejectedPairs + (isCompiled ? 100 * size : 0);
         }
       });
@@ -89,10 +131,17 @@ async function run(jobs: Jobs, measure: (name: string) => void): Promise<string[
   await each('owners of a member', () => steps.batches.ownersOf('', 'a'));
   await each('early signal', attempt => steps.signal(attempt, { ...approval, name: 'paid' }));
   await each('awaited signal', attempt => steps.signal(attempt, approval));
+  await each('rounds', attempt => steps.rounds(attempt, 'approved'));
+  const onCancel = cancelRow(cancelRows.declared, ownFailureOptionsOf(sendMail));
+  await each('', attempt => steps.checkpoint(attempt, onCancel, 'sent'));
   await each('', attempt => store.settle([ended(attempt, 'failed')]));
   await each('redo', attempt => store.resurrect(keyOf(attempt), redo));
   await each('waits for a signal', () => jobs.admin.list({ states: ['queued'], waitsForSignal: true }));
-  await each('', attempt => store.cancel(keyOf(attempt), {}));
+  await each('cancel with onCancel', attempt => store.cancel(keyOf(attempt), {}));
+  await each('retry after onCancel', attempt => expect(store.retry(keyOf(attempt), {})).rejects.toThrow('onCancel'));
+  await each('cancel jobs among', attempt =>
+    (store as Store).cancelJobsAmong([attempt, { scope: '', id: 'owner-7' }, { scope: 'acme', id: 'owner-8' }]),
+  );
   await each('purge', attempt => store.purge([keyOf(attempt)], ['cancelled']));
   await each('prune', () => store.prune({ finishedBefore, executorsBefore: 0, limit: 5 }));
   let after = '';
@@ -128,6 +177,14 @@ async function addStepsOfOwners(orm: TestOrm, count: number): Promise<void> {
       parent_id: `'member-' || i`,
     });
   }
+}
+
+/** Sent rounds of the signal `item`, for the first owner. */
+async function addRounds(orm: TestOrm, first: number, last: number): Promise<void> {
+  await insert(orm, 'durable_job_step', last - first + 1, {
+    ...{ scope_hash: hash, job_id: `'owner-1'`, job_created_at: 1, created_at: 'i', updated_at: 'i' },
+    ...{ name: `'item:' || (i + ${first - 1})`, kind: `'signal'`, state: `'sent'`, value: `'1'`, total: 2 },
+  });
 }
 
 /** Leaves statistics with pages but no rows, from which PostgreSQL expects one row however much a table grows. */

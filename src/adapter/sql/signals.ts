@@ -6,6 +6,7 @@ import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
 import { list, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
 import { hasStepKey, isStepOf, stepKeyColumns, type StepKey } from './steps.ts';
+import { unionAll } from './syntax.ts';
 import { columnsOf, type Nullable, type Numeric, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
@@ -63,6 +64,11 @@ type RoundsRow = TableRow<'job', 'version'> &
 export function readRounds(t: Tables, job: RowKey, name: string) {
   const [scopeHash, id] = job;
   const probed = t.syntax.concat(`${name}:`, new Raw('r.closed + r.stride'));
+  // For `name in (…)`, PostgreSQL and SQLite may read all of the job's steps.
+  const first = firstRoundNames(name).map(
+    each =>
+      sql`select s.name, s.state, s.total, s.deadline from ${t.step} s where ${isStepOf(t, job)} and s.name = ${each}`,
+  );
 
   return sql<RoundsRow>`
     with recursive rounds(closed, stride) as (
@@ -76,7 +82,7 @@ export function readRounds(t: Tables, job: RowKey, name: string) {
     )
     select j.version, (select max(closed) from rounds) as last_closed, s.name, s.state, s.total, s.deadline
     from ${t.job} j
-    left join ${t.step} s on ${isStepOf(t, job)} and s.name in (${list(firstRoundNames(name))})
+    left join (${unionAll(first)}) s on 1 = 1
     where j.scope_hash = ${scopeHash} and j.id = ${id}
   `;
 }
