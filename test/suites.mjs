@@ -69,6 +69,7 @@ const rest = [
   'test/released/data.test.ts',
   'test/released/samples.test.ts',
   'test/released/stored-dead-letters.test.ts',
+  'test/released/workflows.test.ts',
   'test/steps/control.test.ts',
   'test/steps/failures.test.ts',
   'test/steps/final-failures.test.ts',
