@@ -45,6 +45,15 @@ export const copiedShipping = (job: JobOf<typeof ship>) => ({ ...job });
 export const tracedShipping = (job: JobOf<typeof ship>) => ({ job, id: job.id });
 export const shipment = (id: string) => jobs.get(ship, id);
 export const packed = (job: JobOf<typeof ship>) => job.parallel([() => job.step('pack', () => new Date())]);
+export const subscribe = defineWorkflow<null>()({
+  name: 'subscribe',
+  steps: ['charge'],
+  signals: { usage: true },
+  repeatedSignals: ['usage'],
+  onCancel: ship,
+});
+export const copiedSubscription = { ...subscribe };
+export const usage = (job: JobOf<typeof subscribe>) => job.waitForSignal('usage', { timeout: '30d' });
 
 export const outbox = () => jobs.outbox;
 export const shipped = defineMessage<null>()({ name: 'shipped', key: null, subscribers: [refund] });
