@@ -52,7 +52,8 @@ export const role: Role = {
       .flatMap(({ id, state, failure_reason: reason }) => {
         const reported = failures.filter(each => each.id === id).map(each => `${each.state} ${each.reason}`);
         const count = effects.filter(item => item === id).length;
-        return reported.join() === `${state} ${reason}` && count === 1
+        const ending = state === 'cancelled' ? 'interrupted cancel_requested' : `${state} ${reason}`;
+        return reported.join() === ending && count === 1
           ? []
           : [`${id} is ${state} (${reason}), with the failure jobs [${reported.join()}] and ${count} effects`];
       });
