@@ -7,6 +7,7 @@ import {
   cronSeconds,
   occurrenceOf,
   oneOf,
+  randomAmount,
   requeue,
   tenantLimit,
   type Features,
@@ -205,8 +206,4 @@ async function stageChange({ jobs }: Shop, em: Em): Promise<void> {
 /** A later run of a `dedupe` key would hide a missed change, so each key is used for only a few seconds. */
 function currentKey(name: string): string {
   return `${name}:${Math.floor(Date.now() / 10_000)}`;
-}
-
-function randomAmount(): number {
-  return Math.ceil(Math.random() * 1e6);
 }

@@ -22,7 +22,7 @@ export interface Features {
   readonly operate: () => Promise<void>;
 }
 
-export const definitionCount = 202;
+export const definitionCount = 206;
 export const requeue = { onInterrupt: 'requeue' } as const;
 export const cronSeconds = 2;
 export const tenantLimit = { concurrency: 2, max: 4, perMs: 2000 };
@@ -63,4 +63,8 @@ export function chance(probability: number): boolean {
 
 export function oneOf<T>(values: readonly T[]): T {
   return values[Math.floor(Math.random() * values.length)]!;
+}
+
+export function randomAmount(): number {
+  return Math.ceil(Math.random() * 1e6);
 }

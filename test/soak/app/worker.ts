@@ -18,6 +18,7 @@ import { book, type Em } from './ledger.ts';
 import { LiveJobs } from './live-jobs.ts';
 import { hasSharedTransactions, sharedTransactions } from './shared-transactions.ts';
 import { chance, type Features, type Shop } from './shop.ts';
+import { hasSubscriptions, subscriptions } from './subscriptions.ts';
 import { hasWorkflows, workflows } from './workflows.ts';
 
 export interface WorkerSettings {
@@ -71,13 +72,14 @@ async function main(): Promise<void> {
   if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
   const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
+  const subscribed = settings.hasNewFeatures && hasSubscriptions ? subscriptions(shop) : null;
   const dead = broker !== null && hasDeadLetters ? deadLetters(shop) : null;
   const sequences = onKafka?.sequences(shop, phase => report({ type: `callback ${phase}` })) ?? null;
   const routes = [shared, dead, sequences].flatMap(part => (part === null ? [] : [part.messageHandler]));
   const handle = routes.length === 0 ? handleOrder : library.routeMessages(routes, { otherwise: handleOrder });
 
   const executor = jobs.executor({
-    handlers: [...features, shared].flatMap(part => part?.handlers ?? []),
+    handlers: [...features, shared, subscribed].flatMap(part => part?.handlers ?? []),
     retention: { succeeded: retention, cancelled: retention, audit: retention },
   });
   const relay = broker && jobs.relay({ transport: broker.transport, retention });
@@ -85,7 +87,7 @@ async function main(): Promise<void> {
   for (const { schedule } of features) await retry(schedule);
   await retry(async () => relay?.start());
   const consumer = await retry(async () => broker?.consume(jobs as never, handle));
-  const stopCommands = acceptCommands(shop, features, shared, dead, sequences);
+  const stopCommands = acceptCommands(shop, features, shared, subscribed, dead, sequences);
   // Node.js writes the cache at the exit, which a killed process never reaches.
   (nodeModule as unknown as { flushCompileCache(): void }).flushCompileCache();
   report({ type: 'ready' });
@@ -106,6 +108,7 @@ function acceptCommands(
   { jobs }: Shop,
   features: readonly Features[],
   shared: ReturnType<typeof sharedTransactions> | null,
+  subscribed: ReturnType<typeof subscriptions> | null,
   dead: ReturnType<typeof deadLetters> | null,
   sequences: Pick<Features, 'serve'> | null,
 ): () => Promise<unknown> {
@@ -117,6 +120,7 @@ function acceptCommands(
     },
     burst: async () => {
       await shared?.burst(randomUUID());
+      await subscribed?.burst(randomUUID());
       await dead?.burst(randomUUID());
     },
     poll: async () => shared?.poll(),
