@@ -2,7 +2,7 @@ import { FlushMode } from '@mikro-orm/core';
 import { PermanentError, SnoozeError, StepFailedError, type StepOptions } from '../../src/index.ts';
 import { entitiesToKeep, misuses, type KeptEntities } from './random-misuses.ts';
 import { randomProgram } from './random-program.ts';
-import type { Part, RandomWorkflow, Unit } from './random-workflow.ts';
+import type { Burst, Moment, Part, RandomWorkflow, SignalName, Unit } from './random-workflow.ts';
 import { Cart, Line } from './shop-model.ts';
 import type { Em } from './support.ts';
 import { insertedRemarks, keptSection, planned, Receipt } from './workflow-model.ts';
@@ -17,7 +17,14 @@ export interface Steps {
   iterate(name: Unit['name'], first: Cursor, page: (em: Em, cursor: Cursor) => Promise<Cursor | null>): Promise<Cursor>;
   parallel(branches: Array<() => Promise<number>>): Promise<number[]>;
   sleep(name: Unit['name'], duration: '5s'): Promise<unknown>;
+  waitForSignal(name: SignalName, options: { timeout: '5s' | '1d' }): Promise<{ readonly value: unknown } | null>;
   transactional(work: (em: Em) => Promise<void>): Promise<unknown>;
+}
+
+/** What another process does to the job. */
+export interface Controls {
+  signal(name: SignalName, value: number): Promise<unknown>;
+  cancel(): Promise<unknown>;
 }
 
 interface Attempt {
@@ -42,6 +49,8 @@ export class WorkflowRun {
   readonly caught = new Set<string>();
   /** The ids of the remarks that a callback's own flush has inserted. Exact only if no callbacks overlap. */
   readonly flushedRemarks: number[] = [];
+  /** What each wait has returned, in any attempt. */
+  readonly received = new Set<string>();
   /** The value that has passed through all steps. */
   value: number | undefined;
   readonly #workflow: RandomWorkflow;
@@ -49,12 +58,30 @@ export class WorkflowRun {
   readonly #keptUse: RunOptions['keptUse'];
   readonly #toInterrupt: Set<Unit>;
   readonly #deposits = new Map<Unit, Promise<void>>();
+  readonly #unsent: Set<Burst>;
+  #controls!: Controls;
+  /** The sleep or wait that the handler has called last, until it returns. */
+  #waiting: Unit | null = null;
 
   constructor(workflow: RandomWorkflow, secondWriter: Em, { interrupted, keptUse }: RunOptions) {
     this.#workflow = workflow;
     this.#secondWriter = secondWriter;
     this.#keptUse = keptUse;
     this.#toInterrupt = new Set(interrupted);
+    this.#unsent = new Set(workflow.bursts);
+  }
+
+  /** Call before the first attempt. */
+  async start(controls: Controls): Promise<void> {
+    this.#controls = controls;
+    await this.#control('beforeStart', null);
+  }
+
+  /** Call while no attempt is running. */
+  async idle(passDeadline = () => {}): Promise<void> {
+    await this.#control('waiting', this.#waiting);
+    passDeadline();
+    await this.#control('overdue', this.#waiting);
   }
 
   async handle(job: Steps, crash = async () => {}): Promise<void> {
@@ -108,14 +135,43 @@ export class WorkflowRun {
     if (kind === 'step') return job.step(name, () => work(), options);
     if (kind === 'transactionalStep') return job.transactionalStep(name, work, options);
 
-    await (kind === 'sleep' ? job.sleep(name, '5s') : job.transactional(async em => void (await work(em))));
+    if (kind !== 'transactional') return this.#wait(job, unit, value);
+
+    await job.transactional(async em => void (await work(em)));
     return value;
+  }
+
+  async #wait(job: Steps, unit: Unit, value: number): Promise<number> {
+    const burst = this.#workflow.burstOf(unit);
+    // No run lasts a day, so a job that a signal doesn't wake never ends.
+    const timeout = burst?.sent === 'never' || burst?.sent === 'overdue' ? '5s' : '1d';
+
+    this.#waiting = unit;
+    const signal = burst ? await job.waitForSignal(burst.signal, { timeout }) : void (await job.sleep(unit.name, '5s'));
+    this.#waiting = null;
+    if (burst) this.received.add(`${unit.name} ${JSON.stringify(signal)}`);
+
+    return signal ? mix(value, signal.value as number) : value;
+  }
+
+  /** Sends the signals and the cancel that are planned for this point. */
+  async #control(at: Moment, unit: Unit | null): Promise<void> {
+    const { bursts, cancel } = this.#workflow;
+
+    for (const burst of bursts.filter(
+      ({ sent, waits }) => sent === at && (at === 'beforeStart' || waits[0] === unit),
+    )) {
+      if (!this.#unsent.delete(burst)) continue;
+      for (const { index } of burst.waits) await this.#controls.signal(burst.signal, index);
+    }
+    if (cancel?.at === at && cancel.unit === unit) await this.#controls.cancel();
   }
 
   async #boundary({ crash }: Attempt, unit: Unit): Promise<void> {
     // Another branch can suspend the job meanwhile, so the next attempt waits for the same statement.
     if (!this.#deposits.has(unit)) this.#deposits.set(unit, deposit(this.#secondWriter, unit));
     await this.#deposits.get(unit);
+    await this.#control('before', unit);
 
     const { interruption } = unit;
     if (!['failure', 'snooze', 'crash'].includes(interruption) || !this.#toInterrupt.delete(unit)) return;
@@ -129,6 +185,7 @@ export class WorkflowRun {
     const isInterrupted = this.#toInterrupt.delete(unit);
     if (!isInterrupted) this.calls.push(unit);
     const value = await this.#work(attempt, em, unit, input);
+    await this.#control('callback', unit);
 
     if (isInterrupted) {
       if (interruption === 'lateCrash') await attempt.crash();

@@ -7,9 +7,9 @@ type AtBoundary = 'failure' | 'snooze' | 'crash';
 /** These follow a unit's operations: its callback throws, its last flush fails, or it returns to a job that is lost. */
 type InCallback = 'throw' | 'failedFlush' | 'lateCrash';
 
-/** One step, page, sleep or final transaction. */
+/** One step, page, sleep, wait for a signal or final transaction. */
 export interface Unit {
-  readonly kind: 'step' | 'transactionalStep' | 'page' | 'sleep' | 'transactional';
+  readonly kind: 'step' | 'transactionalStep' | 'page' | 'sleep' | 'wait' | 'transactional';
   readonly index: number;
   readonly name: `${'a' | 'b'}:${number}`;
   readonly seed: number;
@@ -39,6 +39,23 @@ interface Kept {
   readonly misuse: string;
 }
 
+/** Before the job's first attempt, or before a unit, in its callback, or while it has suspended the job. */
+export type Moment = 'beforeStart' | 'before' | 'callback' | 'waiting' | 'overdue';
+
+export type SignalName = 'x' | 'y';
+
+/** Consecutive waits for one repeated signal. Their values are sent together, unless the only wait times out. */
+export interface Burst {
+  readonly signal: SignalName;
+  readonly waits: readonly Unit[];
+  /** `overdue` is after the first wait's deadline, but before the job has resumed. */
+  readonly sent: Exclude<Moment, 'callback'> | 'never';
+}
+
+type Cancel =
+  | { readonly at: 'beforeStart'; readonly unit: null }
+  | { readonly at: 'before' | 'callback' | 'waiting'; readonly unit: Unit };
+
 interface Scope {
   readonly sections: readonly number[];
   readonly depth: number;
@@ -53,6 +70,8 @@ interface Scope {
 export class RandomWorkflow {
   readonly units: Unit[] = [];
   readonly parts: Part[];
+  readonly bursts: Burst[] = [];
+  readonly cancel: Cancel | null;
   kept: Kept | null = null;
   readonly #random: Random;
 
@@ -62,8 +81,18 @@ export class RandomWorkflow {
     const keeps = random.chance(0.25);
 
     this.parts = keeps ? this.#parts(top, 0, 1) : this.#parts(top, 2, 3);
-    if (keeps) this.parts.push(...this.#keep({ ...top, isBuffered: true }));
-    else if (random.chance(0.5)) this.parts.push(this.#unit('transactional', top));
+    const last = keeps
+      ? this.#keep({ ...top, isBuffered: true })
+      : random.chance(0.5)
+        ? [this.#unit('transactional', top)]
+        : [];
+    if (random.chance(0.4)) this.#insertWaits(top);
+    this.parts.push(...last);
+    this.cancel = !keeps && random.chance(0.35) ? this.#cancel() : null;
+  }
+
+  burstOf(wait: Unit): Burst | undefined {
+    return this.bursts.find(({ waits }) => waits.includes(wait));
   }
 
   #parts(scope: Scope, min: number, max: number): Part[] {
@@ -128,11 +157,48 @@ export class RandomWorkflow {
     return isSaga ? [{ kind: 'saga', body: parts, compensation: [this.#unit('step', scope)] }] : parts;
   }
 
+  /** Only at the top level, where no caught failure can skip a wait and leave a value unread. */
+  #insertWaits(scope: Scope): void {
+    const random = this.#random;
+    let position = 0;
+
+    for (let left = random.integer(2, 4); left > 0; left--) {
+      const signal = random.oneOf(['x', 'x', 'x', 'y'] as const);
+      const isFirst = this.bursts.every(burst => burst.signal !== signal);
+      const sent =
+        isFirst && random.chance(0.3)
+          ? 'beforeStart'
+          : random.oneOf(['before', 'waiting', 'overdue', 'never', 'never'] as const);
+      const waits = random.array(1, sent === 'never' ? 1 : 3, () => this.#unit('wait', scope));
+      this.bursts.push({ signal, waits, sent });
+
+      for (const wait of waits) {
+        if (position < this.parts.length && random.chance(0.4)) position++;
+        this.parts.splice(position++, 0, wait);
+      }
+    }
+  }
+
+  /** Never in a branch, where the rows would depend on how far the other branches have come. */
+  #cancel(): Cancel {
+    const random = this.#random;
+    const before = sequentialUnitsOf(this.parts);
+    const suspending = this.bursts.filter(({ sent }) => !sent.startsWith('before')).map(({ waits }) => waits[0]);
+    const waiting = before.filter(unit => unit.kind === 'sleep' || suspending.includes(unit));
+    // A transaction holds SQLite's only connection, so only a plain step can be cancelled in its callback.
+    const units = { before, waiting, callback: before.filter(unit => unit.isBuffered) };
+    const moments = (['before', 'callback', 'waiting', 'waiting'] as const).filter(at => units[at].length > 0);
+    if (moments.length === 0 || random.chance(0.05)) return { at: 'beforeStart', unit: null };
+
+    const at = random.oneOf(moments);
+    return { at, unit: random.oneOf(units[at]) };
+  }
+
   #unit(kind: Unit['kind'], scope: Scope, attempts: Unit['attempts'] = null): Unit {
     const random = this.#random;
     const index = this.units.length;
     const isBuffered = kind === 'step' && (scope.isBuffered || !!attempts?.failures || random.chance(0.4));
-    const canRepeat = kind === 'step' ? isBuffered : kind !== 'sleep';
+    const canRepeat = kind === 'step' ? isBuffered : kind !== 'sleep' && kind !== 'wait';
     const canCrash = !scope.isInBranch || scope.isBuffered;
 
     const interruptions: Array<Unit['interruption']> = ['failure', 'snooze'];
@@ -163,9 +229,23 @@ export class RandomWorkflow {
   }
 }
 
+/** The units outside branches before which the handler has control. */
+function sequentialUnitsOf(parts: readonly Part[]): Unit[] {
+  return parts.flatMap(part => {
+    if (part.kind === 'iterate') return part.pages[0]!;
+    if (part.kind === 'saga') return sequentialUnitsOf([...part.body, ...part.compensation]);
+
+    return part.kind === 'parallel' ? [] : part;
+  });
+}
+
 /** Prints the parts, with the operations that each unit has logged. */
-export function outlineOf(parts: readonly Part[], logs: ReadonlyMap<Unit, string[]>): string[] {
-  const block = (title: string, inner: Part[]) => [title, ...outlineOf(inner, logs).map(line => `  ${line}`)];
+export function outlineOf(
+  workflow: RandomWorkflow,
+  logs: ReadonlyMap<Unit, string[]>,
+  parts = workflow.parts,
+): string[] {
+  const block = (title: string, inner: Part[]) => [title, ...outlineOf(workflow, logs, inner).map(line => `  ${line}`)];
 
   return parts.flatMap(part => {
     if (part.kind === 'iterate') return block('iterate', part.pages);
@@ -173,8 +253,11 @@ export function outlineOf(parts: readonly Part[], logs: ReadonlyMap<Unit, string
     if (part.kind === 'saga') return [...block('try', part.body), ...block('catch', part.compensation)];
 
     const { kind, name, interruption, isBuffered, attempts, deposit } = part;
+    const [burst, cancel] = [workflow.burstOf(part), workflow.cancel];
     const traits = [
       interruption,
+      burst && `${burst.signal} sent: ${burst.waits[0] === part ? burst.sent : 'with the last'}`,
+      cancel?.unit === part && `cancelled: ${cancel.at}`,
       isBuffered && 'buffered',
       attempts && `${Math.min(attempts.failures, attempts.max)} of ${attempts.max} attempts fail`,
       deposit && `deposit in ${deposit}`,

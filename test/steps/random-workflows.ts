@@ -1,27 +1,41 @@
 import { randomUUID } from 'node:crypto';
 import { testBench } from '../../src/core/contracts/test-bench.ts';
 import { HandlerList } from '../../src/executor/attempts/handler-list.ts';
-import { defineWorkflow, Jobs, StepError, StepFailedError, type RegisteredHandler } from '../../src/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  Jobs,
+  StepError,
+  StepFailedError,
+  type RegisteredHandler,
+} from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { runAttempts } from '../../src/testing/run-attempt.ts';
 import type { TestOrm } from '../support/orm.ts';
-import { plainSteps } from './random-workflow-oracle.ts';
+import { Cancelled, plainJob } from './random-workflow-oracle.ts';
 import { Refusal, WorkflowRun, type RunOptions } from './random-workflow-run.ts';
-import { outlineOf, RandomWorkflow } from './random-workflow.ts';
+import { outlineOf, RandomWorkflow, type Unit } from './random-workflow.ts';
 import { differenceOf } from './shop-model.ts';
 import type { Em } from './support.ts';
 import { planned, reinserted, resetSections, sectionRows } from './workflow-model.ts';
 
-const definition = defineWorkflow<null>()({
+const payload = { order: 17 };
+const undo = defineJob<typeof payload>()({ name: 'generated.undo' });
+const common = {
   name: 'generated.workflow',
   steps: ['a', 'b'],
   maxAttempts: 20,
   retry: { base: 1, factor: 1, jitter: 0 },
   // Turns a workflow that hangs into a finding.
   timeout: '5m',
-});
+  signals: { x: true, y: true },
+} as const;
+const basic = defineWorkflow<typeof payload>()(common);
+const extended = defineWorkflow<typeof payload>()({ ...common, repeatedSignals: ['x', 'y'], onCancel: undo });
 
 const ofCrashes = ['attempt_lost', 'late_result'];
+/** No generated workflow makes these mistakes. */
+const ofMistakes = ['step_in_race', 'signal_unread'];
 
 interface JobOptions extends RunOptions {
   readonly replay?: boolean;
@@ -29,7 +43,7 @@ interface JobOptions extends RunOptions {
 
 interface Result {
   readonly run: WorkflowRun;
-  /** The rows, the last value, the caught failures and how the workflow ended. */
+  /** The rows, the last value, the caught failures, the received signals, the cancel jobs and how the workflow ended. */
   readonly facts: string[];
   /** The errors that the workflow didn't plan, even if a retry got past them. */
   readonly errors: string[];
@@ -49,6 +63,7 @@ export class WorkflowChecker {
   constructor(orm: TestOrm) {
     const warn = ({ event, error }: Record<string, unknown>, message = '') => {
       if (event === 'step_failed') this.#errors.push(error);
+      else if (ofMistakes.includes(event as string)) this.#errors.push(new Error(`logged ${event as string}`));
       else if (!ofCrashes.includes(event as string)) {
         this.#notes.add(`logged ${event as string}: ${message.split(/[,;]/)[0]}`);
       }
@@ -72,7 +87,7 @@ export class WorkflowChecker {
     const { units, kept } = workflow;
     const plain = await this.#withoutLibrary(workflow, {});
     const straight = await this.#asJob(workflow, {});
-    const outline = outlineOf(workflow.parts, plain.run.logs);
+    const outline = outlineOf(workflow, plain.run.logs);
     const expectNone = (title: string, findings: string[]) => {
       if (findings.length > 0) throw new Error([`Seed ${seed}, ${title}`, ...outline, ...findings].join('\n'));
     };
@@ -119,32 +134,50 @@ export class WorkflowChecker {
       this.#notes.add('with a refused misuse');
     }
 
-    for (const note of [...featuresOf(plain), ...this.#notes]) this.counts[note] = (this.counts[note] ?? 0) + 1;
+    for (const note of [...featuresOf(workflow, plain), ...this.#notes]) {
+      this.counts[note] = (this.counts[note] ?? 0) + 1;
+    }
     return hasOracle ? 'same' : 'same in all runs (plain MikroORM inserts a deleted entity again)';
   }
 
   #withoutLibrary(workflow: RandomWorkflow, options: RunOptions): Promise<Result> {
-    return this.#observe(workflow, options, run => {
-      return run.handle(plainSteps(this.#orm.em)).then(
-        () => 'succeeded',
-        error => (this.#errors.push(error), 'failed'),
-      );
+    return this.#observe(workflow, options, async run => {
+      const job = plainJob(this.#orm.em, () => run.idle());
+      await run.start(job);
+      if (workflow.cancel?.at === 'beforeStart') return ['cancelled'];
+
+      try {
+        await run.handle(job);
+        return ['succeeded'];
+      } catch (error) {
+        if (!(error instanceof Cancelled)) return (this.#errors.push(error), ['failed']);
+
+        const failure = {
+          id: 'the id',
+          name: common.name,
+          state: 'interrupted',
+          reason: 'cancel_requested',
+          message: null,
+        };
+        return ['cancelled', ...cancelJobFacts(workflow, payload, failure, [...job.completed])];
+      }
     });
   }
 
   async #asJob(workflow: RandomWorkflow, options: JobOptions, triesLeft = 5): Promise<Result> {
     const result = await this.#observe(workflow, options, async run => {
       const id = randomUUID();
+      const definition = workflow.bursts.length > 0 || workflow.cancel !== null ? extended : basic;
       const handler = this.#jobs.handler(definition, job => run.handle(job, () => this.#recover(id, job.attempt)));
-      await this.#jobs.submit(definition.create(null, { id }));
+      await this.#jobs.submit(definition.create(payload, { id }));
+      await run.start({
+        signal: (name, value) => this.#jobs.signal(definition, id, name, value),
+        // The second call must change nothing.
+        cancel: () => this.#jobs.cancel(id).then(() => this.#jobs.cancel(id)),
+      });
       const advance = options.replay ? this.#replayer(handler) : await this.#runner(handler, id);
 
-      for (let left = 100; left > 0; left--, this.#now += 60e6) {
-        const ending = await advance();
-        if (ending === 'succeeded' || ending === 'failed') return ending;
-      }
-      await this.#jobs.cancel(id);
-      return 'never ended';
+      return [await this.#finish(id, run, advance), ...(await this.#runCancelJobs(workflow, id))];
     });
     if (triesLeft === 0 || !result.errors.some(each => each.startsWith('DeadlockException'))) return result;
 
@@ -153,18 +186,52 @@ export class WorkflowChecker {
     return this.#asJob(workflow, options, triesLeft - 1);
   }
 
+  async #finish(id: string, run: WorkflowRun, advance: () => Promise<string>): Promise<string> {
+    for (let left = 100; left > 0; left--) {
+      const ending = await advance();
+      if (ending === 'succeeded' || ending === 'failed') return ending;
+
+      await run.idle(() => (this.#now += 60e6));
+      if (ending !== 'snoozed' && (await this.#jobs.get(id))!.state === 'cancelled') return 'cancelled';
+    }
+    await this.#jobs.cancel(id);
+    return 'never ended';
+  }
+
+  /** @returns what their handlers have seen */
+  async #runCancelJobs(workflow: RandomWorkflow, id: string): Promise<string[]> {
+    const facts: string[] = [];
+    const handler = this.#jobs.handler(undo, async job => {
+      const steps = await this.#jobs.steps(job.failure!.id, { payload: true });
+      const completed = steps
+        .filter(({ kind, state, valueText }) => kind === 'step' && state === 'done' && valueText !== null)
+        .map(({ name, valueText }) => [name, valueText] as const);
+      const failure = { ...job.failure, id: job.failure!.id.replace(id, 'the id') };
+      facts.push(...cancelJobFacts(workflow, job.payload, failure, completed));
+    });
+
+    const queued = await this.#jobs.store.list({ names: [undo.name], states: ['queued'] }, { after: null, limit: 10 });
+    for (const { job } of queued) {
+      const advance = await this.#runner(handler, job.id);
+      await advance();
+    }
+    return facts;
+  }
+
   async #observe(
     workflow: RandomWorkflow,
     options: RunOptions,
-    finish: (run: WorkflowRun) => Promise<string>,
+    finish: (run: WorkflowRun) => Promise<string[]>,
   ): Promise<Result> {
     const em = this.#orm.em.fork();
     const run = new WorkflowRun(workflow, em, options);
     await resetSections(em);
     this.#errors = [];
     reinserted.clear();
-    const facts = [await finish(run), `value ${run.value}`, ...(await sectionRows(em))];
-    facts.push(...run.calls.map(({ name }) => `called ${name}`), ...[...run.caught].map(name => `caught ${name}`));
+    const facts = [...(await finish(run)), `value ${run.value}`, ...(await sectionRows(em))];
+    const calls = run.calls.filter(unit => !mayEndInRollback(workflow, unit));
+    facts.push(...calls.map(({ name }) => `called ${name}`), ...[...run.caught].map(name => `caught ${name}`));
+    facts.push(...[...run.received].map(each => `received ${each}`));
 
     const errors: string[] = [];
     for (const error of this.#errors as Error[]) {
@@ -214,6 +281,26 @@ export class WorkflowChecker {
   }
 }
 
+/** A step that is cancelled in its callback is left out, because it is stored only if it has changed no entity. */
+function cancelJobFacts(
+  { cancel }: RandomWorkflow,
+  payload: unknown,
+  failure: object,
+  completed: ReadonlyArray<readonly [name: string, value: unknown]>,
+): string[] {
+  const certain = completed.filter(([name]) => cancel?.at !== 'callback' || name !== cancel.unit.name);
+
+  return [
+    `cancel job ${JSON.stringify([payload, Object.entries(failure).map(String).sort()])}`,
+    ...certain.map(step => `cancel job reads ${step.join(' ')}`),
+  ];
+}
+
+/** The cancel rolls these calls back. A job's final transaction, unlike a step, still begins after a cancel. */
+function mayEndInRollback({ cancel }: RandomWorkflow, unit: Unit): boolean {
+  return cancel?.unit === unit && (cancel.at === 'callback' || unit.kind === 'transactional');
+}
+
 function findingsOf(wanted: Result, found: Result): string[] {
   return [...new Set(found.errors), ...differenceOf(wanted.facts, found.facts)];
 }
@@ -241,8 +328,21 @@ function summaryOf({ name, message }: Error): string {
   return `${name}: ${message.split('\n')[0]!.split(' - ').at(-1)!.replace(/\d+/g, 'N')}`;
 }
 
-function featuresOf({ run: { calls, caught }, facts }: Result): string[] {
+function featuresOf({ bursts, cancel }: RandomWorkflow, { run: { calls, caught }, facts }: Result): string[] {
+  const reached = bursts.filter(({ waits }) => facts.some(each => each.startsWith(`received ${waits[0]!.name} `)));
+  const hasCancelJob = facts.some(each => each.startsWith('cancel job'));
   const features = {
+    'with a signal before its start': reached.some(({ sent }) => sent === 'beforeStart'),
+    'with a signal before a wait': reached.some(({ sent }) => sent === 'before'),
+    'with a signal during a wait': reached.some(({ sent }) => sent === 'waiting'),
+    'with an overdue signal': reached.some(({ sent }) => sent === 'overdue'),
+    'with a signal after a timeout': reached.some(({ signal, sent }, index) => {
+      return sent !== 'never' && reached.slice(0, index).some(each => each.signal === signal && each.sent === 'never');
+    }),
+    'with a cancel before its start': cancel?.at === 'beforeStart',
+    'with a cancel between steps': hasCancelJob && cancel?.at === 'before',
+    'with a cancel in a step': hasCancelJob && cancel?.at === 'callback',
+    'with a cancel during a wait': hasCancelJob && cancel?.at === 'waiting',
     'with parallel branches': calls.some(unit => unit.isInBranch),
     'with a retried step': new Set(calls).size < calls.length,
     'with a compensation': caught.size > 0,
