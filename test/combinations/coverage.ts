@@ -1,3 +1,4 @@
+import { isCancellation } from '../../src/core/job/cancel-job.ts';
 import { awaitsKey, jobsOfDedupeKey } from './invariants.ts';
 import { features, type Entry, type Ledger } from './ledger.ts';
 
@@ -23,10 +24,11 @@ const situations: Record<string, (entry: Entry, ledger: Ledger) => boolean> = {
     first.failure !== undefined && first.limitKey !== undefined && 'overlap' in first.metadata,
 };
 
-/** What the default seeds must reach together. A schedule refuses `dedupe`. */
+/** What the default seeds must reach together. A schedule refuses `dedupe`, and a job with signals `keep`. */
 export const required = [
-  ...pairsOf(features).filter(pair => pair !== 'cron + dedupe'),
+  ...pairsOf(features).filter(pair => pair !== 'cron + dedupe' && pair !== 'keep + repeatedSignals'),
   ...Object.keys(situations),
+  'a compensated job is not resurrected',
   'a member is deduplicated to a job that is not kept',
   ...['single', 'paired', 'metered', 'ordered'].map(limit => `a ${limit} key blocks a job`),
   ...[
@@ -58,7 +60,11 @@ function noteFeatures(entry: Entry, ledger: Ledger): void {
   if (awaitsKey(entry)) features.add('dedupe');
   if (entry.parents.length + ledger.childrenOf(entry).length > 0) features.add('dependencies');
   if ((first.keep ?? first.metadata.keep ?? 'everything') !== 'everything') features.add('keep');
-  if (first.failure || (type.onFailure && ['failed', 'interrupted'].includes(state))) features.add('onFailure');
+  if (first.failure) features.add(isCancellation(first.failure) ? 'onCancel' : 'onFailure');
+  if (type.onFailure && ['failed', 'interrupted'].includes(state)) features.add('onFailure');
+  if (entry.isCompensated) features.add('onCancel');
+  if (entry.isCompensated && type.onFailure) features.add('onFailure');
+  if (type.rounds > 1 && entry.signals.some(value => value !== null)) features.add('repeatedSignals');
   if (first.scope !== '') features.add('scopes');
   if (entry.stepRuns + ledger.ownersOf(entry).length > 0) features.add('steps');
 }

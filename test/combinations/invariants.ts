@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { isCancellation } from '../../src/core/job/cancel-job.ts';
 import { ratePeriodMs } from './job-types.ts';
 import type { Entry, Ledger } from './ledger.ts';
 
@@ -41,13 +42,20 @@ const invariants: Record<string, (entry: Entry, context: Context) => boolean> = 
   'a merge deletes only a mergeable job that has not started': ({ before, deletedBy }) =>
     deletedBy !== 'merge' || before === null || (before.attemptCount === 0 && before.dedupe?.while === 'waiting'),
 
-  'each failure has one failure job': (entry, { ledger }) => {
+  'each failure has one failure job, and each cancel of a begun job one cancel job': (entry, { ledger }) => {
     const hasFailed = entry.before?.state === 'running' && ['failed', 'interrupted'].includes(entry.state);
+    const wasCancelled = entry.job !== null && entry.before?.state !== 'cancelled' && entry.isCompensated;
     const inserted = ledger.stored
       .filter(({ isNew, first }) => isNew && first.scope === entry.key.scope && first.failure?.id === entry.key.id)
-      .map(({ first, payload }) => [first.failure!.state, payload, first.dedupe, first.recurringId]);
+      .map(({ first, payload }) => [
+        isCancellation(first.failure) ? 'cancelled' : first.failure!.state,
+        payload,
+        first.dedupe,
+        first.recurringId,
+      ]);
 
-    const expected = hasFailed && entry.type.onFailure ? [[entry.state, entry.payload, undefined, null]] : [];
+    const expected =
+      wasCancelled || (hasFailed && entry.type.onFailure) ? [[entry.state, entry.payload, undefined, null]] : [];
     return isDeepStrictEqual(inserted, expected);
   },
 
@@ -56,7 +64,7 @@ const invariants: Record<string, (entry: Entry, context: Context) => boolean> = 
     if (job?.state !== 'queued' || !entry.isSuspended) return true;
 
     const hasBatchEnded = type.wait === 'batch' && [...members].every(({ outcome }) => outcome !== 'pending');
-    return !(hasBatchEnded || entry.isSignalled) || job.nextRunAt <= now;
+    return !(hasBatchEnded || entry.signals.length > entry.signalsRead) || job.nextRunAt <= now;
   },
 
   'an occurrence has one job, which is kept and obeys `overlap`': (entry, { ledger }) => {

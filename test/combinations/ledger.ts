@@ -6,7 +6,8 @@ import { labelOf } from '../conformance/sequences/store-runner.ts';
 import type { JobType } from './job-types.ts';
 
 export const features = [
-  'cancel', 'cron', 'dedupe', 'dependencies', 'keep', 'limits', 'onFailure', 'retention', 'scopes', 'steps',
+  'cancel', 'cron', 'dedupe', 'dependencies', 'keep', 'limits', 'onCancel', 'onFailure', 'repeatedSignals', 'retention',
+  'scopes', 'steps',
 ] as const; // prettier-ignore
 
 /** What the test knows of a job. It outlives the job's rows. */
@@ -29,7 +30,10 @@ export class Entry {
   isSuspended = false;
   /** Whether it has begun its steps and will continue them, so that it keeps an ordered key. */
   isBetweenSteps = false;
-  isSignalled = false;
+  /** The values that were answered with `sent`, and null for each wait that has timed out. */
+  readonly signals: Array<number | null> = [];
+  /** How many of them its handler has got. */
+  signalsRead = 0;
   isRetried = false;
   hasResult = false;
   stepRuns = 0;
@@ -45,6 +49,11 @@ export class Entry {
 
   get isNew(): boolean {
     return this.before === null && this.job !== null;
+  }
+
+  /** Whether its cancel job has been enqueued. */
+  get isCompensated(): boolean {
+    return this.state === 'cancelled' && this.type.onCancel !== null && this.job!.attemptCount > 0;
   }
 
   /** How it counts for its children and in a batch. */

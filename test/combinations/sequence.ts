@@ -39,7 +39,7 @@ export class Sequence {
   constructor(world: StepWorld, seed: number) {
     this.#world = world;
     this.#random = new Random(seed);
-    this.#ledger = new Ledger(drawTypes(this.#random));
+    this.#ledger = new Ledger(drawTypes(this.#random, seed % 4 === 0));
     this.#worker = new Worker(world, this.#ledger, this.reached);
   }
 
@@ -197,18 +197,25 @@ export class Sequence {
   }
 
   async #signal(entry: Entry): Promise<string> {
-    const { key, type } = entry;
+    const { key, type, signals } = entry;
+    const value = this.log.length;
     const answer = await this.#maybeInTransaction(em => {
-      return this.#control(key.scope, em).signal(type.definition as typeof flow, key.id, 'go');
+      return this.#control(key.scope, em).signal(type.definition as typeof flow, key.id, 'go', value);
     });
-    entry.isSignalled ||= answer === 'sent';
+    if (answer === 'sent') signals.push(value);
+    if (type.rounds > 1) expect(answer).toBe('sent');
 
     return answer;
   }
 
-  #resurrect({ key }: Entry): Promise<unknown> {
+  async #resurrect({ key, isCompensated }: Entry): Promise<unknown> {
     const children = this.#random.chance(0.5);
-    return this.#maybeInTransaction(em => this.#control(key.scope, em).resurrect(key.id, { children }));
+    const answer = this.#maybeInTransaction(em => this.#control(key.scope, em).resurrect(key.id, { children }));
+    if (!isCompensated) return answer;
+
+    await expect(answer).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'redo' });
+    this.reached.add('a compensated job is not resurrected');
+    return 'refused';
   }
 
   /** Ends the retention of all jobs in these states. */

@@ -137,7 +137,11 @@ export class Worker {
     await job.step('a', () => ++entry.stepRuns);
 
     if (entry.type.wait === 'sleep') await job.sleep('nap', '10s');
-    if (entry.type.wait === 'signal') expect((await job.waitForSignal('go', aDay)) !== null).toBe(entry.isSignalled);
+    for (let round = 0; round < entry.type.rounds; round++) {
+      const signal = await job.waitForSignal('go', aDay);
+      expect(signal?.value ?? null).toBe((entry.signals[round] ??= null));
+      entry.signalsRead = Math.max(entry.signalsRead, round + 1);
+    }
     if (entry.type.wait === 'batch') await this.#runBatch(job, entry);
   }
 
