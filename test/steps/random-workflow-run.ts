@@ -200,7 +200,7 @@ export class WorkflowRun {
 
   async #work(attempt: Attempt, em: Em, unit: Unit, input: number): Promise<number> {
     const { index, seed, section, isBuffered } = unit;
-    const { kept } = this.#workflow;
+    const { kept, cancel } = this.#workflow;
     const options = { firstId: 100 * (index + 1), lengths: [0, 1, 1, 1, 2, 2, 3], section, isBuffered };
     const { work, log } = randomProgram(seed, false, { ...options, hasSoftDeletes: true });
     this.logs.set(unit, log);
@@ -210,7 +210,8 @@ export class WorkflowRun {
     const cart = unit.readsCart ? await em.findOne(Cart, section + 1) : null;
     insertedRemarks.clear();
     await work(em);
-    if (unit.writesReceipt) em.create(Receipt, { step: index, amount: input });
+    // A cancelled step that has changed no entity is stored, and the handler would go on.
+    if (unit.writesReceipt || unit === cancel?.unit) em.create(Receipt, { step: index, amount: input });
     if (unit === kept?.user) await this.#useKept(em, attempt.kept);
     this.flushedRemarks.push(...insertedRemarks);
 

@@ -159,7 +159,7 @@ export class WorkflowChecker {
           reason: 'cancel_requested',
           message: null,
         };
-        return ['cancelled', ...cancelJobFacts(workflow, payload, failure, [...job.completed])];
+        return ['cancelled', ...cancelJobFacts(payload, failure, [...job.completed])];
       }
     });
   }
@@ -177,7 +177,7 @@ export class WorkflowChecker {
       });
       const advance = options.replay ? this.#replayer(handler) : await this.#runner(handler, id);
 
-      return [await this.#finish(id, run, advance), ...(await this.#runCancelJobs(workflow, id))];
+      return [await this.#finish(id, run, advance), ...(await this.#runCancelJobs(id))];
     });
     if (triesLeft === 0 || !result.errors.some(each => each.startsWith('DeadlockException'))) return result;
 
@@ -199,7 +199,7 @@ export class WorkflowChecker {
   }
 
   /** @returns what their handlers have seen */
-  async #runCancelJobs(workflow: RandomWorkflow, id: string): Promise<string[]> {
+  async #runCancelJobs(id: string): Promise<string[]> {
     const facts: string[] = [];
     const handler = this.#jobs.handler(undo, async job => {
       const steps = await this.#jobs.steps(job.failure!.id, { payload: true });
@@ -207,7 +207,7 @@ export class WorkflowChecker {
         .filter(({ kind, state, valueText }) => kind === 'step' && state === 'done' && valueText !== null)
         .map(({ name, valueText }) => [name, valueText] as const);
       const failure = { ...job.failure, id: job.failure!.id.replace(id, 'the id') };
-      facts.push(...cancelJobFacts(workflow, job.payload, failure, completed));
+      facts.push(...cancelJobFacts(job.payload, failure, completed));
     });
 
     const queued = await this.#jobs.store.list({ names: [undo.name], states: ['queued'] }, { after: null, limit: 10 });
@@ -281,18 +281,10 @@ export class WorkflowChecker {
   }
 }
 
-/** A step that is cancelled in its callback is left out, because it is stored only if it has changed no entity. */
-function cancelJobFacts(
-  { cancel }: RandomWorkflow,
-  payload: unknown,
-  failure: object,
-  completed: ReadonlyArray<readonly [name: string, value: unknown]>,
-): string[] {
-  const certain = completed.filter(([name]) => cancel?.at !== 'callback' || name !== cancel.unit.name);
-
+function cancelJobFacts(payload: unknown, failure: object, completed: ReadonlyArray<readonly unknown[]>): string[] {
   return [
     `cancel job ${JSON.stringify([payload, Object.entries(failure).map(String).sort()])}`,
-    ...certain.map(step => `cancel job reads ${step.join(' ')}`),
+    ...completed.map(step => `cancel job reads ${step.join(' ')}`),
   ];
 }
 
