@@ -70,6 +70,9 @@ test('both explain a cancel job, and why its workflow needs `redo`', async () =>
   expect(textOf((await visitor.get({ ...page, id })).text)).toContain(
     'Created by a cancellation The cart job c was cancelled.',
   );
+  expect(textOf((await visitor.get(page)).text)).toMatch(
+    new RegExp(`its onCancel job ${id as string}\\s+undoes its steps`),
+  );
   expect((await operator.types('show', id)).out).toMatch(/CREATED BY A CANCELLATION\n +c .*cancelled +cart/);
   expect(noticeOf(await visitor.post(page, { action: 'retry' }))).toBe('retry.compensated');
   expect(noticeOf(await visitor.post(page, { action: 'repair', priority: '2' }))).toBe('repair.compensated');
@@ -79,6 +82,6 @@ test('both explain a cancel job, and why its workflow needs `redo`', async () =>
       out: expect.stringContaining('resurrect --redo'),
     });
   }
-  expect((await operator.types('resurrect', 'c', '--redo', 'reserve')).err).toContain('has finished');
+  expect((await operator.types('resurrect', 'c', '--redo', 'reserve')).err).toContain('has succeeded');
   expect((await on.jobs.get('c'))!.state).toBe('cancelled');
 });

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { maxUnreadSignals } from '../../src/core/job/steps.ts';
-import { PermanentError } from '../../src/index.ts';
+import { defineWorkflow, PermanentError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { countLockWaits } from '../support/lock-waits.ts';
 import { isMysql } from '../support/orm.ts';
@@ -147,6 +147,46 @@ function defineTests(world: StepWorld): void {
       expect(await after(async () => {}, sendAndLook)).toEqual(['sent', false]);
       expect(await after(async () => {}, sendAndLook)).toEqual(['already_sent', false]);
       expect(await after(() => world.jobs.signal(flow, 'j', 'go:1'), sendAnother)).toEqual(['already_sent', false]);
+    });
+
+    test('waits for the job before it locks a wait that has begun since, as a timeout does', async () => {
+      const handler = await aWaiter();
+      const rival = world.orm.em.fork();
+      const lock = (table: string, id: string, wait = '') => {
+        return rival.execute(`select 1 from ${table} where scope_hash = ? and ${id} = 'j' for update ${wait}`, [
+          scopeHash(''),
+        ]);
+      };
+      const change = async () => {
+        await world.drain(handler);
+        await rival.begin();
+        await lock('durable_job', 'id');
+      };
+
+      const sent = after(change, send);
+      await until(async () => (await countLockWaits(world.orm)) > 0);
+      const unlocked = await lock('durable_job_step', 'job_id', 'skip locked').finally(() => rival.rollback());
+
+      expect([await sent, unlocked.length]).toEqual(['sent', 1]);
+    });
+
+    test('that repeats locks none of the rounds that were sent since', async () => {
+      const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
+      const unlocked = `select name from durable_job_step order by name for update skip locked`;
+      await world.jobs.submit(cart.create(null, { id: 'j' }));
+      const change = async () => {
+        for (const value of [1, 2, 3]) await world.jobs.signal(cart, 'j', 'item', value);
+      };
+
+      const names = await after(change, async em => {
+        for (const value of [4, 5]) await world.jobs.in(em).signal(cart, 'j', 'item', value);
+        return world.orm.em.fork().execute(unlocked);
+      });
+
+      expect(names.map(({ name }) => name)).toEqual(['item', 'item:2', 'item:3']);
+      expect((await world.jobs.steps('j', { payload: true })).map(({ valueText }) => valueText).join()).toBe(
+        '1,2,3,4,5',
+      );
     });
 
     test('reaches a job that begins its wait before the commit', async () => {

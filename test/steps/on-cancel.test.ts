@@ -261,11 +261,24 @@ forEachStore(world => {
       },
     );
 
-    test('continues with `redo` once its cancel job has finished, and is compensated again', async () => {
+    test('names its cancel job in `whyWaiting()`, which advises no retry', async () => {
+      await aCancelledBooking();
+      const [cancelJob] = (await world.jobs.admin.list({ names: ['undo'] })).jobs;
+
+      expect(await world.jobs.whyWaiting('j')).toMatchObject({
+        cancelJobId: cancelJob!.id,
+        text: expect.stringMatching(/undoes its steps\. To run it again, enqueue a new job\.$/),
+      });
+    });
+
+    test('continues with `redo` once its cancel job has succeeded, and is compensated again', async () => {
       const redo = () => world.jobs.resurrect('j', { redo: ['charge'] });
       await aCancelledBooking();
 
-      await expect(redo()).rejects.toMatchObject({ ...refusal, message: expect.stringContaining('has finished') });
+      await expect(redo()).rejects.toMatchObject({ ...refusal, message: expect.stringContaining('has succeeded') });
+      await world.drain(world.jobs.handler(undo, () => fail(new PermanentError('bank down'))));
+      await expect(redo()).rejects.toMatchObject(refusal);
+      await world.jobs.deadLetters.resurrect({}, all);
       await runCancelJobs();
       expect(await redo()).toBe('queued');
       expect(await world.history('j')).toEqual([':onCancel sent', 'accepted open']);

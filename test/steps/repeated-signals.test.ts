@@ -150,6 +150,19 @@ forEachStore(world => {
     expect(await result()).toBe('paid');
   });
 
+  test('`redo` takes a round only with all later ones', async () => {
+    await submit();
+    await send('tea', 'cup', 'end');
+    await run(job => collect(job).then(() => fail(new PermanentError('unpaid'))));
+
+    await expect(world.jobs.resurrect('j', { redo: ['item:2'] })).rejects.toThrow('without the later ones');
+    expect(await world.jobs.resurrect('j', { redo: ['item:2', 'item:3'] })).toBe('queued');
+    await send('pot', 'end');
+    await run();
+
+    expect(await result()).toEqual(['tea', 'pot']);
+  });
+
   describe('a job that began without the option', () => {
     const numbered = (suffixOf: (round: number) => string) => async (job: Cart) => {
       for (let round = 1; ; round++) await job.waitForSignal(`item${suffixOf(round)}` as 'item', aDay);

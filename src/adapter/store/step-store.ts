@@ -34,6 +34,7 @@ import {
   wakeJob,
   type RecipientRow,
 } from '../sql/signals.ts';
+import { readLatest } from '../sql/read-latest.ts';
 import { sql, type Run, type Statement } from '../sql/statement.ts';
 import { armJob, isStepOf, readSteps, renewBudget, toStoredStep } from '../sql/steps.ts';
 import type { TableRow } from '../sql/table-rows.ts';
@@ -96,11 +97,16 @@ export class MikroOrmStepStore implements StepStore {
       await session.write(takeWriteLock(session.tables));
     }
 
-    const rows = await session.read(readRounds(session.tables, hashedKey(key), name));
+    // From an old snapshot alone, a sender would lock every round since, while other senders overtake it.
+    const rows = await session.read(readLatest(() => readRounds(session.tables, hashedKey(key), name)));
     const first = rows.flatMap(({ name, state, total, deadline }) => {
       return name === null ? [] : [{ name, state: state!, total: Number(total), deadline: numberOrNull(deadline) }];
     });
-    return { version: rows[0]?.version ?? null, first, lastClosed: Number(rows[0]?.last_closed ?? 1) };
+    // Of two versions of a round, the closed one is newer.
+    first.sort((a, b) => Number(a.state === 'open') - Number(b.state === 'open'));
+    const lastClosed = Math.max(1, ...rows.map(row => Number(row.last_closed)));
+
+    return { version: rows[0]?.version ?? null, first, lastClosed };
   }
 }
 
@@ -247,10 +253,13 @@ class RecipientReader {
     const [t, dialect] = [this.#tables, this.#dialect];
     if (this.#locked.size === 0) {
       const [seen] = await this.#run(readRecipient(t, dialect, key, name));
-      if (seen === undefined || !(await this.#mayHaveEnded(key, seen))) {
+      if (seen !== undefined && (await this.#mayHaveEnded(key, seen))) {
+        this.doubt('job');
+      } else if (seen !== undefined && (await this.#hasOpenedSince(key, name, seen))) {
+        this.doubt('job', 'step');
+      } else {
         return seen;
       }
-      this.doubt('job');
     }
 
     const job = await this.#readPart('job', readRecipientJob(t, key));
@@ -279,6 +288,12 @@ class RecipientReader {
 
     const [job] = (await this.#run.readCommitted(readRecipientJob(this.#tables, key))) ?? [];
     return job === undefined || job.created_at !== seen.created_at || isFinished(job.state);
+  }
+
+  /** Whether the job has begun this wait since an old snapshot. An insert would lock the step before the job, and deadlock. */
+  async #hasOpenedSince(key: RowKey, name: string, seen: RecipientRow): Promise<boolean> {
+    const read = readSignalStep(this.#tables, isStepOf(this.#tables, key), name);
+    return !seen.step_kind && (await this.#run.readCommitted?.(read))?.[0]?.step_state === 'open';
   }
 
   /** The lock is exclusive, because two senders that held shared locks would deadlock when they write. */

@@ -23,7 +23,8 @@ const requeueResults = {
   not_finished: "hasn't finished: cancel it first, or wait until it finishes",
   succeeded: 'has already succeeded',
   parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
-  compensated: 'has had its onCancel job: use `resurrect --redo` for every step that was undone',
+  compensated:
+    'has had its onCancel job: use `run-again --force`, or `resurrect --redo` for every step that was undone',
   ...notFound,
 };
 const childrenOption: Options = {

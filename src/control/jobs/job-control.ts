@@ -100,7 +100,7 @@ export interface SingleJobs extends StepControl {
    * Like `retry`, but grants `maxAttempts` new attempts, resets the failure count and removes the retry lifetime. The
    * job's identity is unchanged. Of several concurrent calls, only one takes effect.
    *
-   * @throws InvalidOptionError for a workflow that has had its `onCancel` job, unless that has finished and you pass `redo`
+   * @throws InvalidOptionError for a workflow that has had its `onCancel` job, unless that has succeeded and you pass `redo`
    * @throws RepairMismatchError if the repaired payload was created by another definition or version
    */
   resurrect(id: string, options?: ResurrectOptions): Promise<ResurrectAnswer>;

@@ -25,6 +25,8 @@ export type WaitingReason =
       readonly state: Exclude<JobState, 'awaiting' | 'queued'>;
       /** Only while it is running although it was cancelled: its handler hasn't ended yet. */
       readonly cancelRequestedAt?: Date;
+      /** Only for a cancelled workflow: the job that its `onCancel` has enqueued. */
+      readonly cancelJobId?: string;
     }
   /** It waits for these jobs, which haven't succeeded. */
   | { readonly reason: 'parents'; readonly parents: readonly AwaitedParent[] }

@@ -8,7 +8,7 @@ import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { unknownWorkflowNote } from '../../core/job/step-failures.ts';
 import { KeyReader, keyReason, type KeyReason } from '../limits/key-reader.ts';
-import { suspensionOf, type AwaitedStep } from '../steps.ts';
+import { cancelJobIdOf, suspensionOf, type AwaitedStep } from '../steps.ts';
 import type { ControlStores } from '../with-stores.ts';
 import {
   blockingReason,
@@ -64,6 +64,10 @@ async function reasonFor(stores: Stores, key: JobKey, job: JobSnapshot | null, c
       ...(await suspensionOf(stores, job, now)),
       ...(isUnknown && { problem: 'workflow_unknown' }),
     };
+  }
+  if (obstacle?.reason === 'not_waiting') {
+    const cancelJobId = await cancelJobIdOf(stores, job);
+    return { ...obstacle, ...(cancelJobId !== undefined && { cancelJobId }) };
   }
   if (obstacle !== null) {
     return obstacle;
@@ -133,7 +137,9 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
   switch (found.reason) {
     case 'not_found':
     case 'not_waiting':
-      return stateText(job);
+      return 'cancelJobId' in found
+        ? `It was cancelled, and its \`onCancel\` job "${found.cancelJobId}" undoes its steps. To run it again, enqueue a new job.`
+        : stateText(job);
     case 'parents':
       return found.parents.some(({ state }) => state === 'interrupted')
         ? `It is waiting for ${namesOf(found.parents)}. Resolve the interrupted ones with \`markSucceeded()\` or \`resurrect()\`.`

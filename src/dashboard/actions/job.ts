@@ -11,7 +11,7 @@ const notFound = warningNotice('The job no longer exists.');
 const unfinished = warningNotice('The job hasn’t finished yet. Nothing was changed.');
 
 export const compensatedNotice = warningNotice(
-  'Nothing was changed, because the workflow’s onCancel job may have undone its steps. When that job has finished, retry the workflow and select those steps to redo.',
+  'Nothing was changed, because the workflow’s onCancel job may have undone its steps. Make a copy or, when that job has succeeded, select every undone step to redo.',
 );
 
 const requeueNotices = {

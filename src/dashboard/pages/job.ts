@@ -94,7 +94,8 @@ async function read({ query, authorized, access, options }: Context) {
   const isWaiting = job.state === 'queued' || job.state === 'awaiting';
   // Executors serve all scopes, so their names and hosts are hidden from a user who may see only some.
   const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id, { executor: access.scopes === 'all' });
-  const why = isWaiting ? await jobs.whyWaiting(id) : null;
+  const mayHaveCancelJob = job.state === 'cancelled' && job.attemptCount > 0;
+  const why = isWaiting || mayHaveCancelJob ? await jobs.whyWaiting(id) : null;
   return {
     job,
     why,

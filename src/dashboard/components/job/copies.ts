@@ -32,7 +32,8 @@ export function runAgainForm(
 }
 
 const forceField = html`<p>
-    This job didn’t succeed, so a retry is usually right. If it is copied and also retried, both run.
+    This job didn’t succeed, so a retry is usually right, unless its steps were undone. If it is copied and also
+    retried, both run.
   </p>
   <label class="check"><input type="checkbox" name="force" value="yes" required /> Make a copy anyway</label>`;
 

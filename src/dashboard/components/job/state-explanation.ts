@@ -14,7 +14,7 @@ import { age } from '../time.ts';
 /**
  * Explains why a job isn't running and how to fix that, with links to the relevant pages.
  *
- * @param found the result of `whyWaiting()`; null unless the job is queued or awaiting its parents
+ * @param found the result of `whyWaiting()`; null unless the job is waiting, or was cancelled after it had begun
  * @param redact masks the payload's secrets, from which a limit key may be made
  */
 export function stateExplanation(
@@ -27,6 +27,14 @@ export function stateExplanation(
   const queue = access.mayOpen('queues')
     ? html`<a href="${linkTo({ page: 'queues' })}">${untrustedText(job.queue)}</a>`
     : untrustedText(job.queue);
+
+  if (found?.reason === 'not_waiting' && found.cancelJobId !== undefined) {
+    return html`The workflow was cancelled, and its onCancel job
+      <a class="id" href="${linkTo({ page: 'job', scope: job.scope, id: found.cancelJobId })}"
+        >${untrustedText(found.cancelJobId)}</a
+      >
+      undoes its steps. To run it again, make a copy or enqueue a new job. A retry must redo every step that was undone.`;
+  }
 
   switch (found?.reason) {
     case undefined:
