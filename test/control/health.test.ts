@@ -233,6 +233,17 @@ forEachDriver(driver => {
       });
     });
 
+    test('without insert on jobs, only an executor with `onCancel` fails to start', () => {
+      return withRole('insert on durable_job', async jobs => {
+        const saga = defineJob()({ name: 'saga', steps: [], onCancel: defineJob()({ name: 'undo' }) });
+
+        expect(await startAll(jobs)).toMatchObject({ executor: 'started' });
+        await expect(jobs.executor({ handlers: [jobs.handler(saga, () => {})] }).start()).rejects.toThrow(
+          /Grant it insert on "?durable_job/,
+        );
+      });
+    });
+
     test('a read-only role is healthy in a process that starts no worker', () => {
       return withRole('insert, update, delete on all tables in schema public', async jobs => {
         expect((await jobs.health({ timeout: '1m' })).status).toBe('ok');

@@ -1,7 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob, defineWorkflow, PermanentError, type JobOf } from '../../src/index.ts';
+import { defineJob, defineWorkflow, jobEntities, Jobs, PermanentError, type JobOf } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
+import { closeOrm, dbNameOf, isMysql, openOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail } from './flow.ts';
 import { forEachDatabase, forEachStore, type Em, type StepWorld } from './support.ts';
@@ -339,39 +340,55 @@ forEachDatabase(
 
     if (world.driver === 'sqlite') return;
 
-    test('a transaction compensates a workflow that has begun since its first read', async () => {
-      const [read, released] = [latch(), latch()];
-      await submit();
-      const cancelling = inTransaction(async em => {
-        await em.execute('select count(*) from durable_job_step');
-        read.open();
-        await released.opened;
-        await world.jobs.in(em).cancel('j');
+    describe.each([
+      ['default options', {}],
+      // The library can't open a connection of its own then, with which it reads past MySQL's old snapshots.
+      ...(isMysql(world.driver!) ? [['a function as `driverOptions`', { driverOptions: () => ({}) }] as const] : []),
+    ])('with %s', (_, options) => {
+      async function inOwnTransaction(work: (em: Em, jobs: Jobs<Em>) => Promise<void>): Promise<void> {
+        const orm = await openOrm(world.driver!, jobEntities, { dbName: dbNameOf(world.orm), ...options });
+        const jobs = new Jobs({ orm, clock: world.clock, notifications: false });
+
+        await orm.em
+          .fork()
+          .transactional(em => work(em, jobs))
+          .finally(() => closeOrm(orm));
+      }
+
+      test('a transaction compensates a workflow that has begun since its first read', async () => {
+        const [read, released] = [latch(), latch()];
+        await submit();
+        const cancelling = inOwnTransaction(async (em, jobs) => {
+          await em.execute('select count(*) from durable_job_step');
+          read.open();
+          await released.opened;
+          await jobs.in(em).cancel('j');
+        });
+        await read.opened;
+        await run();
+        released.open();
+        await cancelling;
+
+        expect(await cancelJobs()).toEqual(['j queued']);
       });
-      await read.opened;
-      await run();
-      released.open();
-      await cancelling;
 
-      expect(await cancelJobs()).toEqual(['j queued']);
-    });
+      test('a transaction that has cancelled a job without steps holds up no other workflow', async () => {
+        const plain = defineJob<null>()({ name: 'plain' });
+        const [cancelled, released] = [latch(), latch()];
+        await world.jobs.submit(plain.create(null, { id: 'p' }));
+        await world.drain(world.jobs.handler(plain, () => fail()));
+        const cancelling = inOwnTransaction(async (em, jobs) => {
+          await jobs.in(em).cancel('p');
+          cancelled.open();
+          await released.opened;
+        });
+        await cancelled.opened;
 
-    test('a transaction that has cancelled a job without steps holds up no other workflow', async () => {
-      const plain = defineJob<null>()({ name: 'plain' });
-      const [cancelled, released] = [latch(), latch()];
-      await world.jobs.submit(plain.create(null, { id: 'p' }));
-      await world.drain(world.jobs.handler(plain, () => fail()));
-      const cancelling = inTransaction(async em => {
-        await world.jobs.in(em).cancel('p');
-        cancelled.open();
-        await released.opened;
+        await aWaitingBooking().finally(() => released.open());
+        await cancelling;
+
+        expect(await world.history('j')).toContain('charge done');
       });
-      await cancelled.opened;
-
-      await aWaitingBooking().finally(() => released.open());
-      await cancelling;
-
-      expect(await world.history('j')).toContain('charge done');
     });
   },
   { file: true },

@@ -65,11 +65,12 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
     this.#context = context;
   }
 
-  async check({ hasLimits = false, hasSteps = false, hasExpiry = false } = {}): Promise<{
+  async check({ hasLimits = false, hasSteps = false, hasExpiry = false, hasCancelJobs = false } = {}): Promise<{
     readonly connections: number | null;
   }> {
     assertNoAmbientTransaction(this.#em, 'executor.start()', 'Start it after the transaction.');
-    const features = [...(hasLimits ? (['limits'] as const) : []), ...(hasSteps ? (['steps'] as const) : [])];
+    const uses = { limits: hasLimits, steps: hasSteps, cancelJobs: hasCancelJobs };
+    const features = (['limits', 'steps', 'cancelJobs'] as const).filter(feature => uses[feature]);
     await this.#schema.beforeStart(this.#session, 'executor', ...features);
     if (hasExpiry) await assertMayDeleteAttempts(this.#session);
     if (this.hasOneConnection) {

@@ -6,10 +6,10 @@ import { storedFailureOf } from '../../core/job/stored-fields.ts';
 import { cancelJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
 import type { RecordRow } from '../sql/job-patch.ts';
 import { hashedKey } from '../sql/job-row.ts';
-import { readLatest } from '../sql/read-latest.ts';
 import { readExecutors } from '../sql/search/queries.ts';
-import { sql, type Run } from '../sql/statement.ts';
+import { sql, type Run, type Selected } from '../sql/statement.ts';
 import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
+import type { Tables } from '../sql/tables.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
@@ -32,7 +32,9 @@ export async function declaredCancelJobs(
 
   const asksExecutors = stored.includes(null) && (await dialect.hasTable(run, session.tables.executor, 'select'));
   const active = readExecutors(session.tables, { onlyActive: true, skipsRunning: true });
-  const lookup = cancelJobLookup(asksExecutors ? (await run(active)).map(({ metadata }) => metadata) : []);
+  // In MySQL's SERIALIZABLE, the transaction's own read would lock the rows that leases are renewed in.
+  const executors = asksExecutors ? ((await run.readCommitted?.(active)) ?? (await run(active))) : [];
+  const lookup = cancelJobLookup(executors.map(({ metadata }) => metadata));
 
   return new Map(
     jobs.flatMap((job, index) => {
@@ -86,13 +88,37 @@ async function readCancelRows(
   }
 
   for (const slice of slicesOf(jobs, jobsPerStatement)) {
-    const keys = slice.map(job => stepKeyOf(job, name));
-    for (const { step_index, value } of await run(readLatest(lock => readValueOfEach(tables, keys, lock)))) {
+    for (const { step_index, value } of await readCurrent(tables, run, slice, name)) {
       const job = slice[Number(step_index)]!;
       if (value !== null && !values.has(job)) values.set(job, value);
     }
   }
   return values;
+}
+
+/**
+ * With an old snapshot, a read is current if it finds each job with the revision that the caller has locked. A locking
+ * read is the last resort, because for a job without this row it locks a gap, and so holds up other workflows.
+ */
+async function readCurrent(tables: Tables, run: Run, jobs: readonly RecordRow[], name: string) {
+  const keys = jobs.map(job => stepKeyOf(job, name));
+  const plain = readValueOfEach(tables, keys);
+  if (run.currentRead === undefined) {
+    return run(plain);
+  }
+
+  const isCurrent = ({ step_index, revision }: Selected<typeof plain>) => {
+    return revision !== null && Number(revision) === Number(jobs[Number(step_index)]!.revision);
+  };
+  const committed = (await run.readCommitted?.(plain)) ?? null;
+  if (committed?.every(isCurrent)) {
+    return committed;
+  }
+
+  const own = await run(plain);
+  return committed !== null || own.every(isCurrent)
+    ? [...(committed ?? []), ...own]
+    : run(readValueOfEach(tables, keys, run.currentRead));
 }
 
 function stepKeyOf(job: RecordRow, name: string): StepKey {

@@ -32,6 +32,8 @@ export interface ExecutorEnvironment<Em> {
     readonly hasLimits: boolean;
     readonly hasSteps?: boolean;
     readonly hasExpiry?: boolean;
+    /** @internal Whether one has `onCancel`. */
+    readonly hasCancelJobs?: boolean;
   }): Promise<{ readonly connections: number | null }>;
 
   /** Whether the database is closed: nothing can be written, and pending calls may never settle. @default false */
