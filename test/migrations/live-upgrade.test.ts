@@ -142,8 +142,10 @@ describe('on postgresql', () => {
     await startApplication('postgresql');
     const orm = await shipped();
     await orm.migrator.up({ to: jobMigrations[5]!.name });
-    const guide = fs.readFileSync(new URL('../../docs/upgrading.md', import.meta.url), 'utf8');
-    const statements = ['## From 0.2 to 1.0', '## From 1.1']
+    const guide = ['CHANGELOG.md', 'docs/upgrading.md']
+      .map(page => fs.readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8'))
+      .join('');
+    const statements = ['### Upgrade from 0.2', '## From 1.1']
       .map(heading => /```sql(.*?)```/s.exec(guide.slice(guide.indexOf(heading)))![1])
       .join('');
     const indexes = `select indexrelid, pg_get_indexdef(indexrelid) from pg_index where indrelid in ('durable_job'::regclass, 'durable_job_attempt'::regclass) order by 1`;
