@@ -76,6 +76,7 @@ async function withTrimmedMetadata({ jobs, stderr }: Invocation, filter: Selecti
   return { ...filter, metadata: Object.fromEntries(trimmed) };
 }
 
+/** If all selected states are finished ones, the most recently finished job comes first. */
 function orderOf({ states }: JobFilter): JobOrder {
   return areAllFinished(states) ? 'ended' : 'created';
 }
