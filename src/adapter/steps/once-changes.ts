@@ -22,12 +22,18 @@ interface ChangingCall {
   flush?: { readonly transaction: unknown } | undefined;
 }
 
-/** Each call compares all entities of its step, so a loop with one call per entity would take quadratic time. */
+/**
+ * The check ends when the calls of a step have compared this many entities. Each call compares all entities of its step,
+ * so a loop with one call per entity would take quadratic time.
+ */
 const maxComparedEntities = 20_000;
 
 /**
  * Reports entity changes in the callback of `job.once()`: if the step fails, they are discarded, and its retry skips the
  * callback. A flush is no remedy, because it would also write the changes that the retry repeats.
+ *
+ * Such changes log `unflushed_work` as a warning, and again as an error if the step then fails. Changes that concurrent
+ * code makes while a callback runs are reported too.
  */
 export class OnceChanges {
   readonly #parts: Parts;

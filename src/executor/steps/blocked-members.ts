@@ -36,6 +36,7 @@ export function waitingMember(submission: Submission, { job, created }: StageRes
 
 /**
  * Finds a member with which the wait for a batch can only time out. Call it in the transaction that stages them.
+ * It doesn't follow the jobs that are ahead of a member in another ordered key.
  *
  * @param staged the ids of all members that the transaction has staged
  */

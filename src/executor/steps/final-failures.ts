@@ -98,6 +98,10 @@ export class FinalFailures {
     }
   }
 
+  /**
+   * `unawaited` fails the job, and `doubtful` only logs `step_failure_ignored`. The shared mode is content with the warning
+   * if an unused promise failed beside a failure that the handler caught, or if an awaited one may have lost a race.
+   */
   #verdictOn(failure: FinalFailure): 'handled' | 'doubtful' | 'unawaited' {
     if (isReceived(failure)) return 'handled';
 
