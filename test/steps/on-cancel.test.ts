@@ -384,10 +384,13 @@ forEachDatabase(
         });
         await cancelled.opened;
 
-        await aWaitingBooking().finally(() => released.open());
+        // The id lies in the same gap of the primary key as that of the cancelled job.
+        await submit({ id: 'q' })
+          .then(() => run())
+          .finally(() => released.open());
         await cancelling;
 
-        expect(await world.history('j')).toContain('charge done');
+        expect(await world.history('q')).toContain('charge done');
       });
     });
   },

@@ -2,8 +2,9 @@ import { InvalidOptionError } from '../../index.ts';
 
 /** Turns the refusal to retry a workflow after its `onCancel` job into a result, and rethrows any other error. */
 export function asCompensated(error: unknown): 'compensated' {
-  if (error instanceof InvalidOptionError && error.option === 'redo' && error.rule.includes('`onCancel`'))
+  if (error instanceof InvalidOptionError && error.option === 'redo' && error.rule.includes('`onCancel`')) {
     return 'compensated';
+  }
 
   throw error;
 }
