@@ -289,6 +289,7 @@ export class KeyCapacities {
 
     return (
       last !== undefined &&
+      last.limitKey === job.limitKey &&
       (job.state === 'queued' || job.state === 'interrupted') &&
       (last.state === 'snoozed' || last.state === 'interrupted' || job.failureReason !== null) &&
       steps.of(job).some(({ state }) => state !== 'sent') &&
