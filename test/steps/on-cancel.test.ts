@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { AsyncResource } from 'node:async_hooks';
 import { defineJob, defineWorkflow, jobEntities, Jobs, PermanentError, type JobOf } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -272,6 +273,15 @@ forEachStore(world => {
       });
     });
 
+    test('refuses `redo` until a cancelled cancel job is deleted', async () => {
+      await aCancelledBooking();
+      await world.jobs.scope('').cancelAll({ names: ['undo'] }, all);
+
+      await expect(world.jobs.resurrect('j', { redo: ['accepted'] })).rejects.toMatchObject(refusal);
+      await world.jobs.scope('').purge({ names: ['undo'] }, all);
+      expect(await world.jobs.resurrect('j', { redo: ['accepted'] })).toBe('queued');
+    });
+
     test('continues with `redo` once its cancel job has succeeded, and is compensated again', async () => {
       const redo = () => world.jobs.resurrect('j', { redo: ['charge'] });
       await aCancelledBooking();
@@ -370,6 +380,33 @@ forEachDatabase(
         await cancelling;
 
         expect(await cancelJobs()).toEqual(['j queued']);
+      });
+
+      test('a transaction compensates a workflow that has begun since, after changing it itself', async () => {
+        const begin = AsyncResource.bind(() => run());
+        await submit();
+
+        await inOwnTransaction(async (em, jobs) => {
+          await em.execute('select count(*) from durable_job_step');
+          await begin();
+          await jobs.in(em).runNow('j');
+          await jobs.in(em).cancel('j');
+        });
+
+        expect(await cancelJobs()).toEqual(['j queued']);
+      });
+
+      test('a transaction refuses `redo` beside a cancel job that was enqueued since its first read', async () => {
+        const cancel = AsyncResource.bind(() => world.jobs.cancel('j'));
+        await aWaitingBooking();
+
+        const redone = inOwnTransaction(async (em, jobs) => {
+          await em.execute('select count(*) from durable_job_step');
+          await cancel();
+          await jobs.in(em).resurrect('j', { redo: ['charge'] });
+        });
+
+        await expect(redone).rejects.toMatchObject(refusal);
       });
 
       test('a transaction that has cancelled a job without steps holds up no other workflow', async () => {

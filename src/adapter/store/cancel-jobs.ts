@@ -1,7 +1,14 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import { cancelRow, cancelRows, isCancellation, type CancelJobOptions } from '../../core/job/cancel-job.ts';
+import {
+  cancelJobIdIn,
+  cancelRow,
+  cancelRows,
+  isCancellation,
+  type CancelJobOptions,
+  type Compensation,
+} from '../../core/job/cancel-job.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
 import { cancelJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
 import type { RecordRow } from '../sql/job-patch.ts';
@@ -9,7 +16,7 @@ import { hashedKey } from '../sql/job-row.ts';
 import { readExecutors } from '../sql/search/queries.ts';
 import { sql, type Run, type Selected } from '../sql/statement.ts';
 import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
-import type { Tables } from '../sql/tables.ts';
+import { unionAll } from '../sql/syntax.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
@@ -59,10 +66,27 @@ export async function recordCancelJobs(
   }
 }
 
-/** Those of the jobs that are cancelled, and have had a cancel job. */
-export async function compensatedAmong(deps: Deps, run: Run, jobs: readonly RecordRow[]): Promise<Set<RecordRow>> {
+/** The cancel jobs that the cancelled ones among these jobs have had. */
+export async function compensationsOf(
+  deps: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+): Promise<Map<RecordRow, Compensation>> {
   const cancelled = jobs.filter(job => job.state === 'cancelled' && Number(job.attempt_count) > 0);
-  return new Set((await readCancelRows(deps, run, cancelled, cancelRows.enqueued)).keys());
+  const values = await readCancelRows(deps, run, cancelled, cancelRows.enqueued);
+  const found = [...values].map(([job, value]) => ({ job, id: cancelJobIdIn(value) ?? '' }));
+  if (found.length === 0) {
+    return new Map();
+  }
+
+  const rows = await deps.dialect.readJobs(run, deps.session.tables, {
+    keys: found.map(({ job, id }) => [job.scope_hash, id]),
+    columns: sql<RecordRow>`j.id, j.state`,
+    // An old snapshot may not have the cancel job yet.
+    lock: run.currentRead === undefined ? 'none' : 'wait',
+    isFrequent: false,
+  });
+  return new Map(found.map(({ job, id }) => [job, { id, state: rows.find(row => row.id === id)?.state }]));
 }
 
 /** Implements `Store.cancelJobsAmong`. */
@@ -77,18 +101,18 @@ export async function cancelJobsAmong({ session, dialect }: Deps, keys: readonly
 
 /** An application without steps may lack their table, or the privilege to read it. */
 async function readCancelRows(
-  { session: { tables }, dialect }: Deps,
+  deps: Deps,
   run: Run,
   jobs: readonly RecordRow[],
   name: string,
 ): Promise<Map<RecordRow, string>> {
   const values = new Map<RecordRow, string>();
-  if (jobs.length === 0 || !(await dialect.hasTable(run, tables.step, 'select'))) {
+  if (jobs.length === 0 || !(await deps.dialect.hasTable(run, deps.session.tables.step, 'select'))) {
     return values;
   }
 
   for (const slice of slicesOf(jobs, jobsPerStatement)) {
-    for (const { step_index, value } of await readCurrent(tables, run, slice, name)) {
+    for (const { step_index, value } of await readCurrent(deps, run, slice, name)) {
       const job = slice[Number(step_index)]!;
       if (value !== null && !values.has(job)) values.set(job, value);
     }
@@ -100,7 +124,8 @@ async function readCancelRows(
  * With an old snapshot, a read is current if it finds each job with the revision that the caller has locked. A locking
  * read is the last resort, because for a job without this row it locks a gap, and so holds up other workflows.
  */
-async function readCurrent(tables: Tables, run: Run, jobs: readonly RecordRow[], name: string) {
+async function readCurrent(deps: Deps, run: Run, jobs: readonly RecordRow[], name: string) {
+  const { tables } = deps.session;
   const keys = jobs.map(job => stepKeyOf(job, name));
   const plain = readValueOfEach(tables, keys);
   if (run.currentRead === undefined) {
@@ -110,15 +135,31 @@ async function readCurrent(tables: Tables, run: Run, jobs: readonly RecordRow[],
   const isCurrent = ({ step_index, revision }: Selected<typeof plain>) => {
     return revision !== null && Number(revision) === Number(jobs[Number(step_index)]!.revision);
   };
-  const committed = (await run.readCommitted?.(plain)) ?? null;
-  if (committed?.every(isCurrent)) {
-    return committed;
+  const committed = await run.readCommitted?.(plain);
+  if (committed) {
+    return committed.every(isCurrent) ? committed : [...committed, ...(await run(plain))];
   }
 
   const own = await run(plain);
-  return committed !== null || own.every(isCurrent)
-    ? [...(committed ?? []), ...own]
+  return own.every(isCurrent) && (await seesLastAttempts(deps, run, jobs))
+    ? own
     : run(readValueOfEach(tables, keys, run.currentRead));
+}
+
+/** A transaction that has written a job sees its latest revision even in an old snapshot, but not its latest attempt. */
+async function seesLastAttempts(
+  { session: { tables }, dialect }: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+): Promise<boolean> {
+  const ended = jobs.map(
+    job => sql`
+      select 1 from ${tables.attempt}
+      where scope_hash = ${job.scope_hash} and job_id = ${job.id} and ordinal = ${Number(job.attempt_count)} and state <> 'running'
+    `,
+  );
+
+  return (await dialect.hasTable(run, tables.attempt, 'select')) && (await run(unionAll(ended))).length === jobs.length;
 }
 
 function stepKeyOf(job: RecordRow, name: string): StepKey {

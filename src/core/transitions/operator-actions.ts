@@ -15,7 +15,7 @@ import {
   type RunNowAnswer,
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
-import { compensatedError } from '../job/cancel-job.ts';
+import { compensationRefusal } from '../job/cancel-job.ts';
 import { limitKeysOf } from '../job/limit.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
@@ -38,7 +38,7 @@ import {
  */
 export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional & Redo;
-  /** Whether `decide` reads `context.parents` and `context.isCompensated`, so that the store must load them. */
+  /** Whether `decide` reads `context.parents` and `context.compensation`, so that the store must load them. */
   readonly isRequeue?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
@@ -154,10 +154,12 @@ export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
     options,
     isRequeue: true,
     decide(job, context) {
-      if (context.isCompensated && options.redo === undefined) {
+      const refusal =
+        context.compensation && compensationRefusal(job, context.compensation, options.redo !== undefined);
+      if (refusal) {
         // A bulk call skips the job, as it does one that no longer matches its filter.
         if (options.onlyIf !== undefined) return { result: 'not_found' };
-        throw compensatedError({ scope: job.scope, id: job.id });
+        throw refusal;
       }
       if (options.budget === 'rest') {
         return requeued(job, context, options, { nextRunAt: options.at ?? context.now });

@@ -1,5 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
+import type { Compensation } from '../job/cancel-job.ts';
 import { isFinished, type AttemptState, type FailureReason, type JobState, type OnInterrupt } from '../job/states.ts';
 
 /**
@@ -81,8 +82,8 @@ export interface TransitionContext {
    * it takes further lookups.
    */
   readonly parents?: ParentsState | undefined;
-  /** Whether the job is cancelled, and has had a cancel job (`onCancel`). Present under the same condition. */
-  readonly isCompensated?: boolean | undefined;
+  /** The cancel job (`onCancel`) of a cancelled job, if it has had one. Read under the same condition. */
+  readonly compensation?: Compensation | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;

@@ -6,7 +6,14 @@ import type { NotEnded, RecoverAnswer, Recovery, ReleaseAnswer } from '../../cor
 import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import { isRequeued } from '../../core/events/event-stream.ts';
-import { cancellationOf, cancelRow, cancelRows, type CancelJobOptions } from '../../core/job/cancel-job.ts';
+import {
+  cancelJobIdIn,
+  cancellationOf,
+  cancelRow,
+  cancelRows,
+  type CancelJobOptions,
+  type Compensation,
+} from '../../core/job/cancel-job.ts';
 import type { JobFailure } from '../../core/job/failure-job.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
@@ -89,8 +96,8 @@ function applyAction<Result>(
   }
 
   const now = clock.now();
-  const isCompensated = stored.state === 'cancelled' && database.steps.get(key, cancelRows.enqueued) !== undefined;
-  const transition = decide(stored, { now, parents: parentsStateOf(database, stored), isCompensated });
+  const compensation = compensationOf(database, stored);
+  const transition = decide(stored, { now, parents: parentsStateOf(database, stored), compensation });
   const { result, job } = withFailureJob(database, stored, transition, clock);
   if (job !== undefined) {
     writeJob(database, stored, job, now, onFinish);
@@ -98,6 +105,11 @@ function applyAction<Result>(
     database.audit.note(options, auditNote(stored, result), now);
   }
   return result;
+}
+
+function compensationOf({ jobs, steps }: MemoryDatabase, job: StoredJob): Compensation | undefined {
+  const id = job.state === 'cancelled' ? cancelJobIdIn(steps.get(job, cancelRows.enqueued)?.value) : undefined;
+  return id === undefined ? undefined : { id, state: jobs.get({ scope: job.scope, id })?.state };
 }
 
 /**
