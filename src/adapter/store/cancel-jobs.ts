@@ -11,12 +11,12 @@ import {
 } from '../../core/job/cancel-job.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
 import { cancelJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
+import { endedLastAttempts } from '../sql/attempts.ts';
 import type { RecordRow } from '../sql/job-patch.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import { readExecutors } from '../sql/search/queries.ts';
 import { sql, type Run, type Selected } from '../sql/statement.ts';
 import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
-import { unionAll } from '../sql/syntax.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
@@ -152,14 +152,8 @@ async function seesLastAttempts(
   run: Run,
   jobs: readonly RecordRow[],
 ): Promise<boolean> {
-  const ended = jobs.map(
-    job => sql`
-      select 1 from ${tables.attempt}
-      where scope_hash = ${job.scope_hash} and job_id = ${job.id} and ordinal = ${Number(job.attempt_count)} and state <> 'running'
-    `,
-  );
-
-  return (await dialect.hasTable(run, tables.attempt, 'select')) && (await run(unionAll(ended))).length === jobs.length;
+  const mayRead = await dialect.hasTable(run, tables.attempt, 'select');
+  return mayRead && (await run(endedLastAttempts(tables, jobs))).length === jobs.length;
 }
 
 function stepKeyOf(job: RecordRow, name: string): StepKey {
