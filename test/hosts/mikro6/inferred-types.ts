@@ -52,7 +52,6 @@ export const subscribe = defineWorkflow<null>()({
   repeatedSignals: ['usage'],
   onCancel: ship,
 });
-export const copiedSubscription = { ...subscribe };
 export const usage = (job: JobOf<typeof subscribe>) => job.waitForSignal('usage', { timeout: '30d' });
 
 export const outbox = () => jobs.outbox;
