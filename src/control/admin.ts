@@ -83,7 +83,10 @@ export interface Admin {
   executors(options?: { readonly all?: boolean }): Promise<ExecutorSnapshot[]>;
   /** Counts queued jobs that no active executor handles, and that would therefore wait forever. */
   unknown(): Promise<UnknownJobs[]>;
-  /** Cancels matching jobs that haven't finished and aren't cancelled yet. */
+  /**
+   * Cancels matching jobs that haven't finished and aren't cancelled yet. It skips `onCancel` jobs unless the filter has
+   * `names` or `ids`.
+   */
   cancelAll(filter: JobFilter, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 }
 

@@ -99,7 +99,10 @@ export interface Control extends JobControl, JobsById {
   /** Counts the jobs of this scope. */
   counts(filter?: Omit<JobFilter, 'scope'>): Promise<JobCounts>;
 
-  /** Cancels matching jobs of this scope that haven't finished and aren't cancelled yet. */
+  /**
+   * Cancels matching jobs of this scope that haven't finished and aren't cancelled yet. It skips `onCancel` jobs unless
+   * the filter has `names` or `ids`.
+   */
   cancelAll(filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 
   /**

@@ -154,6 +154,9 @@ export function joined<R>(parts: ReadonlyArray<Statement<R>>, separator: string)
   return { sql: parts.map(part => part.sql).join(separator), params: parts.flatMap(part => part.params) };
 }
 
+/** How many queries a long list puts into each `unionAll`. SQLite allows 500. */
+export const queriesPerUnion = 100;
+
 export function unionAll<R>(queries: ReadonlyArray<Statement<R>>): Statement<R> {
   return joined(queries, ' union all ');
 }

@@ -17,12 +17,10 @@ import { hashedKey } from '../sql/job-row.ts';
 import { readExecutors } from '../sql/search/queries.ts';
 import { sql, type Run, type Selected } from '../sql/statement.ts';
 import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
+import { queriesPerUnion } from '../sql/syntax.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
-
-/** SQLite allows 500 branches in a union. */
-const jobsPerStatement = 100;
 
 /**
  * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
@@ -111,7 +109,7 @@ async function readCancelRows(
     return values;
   }
 
-  for (const slice of slicesOf(jobs, jobsPerStatement)) {
+  for (const slice of slicesOf(jobs, queriesPerUnion)) {
     for (const { step_index, value } of await readCurrent(deps, run, slice, name)) {
       const job = slice[Number(step_index)]!;
       if (value !== null && !values.has(job)) values.set(job, value);

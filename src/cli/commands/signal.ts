@@ -93,7 +93,7 @@ function valueOfArgument({ terminal, stderr }: Invocation, json = ''): unknown {
   return parsed.value;
 }
 
-/** Refuses a doubtful value, because a job takes each signal once. */
+/** Refuses a doubtful value, because a signal can't be taken back. */
 async function valueOfFile({ terminal }: Invocation, file: string): Promise<unknown> {
   const [open, source] =
     file === '-' ? [terminal.input, 'standard input'] : [() => fs.createReadStream(file), `"${file}"`];
