@@ -94,7 +94,7 @@ export class Claimer<Em> {
     for (const claimed of batchableOf(attempts, batchSizeOf)) {
       const first = claimed[0]!;
       const size = fittingSize(claimed, batchSizeOf(first));
-      const mayHaveMore = answer.attempts.length === limit || this.queueSlots?.wasFilled(first.queue);
+      const mayHaveMore = answer.attempts.length === limit || this.queueSlots?.mayHaveMoreDue(first.queue);
       const more = mayHaveMore ? await this.#fill(claimed, size) : [];
       // An outage can delay that claim until another executor has recovered the jobs of the first.
       if (lease.isLost || lease.executorId !== executorId) return this.#giveUp(answer.attempts);

@@ -36,7 +36,7 @@ export interface UnitOfWorkOptions<Em = EntityManager> {
    * or omits `next()`, the message fails. It isn't called for a duplicate or a nested `execute()`.
    * @default false, with one warning if a caller has selected a tenant
    */
-  readonly requestContext?: boolean | EnterRequest<Em>;
+  readonly requestContext?: boolean | RequestContextHook<Em>;
 }
 
 /** The first argument of the function `unitOfWork.requestContext`. */
@@ -50,7 +50,9 @@ export interface UnitRequest<Em = EntityManager> {
 }
 
 /** A method's type, so that the options for a driver's EntityManager stay assignable to those for any. */
-export type EnterRequest<Em> = { enter(request: UnitRequest<Em>, next: () => Promise<unknown>): unknown }['enter'];
+export type RequestContextHook<Em> = {
+  enter(request: UnitRequest<Em>, next: () => Promise<unknown>): unknown;
+}['enter'];
 
 export interface ResolvedUnitOfWorkOptions<Em = EntityManager> {
   readonly leaseMs: number;
@@ -58,7 +60,7 @@ export interface ResolvedUnitOfWorkOptions<Em = EntityManager> {
   readonly retry: ResolvedRetryPolicy;
   readonly busyWaitMs: number;
   readonly busyCheckEveryMs: number;
-  readonly requestContext: boolean | EnterRequest<Em> | undefined;
+  readonly requestContext: boolean | RequestContextHook<Em> | undefined;
 }
 
 const knownOptions: ReadonlyArray<keyof UnitOfWorkOptions> = [

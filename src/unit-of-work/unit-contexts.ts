@@ -2,7 +2,7 @@ import { RequestContext, type EntityManager } from '@mikro-orm/core';
 import { haveSameTenant } from '../adapter/handlers/same-tenant.ts';
 import {
   callerOf,
-  callersOrigins,
+  captureCallerEms,
   currentOf,
   withContext,
   withNewContext,
@@ -12,7 +12,7 @@ import { loggableError } from '../core/basics/error-text.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { AsyncVariable, runDetached } from '../core/loops/async-context.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
-import type { EnterRequest, ResolvedUnitOfWorkOptions, UnitRequest } from './options.ts';
+import type { RequestContextHook, ResolvedUnitOfWorkOptions, UnitRequest } from './options.ts';
 
 /** The `execute()` or `consume()` call for which a unit is opened. */
 export interface UnitCall extends Omit<UnitRequest<unknown>, 'em'> {
@@ -55,7 +55,7 @@ export class UnitContexts<Em extends EntityManager> {
     if (isBrokerCall && caller !== em && caller === this.#detachedEm) return this.#roots;
 
     if (this.#mayWarn && caller !== em && !caller.global) this.#warnIfTenantIsDropped(caller);
-    return this.#option ? callersOrigins(this.#roots) : this.#roots;
+    return this.#option ? captureCallerEms(this.#roots) : this.#roots;
   }
 
   run<T>(call: UnitCall, owner: ContextOwner, open: Open<Em, T>): Promise<T> {
@@ -99,7 +99,7 @@ export class UnitContexts<Em extends EntityManager> {
   }
 
   /** Runs the application's function. Once that has called `next()`, the transaction alone decides the result. */
-  async #through<T>(enter: EnterRequest<Em>, call: UnitCall, owner: ContextOwner, open: Open<Em, T>): Promise<T> {
+  async #through<T>(enter: RequestContextHook<Em>, call: UnitCall, owner: ContextOwner, open: Open<Em, T>): Promise<T> {
     const { session, connectionLimit, context, logger } = this.#dependencies;
     const { operation, message, consumer } = call;
     // The function may select a `search_path` that lacks the inbox, so the tables are located first.

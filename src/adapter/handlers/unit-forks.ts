@@ -61,7 +61,7 @@ export function callerOf(em: EntityManager): EntityManager {
  * The origins for `withNewContext`: one EntityManager for each of these ORMs and for any other in the caller's context.
  * The caller's are copied, because it may select its next tenant before the unit of work begins.
  */
-export function callersOrigins(roots: readonly EntityManager[]): EntityManager[] {
+export function captureCallerEms(roots: readonly EntityManager[]): EntityManager[] {
   const inRequest = RequestContext.currentRequestContext()?.map.values() ?? [];
   const origins = new Map<string, EntityManager>();
 

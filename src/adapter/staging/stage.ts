@@ -146,7 +146,7 @@ export async function addMessages(
       const results = insertJobs === undefined ? [] : await insertJobs();
       if (rows.length > 0) commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
 
-      return [...rows.map(({ id }) => messageEffectOf(id, inserted.has(id))), ...results.map(effectOf)];
+      return [...rows.map(({ id }) => savepointLogEntryOfMessage(id, inserted.has(id))), ...results.map(effectOf)];
     } catch (error) {
       // The caller may catch the error and commit, which must not send a message without its subscribers.
       await undoMessages(session, [...inserted]);
@@ -157,7 +157,7 @@ export async function addMessages(
   await queueCall(callers, em, insert, effects => effects);
 }
 
-function messageEffectOf(id: string, isWritten: boolean): Effect {
+function savepointLogEntryOfMessage(id: string, isWritten: boolean): Effect {
   const subject = `the outbox message "${id}"`;
   return { subject, key: subject, isWritten };
 }

@@ -13,7 +13,7 @@ interface Selection {
   readonly value: unknown;
   readonly repeat: Repeat | undefined;
   /** Whether the callback of a shared step made it, which may have meant it only for that step. */
-  readonly isOfStep: boolean;
+  readonly wasMadeInStep: boolean;
 }
 
 interface Conflict {
@@ -48,7 +48,7 @@ export class BranchTenants {
       observeSelections(em, [own, globalEm, ...context], (setting, value, repeat) => {
         const branch = currentBranch.get();
         const others = settings.get(setting)?.filter(each => each.branch !== branch) ?? [];
-        settings.set(setting, [...others, { branch, value, repeat, isOfStep: this.#isInStep.get() === true }]);
+        settings.set(setting, [...others, { branch, value, repeat, wasMadeInStep: this.#isInStep.get() === true }]);
       });
     }
   }
@@ -150,7 +150,7 @@ function conflictIn(setting: string, selections: readonly Selection[], branch: B
   if (isDeepStrictEqual(own.value, latest.value)) return undefined;
 
   // A selection from before the two branches isn't this branch's own.
-  if (!areSiblings(own.branch, latest.branch) || own.isOfStep) return { setting, isCertain: false };
+  if (!areSiblings(own.branch, latest.branch) || own.wasMadeInStep) return { setting, isCertain: false };
 
   return { setting, isCertain: withoutFunctions(own.value) !== withoutFunctions(latest.value), repeat: own.repeat };
 }

@@ -131,7 +131,10 @@ export interface ChangedJobs {
   afterCommit(): Promise<void>;
 }
 
-/** What a unit of work writes just before its commit. Calls that write at once use it to keep the order of a key. */
+/**
+ * The messages of `unit.outbox.add()` and their subscribers' jobs, which a unit of work writes just before its commit.
+ * `jobs.outbox.add()` and `stage()` insert at once, so they consult the buffer to avoid overtaking an entry with their key.
+ */
 export interface MessageBuffer {
   /** Takes the messages if one must follow a buffered one, and returns whether it did. @throws MessageContractError */
   defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean;

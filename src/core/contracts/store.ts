@@ -70,7 +70,10 @@ export interface QueueClaimRequest extends ClaimRequest {
   readonly slotsByQueue?: ReadonlyMap<string, number>;
 }
 
-/** What the built-in stores accept in a claim that fills a batch, and so asks for a part of its executor's jobs. */
+/**
+ * What the built-in stores accept in the extra claim that fills a job batch. That claim names only the batch's definition,
+ * so without `minPriority` its low-priority jobs would overtake the more urgent jobs of the executor's other definitions.
+ */
 export interface FillRequest extends ClaimRequest {
   /** Skips jobs with a lower priority. */
   readonly minPriority?: number;

@@ -67,8 +67,9 @@ export type Returned<D, Otherwise> = {
   none: Otherwise;
 }[D extends { readonly result: ResultOption } ? 'result' : 'none'];
 /**
- * The type that a definition's batch method returns. In the NestJS declarations, it would make the shared chunk export
- * `Returned` and `ResultOption`, and TypeScript could no longer inline those in users' declarations.
+ * The type that a definition's batch method returns. Only the NestJS decorators use it, but it must be declared here.
+ * Otherwise they would import `Returned` and `ResultOption`, and the bundled declarations would export those from an
+ * internal file. TypeScript doesn't inline an exported alias, so users' own declarations would fail with TS2742.
  */
 export type ReturnedByBatch<D, Results = ReadonlyArray<Returned<D, never>>> = D extends {
   readonly result: ResultOption;

@@ -22,7 +22,7 @@ export function subjectFunctionOf(option: unknown, schema: StandardSchema | unde
 
   return json => {
     const payload: unknown = schema === undefined ? JSON.parse(json) : checkAgainstSchema(json, schema);
-    return subjectFrom(option as (payload: unknown) => unknown, payload, json, ofSubject);
+    return computeSubjectOrKey(option as (payload: unknown) => unknown, payload, json, ofSubject);
   };
 }
 
@@ -38,7 +38,7 @@ const ofSubject: Wording = {
 };
 
 /** Calls a job's `subject` or a message's `key` function, and validates its result. @throws InvalidSubmissionError */
-export function subjectFrom(
+export function computeSubjectOrKey(
   subjectOf: (payload: unknown) => unknown,
   payload: unknown,
   json: string,

@@ -96,7 +96,7 @@ export class QueueSlots {
   readonly #concurrency: Readonly<Record<string, number>>;
   /** The queue that was served last comes last, so that queues take turns when the claim's limit can't fill them all. */
   readonly #free: Map<string, number>;
-  readonly #wasFilled = new Map<string, boolean>();
+  readonly #lastClaimFilled = new Map<string, boolean>();
   readonly #wake: (lanes: DueLanes) => void;
   /** The slots that the claim in flight may fill. */
   #offered: ReadonlyMap<string, number> | null = null;
@@ -112,8 +112,8 @@ export class QueueSlots {
   }
 
   /** Whether the queue's latest jobs took all the slots that their claim offered, so that more may be due. */
-  wasFilled(queue: string): boolean {
-    return this.#wasFilled.get(queue) ?? false;
+  mayHaveMoreDue(queue: string): boolean {
+    return this.#lastClaimFilled.get(queue) ?? false;
   }
 
   /** The queues of which `attempts` hold every slot. */
@@ -196,7 +196,7 @@ export class QueueSlots {
     const free = this.#free.get(queue)! - count;
     this.#free.delete(queue);
     this.#free.set(queue, free);
-    this.#wasFilled.set(queue, count === offered);
+    this.#lastClaimFilled.set(queue, count === offered);
     // The store takes the queue for full, but handlers have ended during the claim.
     if (count === offered && free > 0) {
       this.#wake('anywhere');

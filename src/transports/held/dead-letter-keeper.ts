@@ -64,7 +64,7 @@ export class DeadLetterKeeper {
   async #reject(result: TryResult): Promise<TryResult> {
     if (result.outcome === 'invalid') {
       // Its id is invalid or belongs to another message. Not listed: an operator has discarded an equal body.
-      return this.#unlessLost(
+      return this.#rejectOrKeepOnlyCopy(
         await this.#store({ ...this.#letter, ...this.#asUnreadable(), unreadable: result }),
         result,
       );
@@ -75,10 +75,10 @@ export class DeadLetterKeeper {
     // Not listed: an operator has replayed or discarded it since the try.
     return stored.answer === 'not_listed'
       ? { outcome: 'busy', reply: 'requeue', retryAt: new Date() }
-      : this.#unlessLost(stored, this.#rejection ?? result);
+      : this.#rejectOrKeepOnlyCopy(stored, this.#rejection ?? result);
   }
 
-  #unlessLost(stored: Stored, rejection: TryResult): TryResult {
+  #rejectOrKeepOnlyCopy(stored: Stored, rejection: TryResult): TryResult {
     if (stored.answer !== 'not_storable' || !this.#parts.isOnlyCopy) return rejection;
 
     this.#parts.status.blocked(this, "a dead letter can't be stored");

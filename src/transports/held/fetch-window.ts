@@ -4,7 +4,10 @@ import type { FetchWindow } from '../source.ts';
 const maxHeld = 1000;
 /** Every fetched message is kept from other processes, and a crash counts towards its delivery limit. */
 const defaultBatches = 5;
-/** Two batches start at any size, so only a third one has time to fill. */
+/**
+ * `BatchCollector` starts up to two batches at once, however small they are (`eagerBatches`). The window needs room for
+ * a third, which can fill while those run.
+ */
 const fewestBatches = 3;
 
 export function fetchWindowFor(concurrency: number, batchSize = 1, isConcurrencyExplicit = false): FetchWindow {

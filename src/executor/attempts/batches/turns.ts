@@ -73,7 +73,8 @@ export class Turns<T extends Turn> {
         clearTimeout(timer ?? undefined);
         this.#waiting.delete(turn);
       } else if (this.#parts.stopping?.aborted && turn.members.length === 1) {
-        // A lone job that starts late could be interrupted, whereas a shared transaction can still be postponed then.
+        // The executor is stopping, so a turn that waits for a slot may still run when `drainTimeout` aborts it. A shared
+        // transaction is then rolled back and its jobs are requeued, but a job that runs alone would be `interrupted`.
         this.#actions.postpone(turn);
       }
     }
@@ -137,7 +138,10 @@ export class Turns<T extends Turn> {
     return sharedSlots.of(attempt) !== undefined && takeSlot?.(attempt.queue) ? sharedSlots.add([]) : null;
   }
 
-  /** A tenant's jobs may have been claimed for all slots, and its batch must not hold more than one. */
+  /**
+   * Moves the turn's members into the slot in which it runs. A claim assigns jobs to slots before their tenants are
+   * known, so one tenant's batch can have members in every slot, and would otherwise keep them all occupied.
+   */
   #moveInto(slot: SharedSlot, { members }: Turn): void {
     const { sharedSlots, freeSlot, environment } = this.#parts;
     // No waiting turn could use a free slot, so it would only claim more jobs.

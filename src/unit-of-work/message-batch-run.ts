@@ -31,7 +31,7 @@ const defaults = resolveBatching({});
  * One `consumeBatch()` call. It runs one transaction at a time, so that a callback that is correct for a batch doesn't
  * race with itself after a split.
  */
-export class BatchRun<Em extends EntityManager> {
+export class MessageBatchRun<Em extends EntityManager> {
   readonly #dependencies: UnitOfWorkDependencies<Em>;
   readonly #single: MessageConsumer<Em>;
   readonly #sizes: BatchSizes;

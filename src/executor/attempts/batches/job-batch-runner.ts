@@ -15,7 +15,7 @@ import type { Member } from './member.ts';
 import { SharedTransaction } from './shared-transaction.ts';
 import { Turns, type TurnsParts } from './turns.ts';
 
-export interface BatchRunnerParts<Em> extends BatchRulesParts<Em>, Omit<TurnsParts, 'environment'> {
+export interface JobBatchRunnerParts<Em> extends BatchRulesParts<Em>, Omit<TurnsParts, 'environment'> {
   readonly store: Pick<JobStore, 'progress'>;
 }
 
@@ -23,16 +23,16 @@ export interface BatchRunnerParts<Em> extends BatchRulesParts<Em>, Omit<TurnsPar
  * Implements `transactionalBatch()` for one executor. Each job is an ordinary attempt, whose handler waits here for a
  * shared transaction, and after a failed one for its own. Its timeout doesn't run meanwhile.
  */
-export class BatchRunner<Em> {
+export class JobBatchRunner<Em> {
   readonly rules: BatchRules<Em>;
   readonly turns: Turns<Batch<Em>>;
-  readonly #parts: BatchRunnerParts<Em>;
+  readonly #parts: JobBatchRunnerParts<Em>;
   readonly #snooze: (run: RunningAttempt, error: SnoozeError) => void;
   /** The batches that have room and haven't started, by the key of their group. */
   readonly #open = new Map<string, Set<Batch<Em>>>();
 
   /** @param snooze stores that outcome for an attempt, whatever its handler does afterwards */
-  constructor(parts: BatchRunnerParts<Em>, snooze: (run: RunningAttempt, error: SnoozeError) => void) {
+  constructor(parts: JobBatchRunnerParts<Em>, snooze: (run: RunningAttempt, error: SnoozeError) => void) {
     this.#parts = parts;
     this.#snooze = snooze;
     this.rules = new BatchRules(parts);
