@@ -42,8 +42,9 @@ export function transactionalBatch<P, Em, R = void>(
       return parts.batches.run(job, parts, batching) as Promise<R>;
     }
 
-    // Joining a batch needs the executor's internals, which a copy of `job` or a test double lacks. A workflow that calls
-    // this handler must complete through its steps. In these cases, `work` gets a batch of one in `job.transactional()`.
+    // Joining a batch needs the executor's internals, which a copy of `job` or a test double lacks. A workflow that
+    // calls this handler must complete through its steps. In these cases, `work` gets a batch of one in
+    // `job.transactional()`.
     return job.transactional(async em => {
       const returned = await batching.work(em, [job]);
       return (Array.isArray(returned) ? returned[0] : undefined) as never;

@@ -8,6 +8,7 @@ import {
   withNewContext,
   type ContextOwner,
 } from '../adapter/handlers/unit-forks.ts';
+import { withoutUnhandledRejection } from '../core/attempts/middleware.ts';
 import { loggableError } from '../core/basics/error-text.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { AsyncVariable, runDetached } from '../core/loops/async-context.ts';
@@ -146,10 +147,4 @@ export class UnitContexts<Em extends EntityManager> {
 
 function inRequest<Em extends EntityManager>({ name }: { readonly name: string }): Em {
   return RequestContext.getEntityManager(name) as Em;
-}
-
-/** A function that doesn't await `next()` must not end the process. The unit's caller gets the error. */
-function withoutUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {});
-  return promise;
 }

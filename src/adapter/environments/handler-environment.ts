@@ -130,8 +130,8 @@ export class MikroOrmHandlerEnvironment<Em extends EntityManager>
       return null;
     }
 
-    // Tenants are compared in the async context of whichever job joins a batch later. There, `job.em` would resolve to that
-    // job's EntityManager, so the job would be compared with itself. A plain fork ignores the context.
+    // Tenants are compared in the async context of whichever job joins a batch later. There, `job.em` would resolve to
+    // that job's EntityManager, so the job would be compared with itself. A plain fork ignores the context.
     return used.map(em => em?.fork({ disableContextResolution: true }));
   }
 

@@ -356,6 +356,10 @@ export function hashedKey({ scope, id }: JobKey): RowKey {
   return [scopeHash(scope), id];
 }
 
+export function jobKeysOf(rows: readonly JobKeyRow[]): RowKey[] {
+  return rows.map(row => [row.scope_hash, row.id]);
+}
+
 /** An attempt's primary key and fencing token. */
 export function attemptKey({ scope, id, attempt, token }: AttemptRef) {
   return { scope_hash: scopeHash(scope), id, ordinal: attempt, token };

@@ -1,6 +1,6 @@
 import type { CreationClock, Micros } from '../../core/basics/clock.ts';
-import { InsertRefusedError, JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
-import { keyText, type JobKey } from '../../core/basics/job-key.ts';
+import { InsertRefusedError, ParentNotFoundError } from '../../core/basics/errors.ts';
+import { keyText } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
@@ -8,8 +8,8 @@ import { parentWontRemain } from '../../core/job/option-checks.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
 import {
+  assertSameRequest,
   creationTimeOf,
-  differencesBetween,
   orderedKeysOf,
   parentsByKey,
   refuseCircle,
@@ -18,6 +18,7 @@ import {
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {
+  jobKeysOf,
   newJobRow,
   rowKey,
   snapshotOfNew,
@@ -102,7 +103,7 @@ function deduplicate(
       const row = newJobRow(submission, { now, createdAt }, recurringIdOf(submission));
       items.set(key, { submission, row, result: null });
     } else {
-      checkSameRequest(first.submission, submission);
+      assertSameRequest(first.submission, submission);
     }
   }
 
@@ -182,7 +183,7 @@ async function waitForParents(
 
 /** Rereads jobs whose dependencies were resolved immediately, so that their results show the current state. */
 async function readAgain(to: Target, items: readonly Item[], moved: readonly JobKeyRow[]): Promise<void> {
-  const rows = await read(to, keysOf(moved));
+  const rows = await read(to, jobKeysOf(moved));
   if (rows.length === 0) {
     return;
   }
@@ -345,7 +346,7 @@ function mayExist({ submission, row }: Item): boolean {
 async function findDuplicates(from: Source, items: readonly Item[]): Promise<void> {
   const { currentRead } = from.run;
 
-  matchIds(items, await read(from, keysOf(items.map(({ row }) => row)), currentRead));
+  matchIds(items, await read(from, jobKeysOf(items.map(({ row }) => row)), currentRead));
 
   const holders = await readHolders(from, from.dialect.readStored ?? readStored, items.filter(isPending), currentRead);
   const [outdated, current] = [holders.filter(job => job.may_be_outdated), holders.filter(job => !job.may_be_outdated)];
@@ -364,7 +365,7 @@ async function insertIfReleased(to: Source, items: readonly Item[], holders: rea
 
   const rows = held.map(({ row }) => row);
   await to.run(to.dialect.oldSnapshots!.insertIfReleased(to.tables, rows));
-  markCreated(held, await read(to, keysOf(rows)));
+  markCreated(held, await read(to, jobKeysOf(rows)));
 }
 
 /** Finds repeated submissions before the insert, which on InnoDB would lock the stored job until the commit. */
@@ -372,7 +373,7 @@ async function findRepeated(from: Source, items: readonly Item[]): Promise<void>
   const holders = await readHolders(from, from.dialect.readStored!, items);
   const held = new Set(holders.map(job => job.unique_hash));
   const suspects = items.filter(({ submission, row }) => !hasGeneratedId(submission) || held.has(row.unique_hash));
-  const stored = await read(from, keysOf(suspects.map(({ row }) => row)));
+  const stored = await read(from, jobKeysOf(suspects.map(({ row }) => row)));
   matchIds(items, await confirmed(from, stored, 'created_at'));
 
   const wanted = new Set<unknown>(items.filter(isPending).map(({ row }) => row.unique_hash));
@@ -394,30 +395,18 @@ async function confirmed<C extends 'created_at' | 'unique_hash', R extends JobKe
     return jobs;
   }
 
-  const committed = (await run.readCommitted(dialect.readStored!.byKey(tables, keysOf(jobs)))) ?? [];
+  const committed = (await run.readCommitted(dialect.readStored!.byKey(tables, jobKeysOf(jobs)))) ?? [];
   const latest = new Map(committed.map(job => [rowKey(job), job[column]]));
   const isCurrent = (job: R) => latest.get(rowKey(job)) === job[column];
 
   // By primary key: a settlement locks that before the unique index, and would deadlock with the opposite order.
-  const stale = keysOf(jobs.filter(job => !isCurrent(job)));
+  const stale = jobKeysOf(jobs.filter(job => !isCurrent(job)));
   const others = stale.length === 0 ? [] : await run(dialect.readStored!.byKey(tables, stale, run.currentRead));
   return [...jobs.filter(isCurrent), ...others];
 }
 
-/** @throws JobIdentityConflictError */
-function checkSameRequest(stored: RequestFields & JobKey, submitted: Submission): void {
-  const differences = differencesBetween(stored, submitted);
-  if (differences.length > 0) {
-    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
-  }
-}
-
 async function read({ dialect, tables, run }: Source, keys: readonly RowKey[], lock?: Raw): Promise<StoredJobRow[]> {
   return keys.length === 0 ? [] : run((dialect.readStored ?? readStored).byKey(tables, keys, lock));
-}
-
-function keysOf(rows: readonly JobKeyRow[]): RowKey[] {
-  return rows.map(row => [row.scope_hash, row.id]);
 }
 
 async function readHolders<More>(
@@ -438,7 +427,7 @@ function matchIds(items: readonly Item[], stored: readonly StoredJobRow[]): void
     const holder = holders.get(rowKey(item.row));
     if (holder !== undefined) {
       const job = toSnapshot(holder);
-      checkSameRequest({ ...job, ...requestFieldsOf(holder, job) }, item.submission);
+      assertSameRequest({ ...job, ...requestFieldsOf(holder, job) }, item.submission);
       item.result = { job, created: false, matched: 'identity' };
     }
   }

@@ -133,7 +133,8 @@ export interface ChangedJobs {
 
 /**
  * The messages of `unit.outbox.add()` and their subscribers' jobs, which a unit of work writes just before its commit.
- * `jobs.outbox.add()` and `stage()` insert at once, so they consult the buffer to avoid overtaking an entry with their key.
+ * `jobs.outbox.add()` and `stage()` insert at once, so they consult the buffer to avoid overtaking an entry with their
+ * key.
  */
 export interface MessageBuffer {
   /** Takes the messages if one must follow a buffered one, and returns whether it did. @throws MessageContractError */

@@ -3,7 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
-import { isMergeable } from '../../core/job/dedupe.ts';
+import { awaitsKey } from '../../core/job/dedupe.ts';
 import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { unknownWorkflowNote } from '../../core/job/step-failures.ts';
@@ -104,10 +104,6 @@ async function countBefore(
   const count = plain.count + (keys.limitOf(job) ? await limits.countBeforeInKey(job, maxCount + 1) : 0);
 
   return { count: Math.min(count, maxCount), isMore: plain.isMore || count > maxCount };
-}
-
-function awaitsKey(job: JobSnapshot): boolean {
-  return job.state === 'awaiting' && isMergeable(job);
 }
 
 async function holderIdOf(jobs: Store, { scope, id, name, dedupe }: JobSnapshot): Promise<string | undefined> {

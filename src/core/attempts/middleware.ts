@@ -71,13 +71,13 @@ class NextCall {
 
   next(): Promise<HandlerResult> {
     if (this.#running === null && !this.#isClosed) {
-      this.#running = handled(this.#runOnce());
+      this.#running = withoutUnhandledRejection(this.#runOnce());
       return this.#running;
     }
 
     const what = this.#isClosed ? 'after its middleware had ended' : 'twice';
     this.#misuse = new MiddlewareError(`\`next()\` was called ${what}; the handler runs once.`);
-    return handled(Promise.reject(this.#misuse));
+    return withoutUnhandledRejection(Promise.reject(this.#misuse));
   }
 
   /**
@@ -106,8 +106,8 @@ class NextCall {
   }
 }
 
-/** Marks a promise as handled, so that middleware that doesn't await it causes no unhandled rejection. */
-function handled<T>(promise: Promise<T>): Promise<T> {
+/** Marks a promise as handled, so that middleware that doesn't await `next()` can't end the process. */
+export function withoutUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   return promise;
 }

@@ -71,8 +71,9 @@ export interface QueueClaimRequest extends ClaimRequest {
 }
 
 /**
- * What the built-in stores accept in the extra claim that fills a job batch. That claim names only the batch's definition,
- * so without `minPriority` its low-priority jobs would overtake the more urgent jobs of the executor's other definitions.
+ * What the built-in stores accept in the extra claim that fills a job batch. That claim names only the batch's
+ * definition, so without `minPriority` its low-priority jobs would overtake the more urgent jobs of the executor's
+ * other definitions.
  */
 export interface FillRequest extends ClaimRequest {
   /** Skips jobs with a lower priority. */

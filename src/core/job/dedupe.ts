@@ -105,6 +105,11 @@ export function isMergeable({ dedupe }: { readonly dedupe?: Dedupe | undefined }
   return dedupe?.while === 'waiting';
 }
 
+/** Whether a job waits to be merged, or for the job that holds its `dedupe` key. */
+export function awaitsKey(job: { readonly state: string; readonly dedupe?: Dedupe | undefined }): boolean {
+  return job.state === 'awaiting' && isMergeable(job);
+}
+
 /** Checks the parents that are given as submissions or snapshots. The store checks those that are given by id. */
 export function refuseMergeableParents(parents: ReadonlyArray<JobKey & { readonly dedupe?: Dedupe }>): void {
   const parent = parents.find(isMergeable);

@@ -1,4 +1,4 @@
-import { InvalidSubmissionError, type IdentityDifference } from '../basics/errors.ts';
+import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifference } from '../basics/errors.ts';
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { Micros } from '../basics/clock.ts';
@@ -25,6 +25,14 @@ export function differencesBetween(stored: RequestFields, submitted: RequestFiel
       : [{ field: 'notBefore' as const, stored: stored.notBefore, submitted: submitted.notBefore }];
 
   return [...plain, ...payload, ...notBefore];
+}
+
+/** @throws JobIdentityConflictError */
+export function assertSameRequest(stored: RequestFields, submitted: Submission): void {
+  const differences = differencesBetween(stored, submitted);
+  if (differences.length > 0) {
+    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
+  }
 }
 
 /** A submission, and the job that it created or matched. */

@@ -1,5 +1,5 @@
 import { dateOf, type CreationClock, type Micros } from '../../core/basics/clock.ts';
-import { JobIdentityConflictError, ParentNotFoundError } from '../../core/basics/errors.ts';
+import { ParentNotFoundError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/option-checks.ts';
@@ -7,8 +7,8 @@ import type { Matched, StageResult } from '../../core/job/snapshot.ts';
 import { holdingStates } from '../../core/job/states.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import {
+  assertSameRequest,
   creationTimeOf,
-  differencesBetween,
   isOrdered,
   parentsByKey,
   refuseCircle,
@@ -124,13 +124,6 @@ function assertSameRequests(submissions: readonly Submission[]): void {
     const first = firsts.get(keyOf(submission)) ?? submission;
     firsts.set(keyOf(submission), first);
     assertSameRequest(first, submission);
-  }
-}
-
-function assertSameRequest(stored: RequestFields, submitted: Submission): void {
-  const differences = differencesBetween(stored, submitted);
-  if (differences.length > 0) {
-    throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
   }
 }
 

@@ -1,6 +1,6 @@
 import { describeKey } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
+import { awaitsKey, dedupeHashOf } from '../../core/job/dedupe.ts';
 import { isFinished, jobStates, type JobState } from '../../core/job/states.ts';
 import { keyOf, SetIndex, Table, type Journal } from './table.ts';
 import type { StoredJob } from './rows.ts';
@@ -106,10 +106,6 @@ export class JobTable {
       after.after.forEach(id => this.#children.add(keyOf({ scope: after.scope, id }), key));
     }
   }
-}
-
-function awaitsKey(job: StoredJob): boolean {
-  return job.state === 'awaiting' && isMergeable(job);
 }
 
 const rules: Readonly<Record<string, (job: StoredJob) => boolean>> = {

@@ -13,12 +13,12 @@ import {
   type LanePosition,
 } from '../claims/conditions.ts';
 import type { Claim, Poll, PolledRow, Start } from '../dialect.ts';
-import { attemptColumns, rowKey, type RowKey } from '../job-row.ts';
+import { attemptColumns, jobKeysOf, rowKey, type RowKey } from '../job-row.ts';
 import { list, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { joined } from '../syntax.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKey, isOneOfJobs, jobKeysOf } from './fragments.ts';
+import { byPrimaryKey, hasKey, isOneOfJobs } from './fragments.ts';
 import { readRooms } from './read-keys.ts';
 import { firstInRange, hasRowId, rowIdOf, withDeepRecursion } from './skip-scan.ts';
 

@@ -4,11 +4,11 @@ import type { ParentsState } from '../../../core/transitions/transition.ts';
 import { isLockTimeout } from '../database-errors.ts';
 import { parentsState, resolveCandidates, type Candidates, type DependenciesBy } from '../dependencies.ts';
 import type { ResolvedRow, WritingSession } from '../dialect.ts';
-import { jobKeyColumns, type RowKey } from '../job-row.ts';
+import { jobKeyColumns, jobKeysOf, type RowKey } from '../job-row.ts';
 import { Columns, Raw, sql, type Run, type Selected, type Statement } from '../statement.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, jobKeysOf, lockWithin } from './fragments.ts';
+import { byPrimaryKey, hasKeyPrefix, isOneOfJobs, lockWithin } from './fragments.ts';
 
 /** With many more keys in a statement, MySQL gives up on index ranges, and scans and locks the table. */
 const maxKeys = 5000;

@@ -1,7 +1,6 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { mysqlCollation } from '../../../entities/mysql-schema.ts';
 import { isCancelledStatement } from '../database-errors.ts';
-import type { JobKeyRow } from '../job-row.ts';
 import { list, Raw, sql, type Row, type Run, type Statement, type Value } from '../statement.ts';
 import { joined } from '../syntax.ts';
 
@@ -63,10 +62,6 @@ export function hasKeyPrefix(
 /** The condition that the job `j` is one of these. */
 export function isOneOfJobs(keys: ReadonlyArray<readonly [scopeHash: string, id: string]>): Statement {
   return hasKey(['j.scope_hash', 'j.id'], keys);
-}
-
-export function jobKeysOf(rows: readonly JobKeyRow[]): Array<readonly [scopeHash: string, id: string]> {
-  return rows.map(row => [row.scope_hash, row.id]);
 }
 
 /**

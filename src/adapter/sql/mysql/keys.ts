@@ -3,14 +3,14 @@ import { holdingStates } from '../../../core/job/states.ts';
 import { andSuspicionAtMost, isStartable, queueMayStart, type LaneKey } from '../claims/conditions.ts';
 import type { KeyClaim, KeyScan, KeyStatements, ProposedKey, ScannedRow } from '../claims/key-statements.ts';
 import { sweptKeys, unlimitedRoom } from '../claims/keyed.ts';
-import { byClaimOrder, numberOrNull, type StartedRow } from '../job-row.ts';
+import { byClaimOrder, jobKeysOf, numberOrNull, type StartedRow } from '../job-row.ts';
 import { suspendedHolders, isConfigured } from '../limit-keys.ts';
 import { Columns, list, Raw, sql, type Run, type Selected } from '../statement.ts';
 import { readLatest } from '../read-latest.ts';
 import { joined } from '../syntax.ts';
 import { columnsOf, type CountRow, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, hasKeyOf, isOneOfJobs, jobKeysOf } from './fragments.ts';
+import { byPrimaryKey, hasKeyOf, isOneOfJobs } from './fragments.ts';
 import { keyOfRowId, mayStart, startedColumns, startJobs } from './claim.ts';
 import {
   dueJobColumns,

@@ -2,10 +2,11 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import { hasNoOtherRows, recordAttempts } from '../attempts.ts';
 import { asIsParent, isParent } from '../dependencies.ts';
 import type { SettledTokens, Successes } from '../dialect.ts';
+import { jobKeysOf } from '../job-row.ts';
 import { sql, values, type Run, type Selected, type Statement, type Value } from '../statement.ts';
 import { columnsOf, type Numeric, type TableRow } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
-import { byPrimaryKey, isOneOfJobs, jobKeysOf, jsonRecords, slicesBySize } from './fragments.ts';
+import { byPrimaryKey, isOneOfJobs, jsonRecords, slicesBySize } from './fragments.ts';
 import { keyOfRowId } from './claim.ts';
 import { deleteByKey } from './mysql-syntax.ts';
 

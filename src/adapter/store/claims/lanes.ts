@@ -2,6 +2,7 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { LimitedDefinition } from '../../../core/contracts/limits.ts';
 import type { Limit } from '../../../core/job/limit.ts';
+import { definitionKeyText } from '../../../core/stores/executor-metadata.ts';
 import type { Lane, LanePosition, PolledRow } from '../../sql/dialect.ts';
 import type { Nullable, TableRow } from '../../sql/table-rows.ts';
 
@@ -154,9 +155,9 @@ export function isRequestedBy({ lanes, polledFor }: LaneCache, { definitions, qu
     return true;
   }
 
-  const keys = new Set(definitions.map(keyOf));
+  const keys = new Set(definitions.map(definitionKeyText));
   const served = queues === null ? null : new Set(queues);
-  return lanes.every(lane => (served?.has(lane.queue) ?? true) && keys.has(keyOf(lane)));
+  return lanes.every(lane => (served?.has(lane.queue) ?? true) && keys.has(definitionKeyText(lane)));
 }
 
 /**
@@ -203,24 +204,22 @@ export class DefinedLimits {
   /** Whether one of the lanes belongs to a definition with `limit`. */
   includeAny(definitions: readonly LimitedDefinition[], lanes: readonly Definition[]): boolean {
     const limits = this.#limitsOf(definitions);
-    return limits.size > 0 && lanes.some(lane => limits.has(keyOf(lane)));
+    return limits.size > 0 && lanes.some(lane => limits.has(definitionKeyText(lane)));
   }
 
   of(definitions: readonly LimitedDefinition[], lane: Definition): Limit | undefined {
-    return this.#limitsOf(definitions).get(keyOf(lane));
+    return this.#limitsOf(definitions).get(definitionKeyText(lane));
   }
 
   #limitsOf(definitions: readonly LimitedDefinition[]): Map<string, Limit> {
     let limits = this.#byRequest.get(definitions);
     if (limits === undefined) {
-      limits = new Map(definitions.flatMap(each => (each.limit ? [[keyOf(each), each.limit] as const] : [])));
+      limits = new Map(
+        definitions.flatMap(each => (each.limit ? [[definitionKeyText(each), each.limit] as const] : [])),
+      );
       this.#byRequest.set(definitions, limits);
     }
 
     return limits;
   }
-}
-
-function keyOf({ name, version }: Definition): string {
-  return `${name}\0${version}`;
 }

@@ -73,8 +73,9 @@ export class Turns<T extends Turn> {
         clearTimeout(timer ?? undefined);
         this.#waiting.delete(turn);
       } else if (this.#parts.stopping?.aborted && turn.members.length === 1) {
-        // The executor is stopping, so a turn that waits for a slot may still run when `drainTimeout` aborts it. A shared
-        // transaction is then rolled back and its jobs are requeued, but a job that runs alone would be `interrupted`.
+        // The executor is stopping, so a turn that waits for a slot may still run when `drainTimeout` aborts it. A
+        // shared transaction is then rolled back and its jobs are requeued, but a job that runs alone would be
+        // `interrupted`.
         this.#actions.postpone(turn);
       }
     }
