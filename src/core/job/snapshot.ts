@@ -13,15 +13,16 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   /** The current queue; an operator may have moved the job. */
   readonly queue: string;
   readonly state: JobState;
-  /** The number of attempts so far. */
+  /** The number of attempts so far, including interrupted ones. */
   readonly attemptCount: number;
   /**
-   * Failures since the job was submitted or last resurrected. Snoozes (`SnoozeError`) and interruptions don't count.
+   * Failures since the job was submitted, was last resurrected or completed a step. It determines the backoff. Snoozes
+   * (`SnoozeError`) and interruptions don't count.
    */
   readonly failureCount: number;
   /** The maximum number of attempts, as submitted. */
   readonly maxAttempts: number;
-  /** The current attempt limit. A snooze adds one; `resurrect` grants `maxAttempts` new attempts. */
+  /** The current attempt limit. A snooze adds one; `resurrect` and a completed step renew the job's `maxAttempts`. */
   readonly attemptLimit: number;
   /** The progress of the current or last attempt, 0 to 100. */
   readonly progress: number;
