@@ -1,5 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { MikroORM, RequestContext } from '@mikro-orm/core';
+import { Transactional } from '@mikro-orm/decorators/legacy';
 import { Inject, Injectable, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -10,10 +11,15 @@ import { testJobs } from '../../src/testing/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { eventually } from '../processes/support/wait.ts';
-import { charge, decorate, openShop, ormModule, receipt } from './shop.ts';
+import { charge, decorate, openShop, ormModule, Payment, receipt } from './shop.ts';
 
 const page = 'docs/nestjs.md';
 const shop = openShop();
+
+/** Lets the guide's `new Order(id)` create the only entity of this shop. */
+function Order(id: string): Payment {
+  return Object.assign(new Payment(), { id });
+}
 
 class ReceiptService {
   send(_orderId: string): void {
@@ -90,33 +96,50 @@ test("the tenant sample of docs/nestjs.md selects a message's tenant and that of
   expect(seen).toEqual(['acme', 'globex'].map(tenant => [{ tenant }, { tenant }]));
 });
 
-test('the tenant test of docs/nestjs.md runs both subscribers as the tenant, and fails without a scope', async () => {
+test("the tenant test of docs/nestjs.md passes with the guide's `TenantOrders`, and fails with its `Orders`", async () => {
   const { Tenants, tenants, options, seen, record } = await tenantSample();
-  const placed = defineMessage<{ orderId: string }>()({ name: 'placed', local: true, subscribers: [charge, receipt] });
-  let scope: string | undefined = 'acme';
-  class Orders {
-    async place(orderId: string): Promise<void> {
-      record();
-      await app.get(Jobs).outbox.addAndFlush(shop.orm.em, placed.create({ orderId }, { scope }));
-    }
-
+  const { Orders, TenantOrders } = await runSample<Record<'Orders' | 'TenantOrders', Type>>(
+    `${sampleWith(page, 'class Orders')}\n${sampleWith(page, 'class TenantOrders')}`,
+    {
+      Injectable,
+      Transactional,
+      defineMessage,
+      chargeCard: charge,
+      sendReceipt: receipt,
+      Order,
+    },
+    '{ Orders, TenantOrders }',
+  );
+  class Billing {
     charge(): void {
       record();
     }
   }
-  decorate(Orders, 'charge', HandleJob(charge));
-  const receipts = { provide: ReceiptService, useValue: { send: record } };
-  const providers = [Orders, OrderService, receipts, { provide: Tenants, useValue: tenants }];
+  decorate(Billing, 'charge', HandleJob(charge));
+  const providers = [
+    Billing,
+    OrderService,
+    { provide: ReceiptService, useValue: { send: record } },
+    { provide: Tenants, useValue: tenants },
+    ...[Orders, TenantOrders].map(Service => ({
+      provide: Service,
+      inject: [Jobs],
+      useFactory: (jobs: Jobs) => new Service(shop.orm.em, jobs, tenants),
+    })),
+  ];
   const app = await shop.compile({ providers }, options);
-  const tests = callbacks();
-  const imports = { Tenants, Orders, MikroORM, RequestContext, Jobs, testJobs, handlersOf, expect };
-  await runSample(sampleWith(page, 'app.get(Tenants)'), { ...imports, app, test: tests.add });
+  const runWith = async (service: Type) => {
+    await shop.orm.em.fork().nativeDelete(Payment, {});
+    const tests = callbacks();
+    const imports = { Tenants, TenantOrders: service, MikroORM, RequestContext, Jobs, testJobs, handlersOf, expect };
+    await runSample(sampleWith(page, 'app.get(Tenants)'), { ...imports, app, test: tests.add });
+    await tests.all[0]!();
+  };
 
-  await tests.all[0]!();
-  expect(seen).toEqual(['acme', 'acme', 'acme'].map(tenant => [{ tenant }, { tenant }]));
+  await runWith(TenantOrders);
+  expect(seen).toEqual(['acme', 'acme'].map(tenant => [{ tenant }, { tenant }]));
 
-  scope = undefined;
-  await expect(tests.all[0]!()).rejects.toThrow('The tenant is missing.');
+  await expect(runWith(Orders)).rejects.toThrow('The tenant is missing.');
 });
 
 test('the test setup of docs/nestjs.md redeclares no variable of CommonJS', () => {
