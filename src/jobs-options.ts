@@ -65,7 +65,8 @@ export interface JobsOptions<Em extends EntityManager> {
    *
    * Among `submit()` calls, only those for a single job without `id`, `uniqueKey`, `dedupe`, `after` or an ordered key
    * ever share a statement. Without sharing, up to 100 of them use or wait for a connection at a time, and the others
-   * wait in memory. `connectionTimeout` applies to each of the two waits.
+   * wait in memory. `connectionTimeout` applies to each of the two waits. Separate inserts take much more CPU time, so
+   * pass many jobs of one tenant to one `submit()` as an array.
    * @default true, unless the ORM has a hook that could do so, such as `onQuery`
    */
   readonly sharedStatements?: boolean;
