@@ -60,6 +60,9 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * An entity's hidden properties are left out. A buffer is logged as its size, and an instance without enumerable
    * properties as its class, such as `"[Response]"`. With `keep: 'job'`, an attempt that logs only after
    * `transactional()` may have no row for its lines.
+   *
+   * Like a progress report, the background write changes the job's row and its `revision`. On PostgreSQL, a transaction
+   * above READ COMMITTED that then changes or locks this job gets a serialization failure; `transactional()` doesn't.
    */
   log(this: void, message: unknown): void;
   /**
