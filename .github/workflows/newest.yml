@@ -20,6 +20,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # some tests run the code of earlier releases
       - name: Trust the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory '*'
       # As in development, the tests take MySQL and RabbitMQ from conda-forge.

@@ -5,8 +5,7 @@ import { check, expectAlarm, expectProgress, expectSign, expectStop, stopLimit }
 import { hasCommit } from '../harness/libraries.ts';
 import { addWorkload } from '../harness/workload.ts';
 
-/** Version 0.2.0. */
-const previousRelease = 'f61a027';
+const commitOf020 = 'f61a027';
 const hour = 3_600_000;
 
 export const faults: Fault[] = [
@@ -103,12 +102,12 @@ export const faults: Fault[] = [
     },
   },
   {
-    name: 'previous release beside this one',
+    name: '0.2.0 beside this version',
     mayInterrupt: true,
-    exemption: () => (hasCommit(previousRelease) ? null : `this clone lacks the commit ${previousRelease}`),
+    exemption: () => (hasCommit(commitOf020) ? null : `this clone lacks the commit ${commitOf020}`),
     run: async cell => {
       await addWorkload(cell);
-      const old = await cell.spawn({ commit: previousRelease });
+      const old = await cell.spawn({ commit: commitOf020 });
       await cell.spawn();
       await expectProgress(cell, await cell.addBacklog());
 

@@ -45,7 +45,7 @@ export class Cell {
   now = Date.UTC(2030, 0, 7, 12, 0, 10);
   /** Whether a worker that kills itself is replaced, as a supervisor would do. */
   isSupervised = false;
-  hasRunPreviousRelease = false;
+  hasRunOldRelease = false;
   /** Ends the refusal that `refuse()` began. */
   endRefusal: Restore = () => {};
   readonly #column: Column;
@@ -124,7 +124,7 @@ export class Cell {
     const setup = { ...modules, address: this.instance.workerAddress, receiver, now: this.now, seed, resumeFile };
     const worker = new Worker({ ...setup, hasExtraStep }, this.instance, this.receiver);
     this.workers.push(worker);
-    this.hasRunPreviousRelease ||= commit !== undefined;
+    this.hasRunOldRelease ||= commit !== undefined;
 
     await worker.ready();
     if (blockAfterWrite) worker.send({ type: 'block after write' });

@@ -15,8 +15,12 @@ const peers = [
 ];
 const bundles = new Map<string | null, string>();
 
+/** False in a shallow clone. @throws instead, if `REQUIRE_SERVERS` or `CI` is set */
 export function hasCommit(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0;
+  if (spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0) return true;
+  if (!process.env.REQUIRE_SERVERS && !process.env.CI) return false;
+
+  throw new Error(`This clone lacks the commit ${commit}, so its tests can't run: \`git fetch --unshallow\``);
 }
 
 /**

@@ -36,7 +36,7 @@ function withBatches(broker: QueueBroker, options: BatchingOptions<Message>): Ro
     },
 
     create: async app => {
-      // The previous release handles the same messages one at a time.
+      // Version 0.2.0 handles the same messages one at a time.
       if (!app.library.messageBatchHandler) return single.create(app);
 
       return together([
@@ -55,7 +55,7 @@ function withTenants(broker: QueueBroker): Role {
   return {
     ...role,
     unitOfWork: { requestContext: ({ message }, next) => currentTenant.run(tenantOf(message!.id), next) },
-    exemptions: { ...role.exemptions, 'previous release beside this one': 'that release has no `requestContext`' },
+    exemptions: { ...role.exemptions, '0.2.0 beside this version': 'that release has no `requestContext`' },
     audit: async cell => {
       const effects = await cell.sql<{ item: string; tenant: number }>('select item, tenant from effect');
       const misplaced = effects.filter(({ item, tenant }) => tenant !== tenantOf(item));

@@ -111,7 +111,7 @@ function keeping(broker: QueueBroker, handle: Handle): Role {
     hasReplicas: true,
     // It also waits up to three seconds to return its claims.
     stopLimit: consumer.stopLimit! + 3,
-    exemptions: { ...consumer.exemptions, 'previous release beside this one': 'that release has no `keepDeadLetters`' },
+    exemptions: { ...consumer.exemptions, '0.2.0 beside this version': 'that release has no `keepDeadLetters`' },
     exemptionOn: (database, fault) => {
       if (database.name !== 'sqlite' || fault.name === 'SIGSTOP' || !dependsOnDatabase(fault)) {
         return consumer.exemptionOn!(database, fault);

@@ -17,7 +17,7 @@ export const role: Role = {
       : null,
 
   create: app => {
-    // The previous release runs the same jobs one at a time.
+    // Version 0.2.0 runs the same jobs one at a time.
     if (!app.library.transactionalBatch) return executor.create(app);
 
     const { work, timed, withResult } = definitionsOf(app.library);

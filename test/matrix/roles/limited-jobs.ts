@@ -46,8 +46,8 @@ const limitedJobs: Role = {
   },
 
   audit: async cell => {
-    // The previous release ignores limits.
-    const journal = cell.hasRunPreviousRelease ? [] : await readJournal(sql => cell.sql(sql));
+    // Version 0.2.0 ignores limits.
+    const journal = cell.hasRunOldRelease ? [] : await readJournal(sql => cell.sql(sql));
     return [...(await executor.audit(cell)), ...violationsIn(journal, rulesOf)];
   },
 };
@@ -62,7 +62,7 @@ const limitedClaims: Role = {
 
 export const roles = [limitedJobs, limitedClaims];
 
-/** The previous release would refuse the option `limit`. */
+/** Version 0.2.0 would refuse the option `limit`. */
 function definitionsOf({ defineJob }: App['library'], hasLimits: boolean) {
   const define = (name: string, limit: object) =>
     defineJob<Keyed>()({ name, ...(hasLimits && { limit: { key: ({ key }: Keyed) => key, ...limit } }) });

@@ -100,7 +100,7 @@ function exemptionOn(broker: Broker, database: Database, fault: Fault): string |
     return "the database doesn't matter; it runs on PostgreSQL";
   }
 
-  const reachesTransport = /^broker|^a batch|rejected|oversized|SIGKILL|SIGTERM|^previous/.test(fault.name);
+  const reachesTransport = /^broker|^a batch|rejected|oversized|SIGKILL|SIGTERM|^0\.2\.0/.test(fault.name);
   const isRun = broker === nats || (reachesTransport && database.name === 'postgresql');
   return isRun ? null : "the transport doesn't matter; it runs with NATS";
 }

@@ -41,7 +41,7 @@ export const role: Role = {
       await job.transactional(em => record(em, job.payload.owner, `member ${job.payload.page}`, job.attempt));
     });
 
-    // The previous release has no steps. It runs members, and wakes no owner.
+    // Version 0.2.0 has no steps. It runs members, and wakes no owner.
     return app.jobs.executor({ handlers: 'signal' in app.jobs ? [finish, ...stepHandlersOf(app)] : [finish] });
   },
 
