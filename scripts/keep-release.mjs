@@ -1,6 +1,6 @@
 // Records this version's API, samples and a database that it wrote under test/released, where tests compare later versions with
-// them. Run it when a version is released:
-//   node scripts/keep-release.mjs
+// them. It is a step of "Releasing" in CONTRIBUTING.md:
+//   npm exec --call 'node scripts/keep-release.mjs'
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
