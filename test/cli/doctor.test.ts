@@ -51,6 +51,39 @@ forEachDriver(driver => {
     expect(after.out).not.toContain('retention.failed');
   });
 
+  describe('old inbox receipts', () => {
+    const execute = (sql: string) => on.orm.em.fork().execute(sql);
+    const receipt = (state: string, days: number) => {
+      const at = on.clock.now() - days * 86_400_000_000;
+      return execute(`insert into durable_inbox_message
+        (message_id, consumer, name, version, content_hash, state, failure_count, received_at, finished_at)
+        values ('${state}-${days}', 'billing', 'order.paid', '1', '${'0'.repeat(64)}', '${state}', 0, ${at}, ${at})`);
+    };
+    beforeEach(() => on.clock.set(Date.now() * 1000));
+    afterEach(async () => {
+      on.clock.reset();
+      await execute('delete from durable_inbox_message');
+    });
+
+    test('get advice that names the oldest and leaves the exit code 0, until they are pruned', async () => {
+      for (const days of [1, 101, 400]) await receipt('processed', days);
+
+      const { code, out } = await operator.types('doctor');
+      await on.jobs.unitOfWork.prune({ olderThan: '30d' });
+
+      expect(out).toMatch(/i The oldest processed inbox receipt is 400 d old\..*\n.*jobs\.unitOfWork\.prune\(/);
+      expect(code).toBe(0);
+      expect((await operator.types('doctor')).out).not.toContain('receipt');
+    });
+
+    test('get no advice if they are kept for a quarter, or are dead letters', async () => {
+      await receipt('processed', 99);
+      await receipt('dead_lettered', 400);
+
+      expect((await operator.types('doctor')).out).not.toContain('receipt');
+    });
+  });
+
   test('doctor says in one sentence that all tables are missing', async () => {
     const empty = await createJobs(driver);
     try {

@@ -1,12 +1,13 @@
 import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
-import { expiredLeases, retentions, staleReceipts, unhandledJobs } from '../doctor/workers.ts';
+import { expiredLeases, retentions, staleReceipts, unhandledJobs, unprunedReceipts } from '../doctor/workers.ts';
 import { duplicatePackages, ormPatches } from '../doctor/installation.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
-import { clock, connections, deadRows, pooler, settings, standby, vacuum } from '../doctor/postgresql.ts';
+import { clock, connections, deadRows, pooler, settings, standby } from '../doctor/postgresql.ts';
 import { journal, integrity } from '../doctor/sqlite.ts';
 import { indexes, privileges, rowSecurity, tables } from '../doctor/tables.ts';
+import { vacuum } from '../doctor/vacuum.ts';
 import { databaseErrorMessage } from '../orm/database-error-message.ts';
 import { databaseLabel, formatCount } from '../output/format.ts';
 import { styled } from '../output/span.ts';
@@ -16,7 +17,7 @@ import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 const checks: readonly Check[] = [
   duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,
   standby, clock, settings, connections, pooler, vacuum, deadRows, unhandledJobs, expiredLeases,
-  retentions, staleReceipts, journal, integrity, ormPatches,
+  retentions, staleReceipts, unprunedReceipts, journal, integrity, ormPatches,
 ]; // prettier-ignore
 
 export const doctor: Command = {

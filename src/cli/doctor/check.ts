@@ -3,7 +3,7 @@ import type { Dialect } from '../orm/connect.ts';
 
 /** A problem that a check has found. */
 export interface Finding {
-  /** `broken`: jobs are affected. `risky`: they may be. `advice`: only an opt-in feature is, so the exit code stays 0. */
+  /** `broken`: jobs are affected. `risky`: they may be. `advice`: worth knowing, but the exit code stays 0. */
   readonly level: 'broken' | 'risky' | 'advice';
   readonly problem: string;
   /** The commands or changes that fix the problem, one per line. */

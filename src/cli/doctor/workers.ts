@@ -86,3 +86,34 @@ export const staleReceipts: Check = {
     });
   },
 };
+
+/** Well above the 30 days that the manual advises, so that an application may keep a quarter and prune weekly. */
+const maxReceiptAgeMs = 100 * 86_400_000;
+
+/** Reads one entry of the index that pruning uses. Only processed receipts count, because `prune()` keeps the others. */
+export const unprunedReceipts: Check = {
+  name: 'inbox receipts are pruned',
+  run: async ({ orm, terminal }) => {
+    const now = terminal.now();
+    const [oldest] = await orm.em
+      .fork()
+      .find(
+        InboxMessage,
+        { state: 'processed', finishedAt: { $lt: (now - maxReceiptAgeMs) * 1000 } },
+        { fields: ['finishedAt'], orderBy: { finishedAt: 'asc' }, limit: 1, filters: false },
+      );
+
+    return oldest === undefined
+      ? []
+      : [
+          {
+            level: 'advice',
+            problem: `The oldest processed inbox receipt is ${formatDuration(now - oldest.finishedAt! / 1000)} old. The inbox grows with every message unless you prune it.`,
+            remedy: [
+              "Prune regularly, for example in a cron job: jobs.unitOfWork.prune({ olderThan: '30d' })",
+              'Keep receipts for as long as a message can be redelivered or resent. Without its receipt, it is handled again.',
+            ],
+          },
+        ];
+  },
+};
