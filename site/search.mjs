@@ -7,6 +7,7 @@ import { distFolder, siteUrl } from './locations.mjs';
 /** What users of BullMQ and other queues call a page's topic. The search finds the page by these terms too. */
 const keywords = {
   'admin-api': ['getJobs', 'getJobCounts', 'getters', 'obliterate', 'queue length', 'count waiting'],
+  backups: ['disaster recovery', 'point in time recovery', 'pg_restore', 'staging copy'],
   'batch-processing': ['batch processing', 'batch size', 'process messages at once', 'batching', 'bulk insert'],
   batches: ['wait for all jobs', 'map reduce'],
   'bulk-calls': ['batchSize', 'getBatch', 'bulk endpoint'],

@@ -55,6 +55,7 @@ const runs: Record<string, Run> = {
   },
   'kafka-hosts': { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
+  restore: { driver: 'sqlite,postgresql,mysql,mariadb', tests: ['test/servers/restore.test.ts'] },
 };
 
 const filters = process.argv.slice(2);
