@@ -63,7 +63,7 @@ export class KeyedClaims {
   }
 
   /** Whether a claim has started jobs within the last second. */
-  isBusy(now: Micros): boolean {
+  #isBusy(now: Micros): boolean {
     return Math.abs(now - this.#startedAt) < sweepInterval;
   }
 
@@ -88,7 +88,7 @@ export class KeyedClaims {
     const pass: Pass = { request, now, queue, isCached, keyed, scanned: new Set(), reserved: new ReservedKeys() };
 
     // An executor that always finds other jobs would never get to the sweep below.
-    if (this.isBusy(now)) {
+    if (this.#isBusy(now)) {
       await this.#sweep(pass);
     }
     let attempts = await this.#claimLevels(levels, pass);
