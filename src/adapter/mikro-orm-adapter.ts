@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { TransactionControl } from '../control/control.ts';
-import { CreationClock, type SettableClock } from '../core/basics/clock.ts';
+import { CreationClock, type Micros, type SettableClock } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { Publication } from '../core/messages/publication.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
@@ -197,8 +197,8 @@ export class MikroOrmAdapter<Em extends EntityManager> {
   }
 
   /** Notifies the outbox relays (`jobs.relay()`), which publish outgoing messages, that messages were committed. */
-  notifyRelays(): void {
-    this.#parts.hints.send({ kind: 'message' });
+  notifyRelays(since: Micros): void {
+    this.#parts.hints.send({ kind: 'message', since });
   }
 
   /** Creates an outbox store. Each relay needs its own, because the store keeps that relay's read position. */

@@ -4,7 +4,7 @@ import type { SqlDialect } from '../adapter/sql/dialect.ts';
 import type { Tables } from '../adapter/sql/tables.ts';
 import type { SendingDialect } from '../adapter/store/write-messages.ts';
 import type { AcquireTimeout } from '../adapter/connection/run.ts';
-import type { Clock } from '../core/basics/clock.ts';
+import type { Clock, Micros } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
 import type { Submission } from '../core/job/submission.ts';
@@ -32,8 +32,8 @@ export interface UnitOfWorkDependencies<Em> {
   /** Enqueues the subscribers of `unit.outbox.add()`, after the unit's final flush. */
   stageBuffered(em: Em, submissions: readonly Submission[], tables: Tables): Promise<void>;
   readonly traced: Traced;
-  /** Notifies the outbox relays (`jobs.relay()`) that messages were committed. */
-  notifyRelays(): void;
+  /** Notifies the outbox relays (`jobs.relay()`) that messages were committed, none due before `since`. */
+  notifyRelays(since: Micros): void;
   /** Resolves after `ms`, or as soon as the signal is aborted. */
   delay(ms: number, signal: AbortSignal): Promise<void>;
   /** Schedules `onTimeout` after `ms`, and returns a function that cancels it. */

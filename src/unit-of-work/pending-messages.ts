@@ -10,7 +10,7 @@ import {
 } from '../adapter/store/write-messages.ts';
 import { startSavepointLog } from '../adapter/transactions/pending-calls.ts';
 import type { BufferedJob, MessageBuffer, TransactionRecord } from '../adapter/transactions/transaction-record.ts';
-import type { CreationClock } from '../core/basics/clock.ts';
+import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { FrozenMessage, Message, OutboxOptions } from '../core/messages/message.ts';
 import { publicationOf, withTrace, type Publication } from '../core/messages/publication.ts';
@@ -121,8 +121,11 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
     this.#orderedJobs.clear();
   }
 
-  /** @throws MessageContractError if a different stored message has the id */
-  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<void> {
+  /**
+   * @returns the earliest due time
+   * @throws MessageContractError if a different stored message has the id
+   */
+  write({ tables, write, isTransaction }: Session, insertLast: InsertMessages | undefined): Promise<Micros> {
     const messages = [...this.#entries.values()].filter(isKept).map(({ message }) => message);
     this.drop();
 

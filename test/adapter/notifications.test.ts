@@ -48,6 +48,17 @@ test('a notification has no lanes if some of its jobs may be anywhere', () => {
   expect(received(due(lane), { kind: 'due' }, due(lane))).toEqual([{ kind: 'due' }]);
 });
 
+test('a notification of messages carries their earliest due time, unless one is unknown or invalid', () => {
+  const message = (since?: number): Hint => ({ kind: 'message', ...(since !== undefined && { since }) });
+
+  expect(received(message(20), message(10), message(30))).toEqual([message(10)]);
+  expect(received(message(20), message(), message(30))).toEqual([message()]);
+  for (const messageSince of [undefined, '10', 1.5, -1, 1e99, null]) {
+    expect(hintsOf(JSON.stringify({ from: 'other', message: true, messageSince }), 'receiver')).toEqual([message()]);
+  }
+  expect(JSON.parse(payloadOf('sender', [message(10)]))).toMatchObject({ message: true });
+});
+
 test('lanes that do not fit are dropped before cancel requests are', () => {
   const lanes = Array.from({ length: 100 }, (_, priority) => ({ ...lane, priority }));
 

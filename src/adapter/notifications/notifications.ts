@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
-import { earliestInstant, latestInstant, msBetween, uptime } from '../../core/basics/clock.ts';
+import { earliestInstant, latestInstant, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { byteLength, isStorable, sha256 } from '../../core/basics/text.ts';
@@ -315,6 +315,8 @@ interface Notification {
   readonly recurring?: true;
   readonly room?: true;
   readonly message?: true;
+  /** No message that `message` announces was due earlier. Versions before 1.4 ignore it. */
+  readonly messageSince?: Micros;
   readonly cancel: readonly JobKey[];
 }
 
@@ -329,11 +331,14 @@ const maxInt32 = 2_147_483_647;
  */
 export function payloadOf(sender: string, hints: readonly Hint[]): string {
   const due = hints.filter(hint => hint.kind === 'due');
+  const sinces = hints.flatMap(hint => (hint.kind === 'message' ? [hint.since ?? 0] : []));
+  const messageSince = sinces.reduce((earliest, since) => Math.min(earliest, since), sinces[0] ?? 0);
   const withoutLanes: Notification = {
     from: sender,
     cancel: hints.flatMap(hint => (hint.kind === 'cancel' ? [hint.key] : [])),
     ...(due.length > 0 && { due: true }),
     ...Object.fromEntries(flags.filter(flag => hints.some(({ kind }) => kind === flag)).map(flag => [flag, true])),
+    ...(messageSince > 0 && { messageSince }),
   };
   const areLanesKnown = due.length > 0 && due.every(({ lanes }) => lanes !== undefined);
   const lanes = areLanesKnown ? mergedLanes(due.flatMap(hint => hint.lanes!)) : undefined;
@@ -354,9 +359,10 @@ export function hintsOf(payload: string | undefined, receiver: string): Hint[] {
   }
 
   const cancelled = Array.isArray(fields.cancel) ? fields.cancel.filter(isKey) : [];
+  const since = isInteger(fields.messageSince, 1, latestInstant) && { since: fields.messageSince };
   return [
     ...(fields.due ? [dueHint(lanesOf(fields.lanes) ?? 'anywhere')] : []),
-    ...flags.filter(flag => fields[flag]).map(kind => ({ kind })),
+    ...flags.filter(flag => fields[flag]).map(kind => ({ kind, ...(kind === 'message' && since) })),
     ...cancelled.map(key => ({ kind: 'cancel' as const, key })),
   ];
 }

@@ -42,6 +42,12 @@ export interface MessageStatements {
    * order of the keys.
    */
   firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command<FirstMessageRow>;
+  /**
+   * Groups the unsent messages that became due between `from` and `now` by ordering key. If the counts add up to
+   * `maxDueMessages`, there may be more. Only PostgreSQL has it, where an old snapshot makes `firstOfKeys` visit every
+   * message that was sent since.
+   */
+  readonly dueKeys?: (tables: Tables, from: Micros, now: Micros) => Statement<DueKeyRow>;
   /** The ids of the due messages that have no ordering key, earliest `next_send_at` first. */
   dueMessageIds(tables: Tables, now: Micros, limit: number): Statement<MessageIdRow>;
   /** Claims outbox messages for the outbox relay (`jobs.relay()`) and returns them. */
@@ -60,6 +66,18 @@ export type MessageIdRow = Selected<typeof messageIdColumn>;
 export type NewestMessageRow = { readonly key: string; readonly createdAt: Numeric };
 
 export type FirstMessageRow = { readonly key: string; readonly id: string; readonly isDue: Flag };
+
+/** The due messages of one ordering key, or those without a key. */
+export type DueKeyRow = {
+  readonly count: Numeric;
+  /** The earliest `next_send_at` among them. */
+  readonly dueAt: Numeric;
+  /** The key's oldest unfinished message, if that can be sent. */
+  readonly id: string | null;
+};
+
+/** How many messages of each state `dueKeys` reads. */
+export const maxDueMessages = 500;
 
 export interface NewMessage extends FrozenMessage {
   readonly createdAt: Micros;

@@ -142,9 +142,9 @@ export async function addMessages(
     const inserted = new Set<string>();
     const messages = rows.map(row => ({ ...row, createdAt: creationClock.next() }));
     try {
-      await writeMessages(session, messages, creationClock.now(), { inserted });
+      const since = await writeMessages(session, messages, creationClock.now(), { inserted });
       const results = insertJobs === undefined ? [] : await insertJobs();
-      if (rows.length > 0) commits.afterCommit(em, () => parts.hints.send({ kind: 'message' }));
+      if (rows.length > 0) commits.afterCommit(em, () => parts.hints.send({ kind: 'message', since }));
 
       return [...rows.map(({ id }) => savepointLogEntryOfMessage(id, inserted.has(id))), ...results.map(effectOf)];
     } catch (error) {

@@ -19,6 +19,7 @@ import {
   deleteFinishedMessages,
   deleteMessagesById,
   finishedMessageIds,
+  maxDueMessages,
   neverClaimed,
   type ClaimedMessageRow,
   type MessageClaim,
@@ -26,9 +27,12 @@ import {
 } from '../sql/outbox.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Session } from '../sql/session.ts';
+import { DueFloor } from './due-floor.ts';
 
-/** How long claims resume from `#cursor` before they scan from the beginning again. */
+/** How long claims resume from `#cursor` before they scan from the floor again. */
 const cursorTtl: Micros = 1_000_000;
+/** How long claims assume a backlog after `dueKeys` has found one, and don't repeat that statement. */
+const backlogTtl: Micros = 1_000_000;
 
 interface OutboxDeps {
   readonly session: Session;
@@ -50,6 +54,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
    */
   #cursor: Micros = 0;
   #cursorSince: Micros = 0;
+  readonly #floor = new DueFloor();
+  #backlogFoundAt: Micros = -Infinity;
   /** Where `#claimFirstOfKeys` resumes: the last ordering key (whose messages are sent in order) that it read. */
   #lastKey = '';
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
@@ -65,6 +71,9 @@ export class MikroOrmOutboxStore implements OutboxStore {
   async isAnyDue(): Promise<boolean> {
     const { tables, read } = this.#deps.session;
     const [row] = await read(anyDue(tables, this.#deps.clock.now()));
+    if (row!.isAnyDue) {
+      this.#floor.lowerTo(0);
+    }
 
     return Boolean(row!.isAnyDue);
   }
@@ -75,8 +84,12 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const spread = microsOfMs(leaseMs);
     const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
+    // Without notifications, the commits of other processes can't lower the floor.
+    if (this.#deps.hints.reach === 'local') {
+      this.#floor.lowerTo(0);
+    }
     // The lease runs from here until `settle()`, including the waits for a connection.
-    const rows = await withPriority(() => (isOrdered ? this.#claimFirstOfKeys(claim) : this.#claimUnordered(claim)));
+    const rows = await withPriority(() => (isOrdered ? this.#claimOrdered(claim) : this.#claimUnordered(claim)));
 
     // RETURNING follows the rows' physical order, which changes when the database reuses the space of deleted rows.
     const messages = rows.map(toStored).sort((a, b) => a.createdAt - b.createdAt);
@@ -95,6 +108,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     if (rows.some(({ new_next_send_at: at }) => at !== undefined && at <= this.#cursor)) {
       this.#cursor = 0;
     }
+    this.#floor.lowerTo(Math.min(...rows.map(row => row.new_next_send_at ?? Infinity)));
 
     const write = (some: readonly MessageOutcomeRow[]) =>
       withPriority(() => this.#deps.dialect.settleMessages(this.#deps.session, token, some));
@@ -130,7 +144,11 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   subscribe(listener: HintListener): () => Promise<void> {
-    return this.#deps.hints.subscribe(listener);
+    return this.#deps.hints.subscribe(hint => {
+      if (hint.kind === 'message') this.#floor.lowerTo(hint.since ?? 0);
+      if (hint.kind === 'missed') this.#floor.lowerTo(0);
+      listener(hint);
+    });
   }
 
   /**
@@ -155,7 +173,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
       this.#cursorSince = mark.now;
     }
 
-    const from = this.#cursor;
+    const floor = this.#floor.at(mark.now);
+    const from = Math.max(this.#cursor, floor);
     const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
     if (rows.length > 0) {
       // Only first sends advance the cursor: their due time is their creation time. The claim has overwritten the due
@@ -164,12 +183,31 @@ export class MikroOrmOutboxStore implements OutboxStore {
       this.#cursor = Math.max(from, ...firsts.map(createdAt => Math.min(createdAt, mark.now)));
       return rows;
     }
-    if (from === 0) {
+    if (from === floor) {
       return [];
     }
 
     this.#cursor = 0;
-    return this.#claimRows({ ...mark, of: 'unordered', from: 0, limit });
+    return this.#claimRows({ ...mark, of: 'unordered', from: floor, limit });
+  }
+
+  /** Claims the oldest unfinished message of each ordering key. Without a backlog, it reads only the keys that are due. */
+  async #claimOrdered(claim: Claim): Promise<ClaimedMessageRow[]> {
+    const { now } = claim.mark;
+    const { session, dialect } = this.#deps;
+    const { dueKeys } = dialect;
+    if (dueKeys === undefined || Math.abs(now - this.#backlogFoundAt) < backlogTtl) {
+      return this.#claimFirstOfKeys(claim);
+    }
+
+    const keys = await this.#floor.scan(now, from => session.read(dueKeys(session.tables, from, now)));
+    if (keys.reduce((sum, { count }) => sum + Number(count), 0) >= Math.min(claim.limit, maxDueMessages)) {
+      this.#backlogFoundAt = now;
+      return this.#claimFirstOfKeys(claim);
+    }
+
+    const firsts = keys.flatMap(({ id }) => (id === null ? [] : [{ id }]));
+    return this.#claimById(without(firsts, claim.skipped), claim);
   }
 
   /**

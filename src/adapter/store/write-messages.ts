@@ -46,6 +46,7 @@ const maxTries = 3;
 /**
  * Inserts messages in the session's transaction, due immediately. A message that already exists is left unchanged.
  *
+ * @returns the earliest due time
  * @throws MessageContractError if the id is already stored with a different message
  */
 export async function writeMessages(
@@ -53,7 +54,7 @@ export async function writeMessages(
   messages: readonly PendingMessage[],
   now: Micros,
   { insertLast, inserted = new Set() }: WriteOptions,
-): Promise<void> {
+): Promise<Micros> {
   const keys = messages.flatMap(({ key }) => key ?? []);
   const newest = keys.length === 0 ? new Map<string, Micros>() : await newestOf(session, [...new Set(keys)]);
   const placed = orderAfter(newest, messages, now);
@@ -64,6 +65,8 @@ export async function writeMessages(
     const isLast = start + batchSize >= placed.length;
     await write(session, placed.slice(start, start + batchSize), inserted, isLast ? insertLast : undefined);
   }
+
+  return placed.reduce((earliest, { nextSendAt }) => Math.min(earliest, nextSendAt), now);
 }
 
 /** Deletes the messages that a failed call has inserted. */

@@ -47,8 +47,11 @@ export interface DueLaterHint {
   readonly laterLanes?: readonly NotifiedLane[];
 }
 
-/** A wake-up notification. `message`: outgoing messages were committed, or can be sent again. */
-export type Hint = StoreHint | { readonly kind: 'message' };
+/**
+ * A wake-up notification. `message`: outgoing messages were committed, or can be sent again. If `since` is present, none
+ * of them was due earlier.
+ */
+export type Hint = StoreHint | { readonly kind: 'message'; readonly since?: Micros };
 
 export type HintListener = (hint: Hint) => void;
 

@@ -4,9 +4,11 @@ import { completeReceipt, type NewReceiptRow, type Receipt } from '../inbox.ts';
 import {
   abandonedError,
   claimedColumns,
+  maxDueMessages,
   newMessageRows,
   outcomeAssignments,
   type ClaimedMessageRow,
+  type DueKeyRow,
   type MessageClaim,
   type MessageIdRow,
   type MessageOutcomeRow,
@@ -134,9 +136,16 @@ export function settleMessages(t: Tables, token: string, rows: readonly MessageO
 }
 
 /**
+ * Keys are compared as a range: with `=`, the planner may expect few messages and read them all. Without both bounds, a
+ * key without messages would visit the dead index entries of other keys.
+ */
+const isUnfinishedOfKey = new Raw(
+  'm.finished_at is null and m.ordering_key between keys.ordering_key and keys.ordering_key',
+);
+
+/**
  * The creation time of the newest unfinished outbox message of each ordering key, at one index lookup per key
- * regardless of backlog. Keys are compared with `<=`: with `=`, the planner may expect few messages and read them all.
- * So for a key without messages, the row of a smaller key may be returned.
+ * regardless of backlog.
  */
 export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
   return sql<NewestMessageRow>`
@@ -146,11 +155,37 @@ export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
     cross join lateral (
       select m.ordering_key, m.created_at
       from ${outbox} m
-      where m.finished_at is null and m.ordering_key <= keys.ordering_key
+      where ${isUnfinishedOfKey}
       order by m.ordering_key desc, m.created_at desc
       limit 1
     ) newest
   `;
+}
+
+/** Implements `MessageStatements.dueKeys`. Each state has its own scan, which the index returns in order of time. */
+export function dueKeys({ outbox }: Tables, from: Micros, now: Micros) {
+  const dueIn = (state: 'pending' | 'sending') => sql`
+    select ordering_key, next_send_at from ${outbox}
+    where state = ${new Raw(`'${state}'`)} and next_send_at >= ${from} and next_send_at <= ${now}
+    order by next_send_at
+    limit ${new Raw(String(maxDueMessages))}
+  `;
+
+  return prepared(sql<DueKeyRow>`
+    select keys.count, keys.due_at as "dueAt", case when first.is_due then first.id end as id
+    from (
+      select ordering_key, count(*) as count, min(next_send_at) as due_at
+      from ((${dueIn('pending')}) union all (${dueIn('sending')})) due
+      group by ordering_key
+    ) keys
+    left join lateral (
+      select m.id, m.state <> 'review' and m.next_send_at <= ${now} as is_due
+      from ${outbox} m
+      where ${isUnfinishedOfKey}
+      order by m.ordering_key, m.created_at
+      limit 1
+    ) first on true
+  `);
 }
 
 /** The number of table pages to read: about 20,000 receipts (inbox rows). */

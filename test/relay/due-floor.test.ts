@@ -1,0 +1,157 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { DueFloor } from '../../src/adapter/store/due-floor.ts';
+import type { OutboxStore } from '../../src/core/contracts/messages.ts';
+import { Jobs } from '../../src/jobs.ts';
+import { adapterOf } from '../support/adapter.ts';
+import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { until } from '../support/until.ts';
+import { aMessage, ids, World } from './world.ts';
+
+const leaseMs = 60_000;
+
+test('a notification that arrives during a scan keeps the floor down', async () => {
+  const floor = new DueFloor();
+
+  await floor.scan(100, async () => (floor.lowerTo(40), []));
+  expect(floor.at(100)).toBe(40);
+  await floor.scan(110, async () => []);
+  expect(floor.at(110)).toBe(110);
+});
+
+forEachDriver(driver => {
+  if (driver !== 'postgresql') return;
+
+  let world: World;
+  let store: OutboxStore;
+  let unsubscribe: () => Promise<void>;
+  beforeAll(async () => void (world = await World.open(driver)));
+  beforeEach(async () => {
+    world = await world.refreshed();
+    store = adapterOf(world.orm.em, world.clock, { notifications: { connectionString: null } }).makeOutbox();
+    let isListening = false;
+    unsubscribe = store.subscribe(({ kind }) => void (isListening ||= kind === 'missed'));
+    await until(() => isListening);
+  });
+  afterEach(() => unsubscribe());
+  afterAll(() => dropOrm(world.orm));
+
+  /** Claims both kinds of messages and records them as sent. */
+  async function send(by = store): Promise<string[]> {
+    const sent: string[] = [];
+    for (const isOrdered of [true, false]) {
+      const { token, messages } = await by.claim({ isOrdered, limit: 10, leaseMs });
+      sent.push(...messages.map(({ id }) => id));
+      await by.settle(
+        token,
+        messages.map(({ id }) => ({ id, state: 'sent', receipt: null })),
+      );
+    }
+    return sent;
+  }
+
+  /** Moves the relay's scans past the present time. */
+  async function idle(by = store): Promise<void> {
+    world.clock.advance(100);
+    expect(await send(by)).toEqual([]);
+  }
+
+  /** Leaves a message that was due 100 ms before the relay's last scan, and that nothing announces. */
+  async function addUnannounced(options: { key?: string }, by = store): Promise<void> {
+    const dueAt = world.clock.now();
+    await world.add([{ id: 'lost' }], options);
+    const setDue = (at: number) =>
+      world.orm.em.fork().execute(`update durable_outbox_message set next_send_at = ${at}`);
+    await setDue(Number.MAX_SAFE_INTEGER);
+    await idle(by);
+    await setDue(dueAt);
+  }
+
+  describe.each([
+    ['with a key', { key: 'a' }],
+    ['without a key', {}],
+  ])('a relay claims a message %s', (_, options) => {
+    test('at once if its transaction commits long after adding it', async () => {
+      await world.orm.em.fork().transactional(async em => {
+        await world.jobs.outbox.add(em, aMessage({ id: 'slow' }), options);
+        await idle();
+      });
+      expect(await send()).toEqual(['slow']);
+
+      await world.jobs.unitOfWork.execute(async ({ outbox }) => {
+        outbox.add(aMessage({ id: 'slow unit' }), options);
+        await idle();
+      });
+      expect(await send()).toEqual(['slow unit']);
+    });
+
+    test("at once if its sender's clock is behind", async () => {
+      await idle();
+      const clock = { now: () => world.clock.now() - 60_000_000 };
+      const behind = new Jobs({ orm: world.orm, clock, notifications: false });
+      await behind.unitOfWork.execute(async ({ outbox }) => outbox.add(aMessage({ id: 'early' }), options));
+
+      expect(await send()).toEqual(['early']);
+    });
+
+    test('at once if it has released that message', async () => {
+      await world.add(ids(1), options);
+      const { token, messages } = await store.claim({ isOrdered: 'key' in options, limit: 10, leaseMs });
+      await idle();
+      const nextSendAt = messages[0]!.createdAt;
+      await store.settle(token, [{ id: 'm-1', state: 'pending', nextSendAt, error: null, wasSent: false }]);
+
+      expect(await send()).toEqual(['m-1']);
+    });
+
+    test('within a second if its notification was lost', async () => {
+      await addUnannounced(options);
+      expect(await send()).toEqual([]);
+
+      world.clock.advance(1001);
+      expect(await send()).toEqual(['lost']);
+    });
+
+    test('as soon as a poll has found it', async () => {
+      await addUnannounced(options);
+
+      expect(await store.isAnyDue()).toBe(true);
+      expect(await send()).toEqual(['lost']);
+    });
+
+    test('at once if notifications are off', async () => {
+      const polling = adapterOf(world.orm.em, world.clock).makeOutbox();
+      await addUnannounced(options, polling);
+
+      expect(await send(polling)).toEqual(['lost']);
+    });
+  });
+
+  test('a message that waited behind an earlier one of its key is claimed as soon as another relay has sent that one', async () => {
+    const other = adapterOf(world.orm.em, world.clock).makeOutbox();
+    await world.add(ids(2), { key: 'a' });
+    const { token } = await other.claim({ isOrdered: true, limit: 10, leaseMs });
+    await idle();
+    await other.settle(token, [{ id: 'm-1', state: 'sent', receipt: null }]);
+
+    expect(await send()).toEqual(['m-2']);
+  });
+
+  test('an earlier message of the key goes first, even if nothing has announced it', async () => {
+    await addUnannounced({ key: 'a' });
+    await world.add([{ id: 'next' }], { key: 'a' });
+
+    expect([...(await send()), ...(await send())]).toEqual(['lost', 'next']);
+  });
+
+  test('a blocked key with a large backlog does not hide the keys that became due after it', async () => {
+    await world.add(ids(600), { key: 'blocked' });
+    await world.orm.em.fork().execute(`
+      update durable_outbox_message set state = 'review', stop_code = 'refused' where id = 'm-1'
+    `);
+    world.clock.advance(1);
+    await world.add([{ id: 'healthy' }], { key: 'other' });
+
+    const { messages } = await store.claim({ isOrdered: true, limit: 1000, leaseMs });
+    expect(messages.map(({ id }) => id)).toEqual(['healthy']);
+  });
+});
