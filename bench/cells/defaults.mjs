@@ -1,5 +1,5 @@
 import { addAnalyzed, addHistory, drainBacklog, pairedDrain, rateAndBuffers, rateAndCpu } from './steps.mjs';
-import { tenAtOnce, variant } from './variants.mjs';
+import { ours, tenAtOnce, variant } from './variants.mjs';
 
 /** Statements that delay all queued jobs by a day, as reminders and retries are. */
 const postpone = {
@@ -75,6 +75,26 @@ export const defaultCells = {
       await rig.measureLatency(400, 3);
     },
     turns: [rig => rig.measureLatency(20, 10).then(({ p50, statements }) => ({ 'p50, ms': p50, statements }))],
+  },
+
+  'low-rate': {
+    title: 'Five jobs a second',
+    description:
+      'The producer stages 20 jobs per turn, one every 200 ms on average, and each runs for 80 ms. Server CPU covers staging, polling and running.',
+    shape: { hasOwnIds: true, stages: true },
+    variants: [ours, variant('graphile-worker')],
+    seconds: 90,
+    async warmUp(rig) {
+      await rig.sql('vacuum analyze');
+      await rig.startWorkers({ sleepMs: 80 });
+      await rig.measureLatency(200, 20);
+    },
+    turns: [
+      rig =>
+        rig
+          .measureLatency(20, 200)
+          .then(({ p50, serverMicros }) => ({ 'p50, ms': p50, 'server CPU, µs': serverMicros })),
+    ],
   },
 
   'latency-2ms': {

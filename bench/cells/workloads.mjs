@@ -50,6 +50,23 @@ export const workloadCells = {
     },
   },
 
+  'snapshot-messages': {
+    title: 'Outbox messages under a held snapshot',
+    description:
+      'One relay sends 20,000 messages under a held snapshot, each with a random key or with none. Before and after that, 50 single messages are added, ten a second. Figures are buffers per message.',
+    shape: { adapter: 'outbox', isProducerOnly: true },
+    variants: [variant('ours', 'default', { hasKeys: true }), variant('ours', 'default', { note: 'no keys' })],
+    async run(rig) {
+      const before = await buffersPerMessage(rig);
+      const report = await rig.connect();
+      await report.query('begin isolation level repeatable read; select 1');
+      await rig.run('add', { count: 20_000, perTransaction: 1000 });
+      const held = await buffersPerMessage(rig);
+
+      return { 'before: add()': before.add, 'before: relay': before.relay, 'add()': held.add, relay: held.relay };
+    },
+  },
+
   payloads: {
     title: 'Large payloads',
     description: 'Jobs with 500 KB of JSON are staged and then run. WAL covers both.',
@@ -115,3 +132,15 @@ export const workloadCells = {
     },
   },
 };
+
+/** Measures `outbox.add()` without a relay, and the relay as the difference. Leaves the relay running. */
+async function buffersPerMessage(rig) {
+  await rig.call('stopRelay');
+  await rig.sql('analyze');
+  const alone = await rig.run('add', { count: 50 });
+  await rig.call('startRelay');
+  await rig.run('add', { count: 5, gapMs: 100 });
+  const relayed = await rig.run('add', { count: 50, gapMs: 100 });
+
+  return { add: alone.buffers, relay: relayed.buffers - alone.buffers };
+}

@@ -73,6 +73,15 @@ function memory(line) {
   return Number(fs.readFileSync('/proc/self/status', 'utf8').match(new RegExp(`${line}:\\s+(\\d+)`))[1]);
 }
 
+/** Ticks are too coarse for a few jobs. A PostgreSQL process has one thread, whose time the scheduler counts in ns. */
+function mainThreadCpu(pid) {
+  try {
+    return Number(fs.readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0]) / 1e9;
+  } catch {
+    return 0;
+  }
+}
+
 function stat(pid) {
   try {
     const text = fs.readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -84,7 +93,7 @@ function stat(pid) {
     return {
       id: Number(pid),
       parent: fields[1],
-      own: (fields[11] + fields[12]) / ticksPerSecond,
+      own: Math.max((fields[11] + fields[12]) / ticksPerSecond, mainThreadCpu(pid)),
       reaped: (fields[13] + fields[14]) / ticksPerSecond,
     };
   } catch {

@@ -17,12 +17,12 @@ export async function meter({ database, role, hosts, jobs, listsStatements }, wo
   const startedAt = now();
   await work();
   const endedAt = now();
+  const serverSeconds = serverCpu(database.pid) - cpuBefore;
 
   const [rows, ...reports] = await Promise.all([
     database.sql?.(statementsOfRole, [role]),
     ...hosts.map(host => host.call('report')),
   ]);
-  const serverSeconds = serverCpu(database.pid) - cpuBefore;
   const done = jobs ?? sum(reports, report => report.done);
   if (done === 0) throw new Error('No job was measured.');
   if (listsStatements && rows) listStatements(rows, done);
