@@ -33,7 +33,13 @@ describe.each(databases.filter(({ driver }) => driver === 'postgresql'))('on $dr
       report = orm.em.fork();
       await report.begin();
       await report.execute('set transaction isolation level repeatable read; select 1');
-      await orm.em.fork().execute(`update durable_outbox_message set state = 'sent', finished_at = 1`);
+      await orm.em.fork().execute(`
+        update durable_outbox_message
+        set state = 'sending', lock_token = 'token', lease_until = 1, next_send_at = 1 + random() * ${sent}
+      `);
+      await orm.em.fork().execute(`
+        update durable_outbox_message set state = 'sent', lock_token = null, lease_until = null, finished_at = 1
+      `);
       await database.analyze(orm);
       await database.measure(orm, reading => void (cost += reading.cost));
     });
@@ -79,7 +85,7 @@ describe.each(databases.filter(({ driver }) => driver === 'postgresql'))('on $dr
           expect(await costOf(async () => expect(await sendAll()).toEqual([id]))).toBeLessThan(150);
         }
 
-        // The scan from the beginning visits the rows in the order of their pages, not at random.
+        // The scan for lost notifications visits the rows in the order of their pages, not at random.
         clock.advance(1000);
         const fromBeginning = await costOf(sendAll);
         expect(fromBeginning).toBeGreaterThan(150);

@@ -13,9 +13,9 @@ test('a notification that arrives during a scan keeps the floor down', async () 
   const floor = new DueFloor();
 
   await floor.scan(100, async () => (floor.lowerTo(40), []));
-  expect(floor.at(100)).toBe(40);
+  expect(floor.value).toBe(40);
   await floor.scan(110, async () => []);
-  expect(floor.at(110)).toBe(110);
+  expect(floor.value).toBe(110);
 });
 
 forEachDriver(driver => {
@@ -108,6 +108,28 @@ forEachDriver(driver => {
       expect(await send()).toEqual([]);
 
       world.clock.advance(1001);
+      expect(await send()).toEqual(['lost']);
+    });
+
+    test('once the lease of a relay that crashed has expired', async () => {
+      await world.add(ids(1), options);
+      const crashed = adapterOf(world.orm.em, world.clock).makeOutbox();
+      await crashed.claim({ isOrdered: 'key' in options, limit: 10, leaseMs: 1000 });
+      await idle();
+      world.clock.advance(2000);
+
+      expect(await send()).toEqual(['m-1']);
+    });
+
+    test("within a minute if that relay's clock was behind by more than the lease", async () => {
+      await addUnannounced(options);
+      const clock = { now: () => world.clock.now() - 100_000 };
+      const crashed = adapterOf(world.orm.em, clock).makeOutbox();
+      await crashed.claim({ isOrdered: 'key' in options, limit: 10, leaseMs: 10 });
+      world.clock.advance(1001);
+      expect(await send()).toEqual([]);
+
+      world.clock.advance(60_000);
       expect(await send()).toEqual(['lost']);
     });
 

@@ -43,11 +43,11 @@ export interface MessageStatements {
    */
   firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command<FirstMessageRow>;
   /**
-   * Groups the unsent messages that became due between `from` and `now` by ordering key. If the counts add up to
+   * Groups the unsent messages that became due between `since` and `now` by ordering key. If the counts add up to
    * `maxDueMessages`, there may be more. Only PostgreSQL has it, where an old snapshot makes `firstOfKeys` visit every
    * message that was sent since.
    */
-  readonly dueKeys?: (tables: Tables, from: Micros, now: Micros) => Statement<DueKeyRow>;
+  readonly dueKeys?: (tables: Tables, since: DueSince, now: Micros) => Statement<DueKeyRow>;
   /** The ids of the due messages that have no ordering key, earliest `next_send_at` first. */
   dueMessageIds(tables: Tables, now: Micros, limit: number): Statement<MessageIdRow>;
   /** Claims outbox messages for the outbox relay (`jobs.relay()`) and returns them. */
@@ -66,6 +66,9 @@ export type MessageIdRow = Selected<typeof messageIdColumn>;
 export type NewestMessageRow = { readonly key: string; readonly createdAt: Numeric };
 
 export type FirstMessageRow = { readonly key: string; readonly id: string; readonly isDue: Flag };
+
+/** A time for each state in which a message can be due. */
+export type DueSince = Readonly<Record<'pending' | 'sending', Micros>>;
 
 /** The due messages of one ordering key, or those without a key. */
 export type DueKeyRow = {

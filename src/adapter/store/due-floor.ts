@@ -1,8 +1,12 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import type { DueKeyRow } from '../sql/outbox.ts';
+import type { DueKeyRow, DueSince } from '../sql/outbox.ts';
 
-/** The longest time between two scans from the beginning, which find the messages whose notification was lost. */
-const floorTtl: Micros = 1_000_000;
+/**
+ * The longest time between two scans of a state from the beginning. A `pending` message lies before the floor if its
+ * notification was lost. A `sending` one does only if clocks differ by more than a lease, and that scan costs far more,
+ * because jitter scatters its entries over the table's pages.
+ */
+const rescanAfter: DueSince = { pending: 1_000_000, sending: 60_000_000 };
 
 /**
  * The due time at which an outbox relay's index scans start. While another session holds a snapshot, PostgreSQL keeps
@@ -15,10 +19,10 @@ export class DueFloor {
   #floor: Micros = 0;
   /** The earliest time passed to `lowerTo` since the current scan began. That scan may not have seen its message. */
   #lowest: Micros = 0;
-  #fullScanAt: Micros = 0;
+  readonly #rescannedAt = { pending: 0, sending: 0 };
 
-  at(now: Micros): Micros {
-    return Math.abs(now - this.#fullScanAt) > floorTtl ? 0 : this.#floor;
+  get value(): Micros {
+    return this.#floor;
   }
 
   lowerTo(dueAt: Micros): void {
@@ -26,16 +30,17 @@ export class DueFloor {
     this.#lowest = Math.min(this.#lowest, dueAt);
   }
 
-  /** Runs a scan of the due messages, earliest first, and raises the floor to the earliest that it finds. */
-  async scan(now: Micros, read: (from: Micros) => Promise<DueKeyRow[]>): Promise<DueKeyRow[]> {
-    const from = this.at(now);
+  /** Runs a scan of the due messages, and moves the floor to the earliest that it finds. */
+  async scan(now: Micros, read: (since: DueSince) => Promise<DueKeyRow[]>): Promise<DueKeyRow[]> {
+    const startOf = (state: keyof DueSince) =>
+      Math.abs(now - this.#rescannedAt[state]) > rescanAfter[state] ? 0 : this.#floor;
+    const since = { pending: startOf('pending'), sending: startOf('sending') };
     this.#lowest = Infinity;
-    const rows = await read(from);
-    this.#floor = Math.min(now, this.#lowest, ...rows.map(({ dueAt }) => Number(dueAt)));
-    if (from === 0) {
-      this.#fullScanAt = now;
-    }
+    const rows = await read(since);
 
+    this.#floor = Math.min(now, this.#lowest, ...rows.map(({ dueAt }) => Number(dueAt)));
+    if (since.pending === 0) this.#rescannedAt.pending = now;
+    if (since.sending === 0) this.#rescannedAt.sending = now;
     return rows;
   }
 }

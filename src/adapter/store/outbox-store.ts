@@ -173,7 +173,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
       this.#cursorSince = mark.now;
     }
 
-    const floor = this.#floor.at(mark.now);
+    const floor = this.#floor.value;
     const from = Math.max(this.#cursor, floor);
     const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
     if (rows.length > 0) {
@@ -200,7 +200,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
       return this.#claimFirstOfKeys(claim);
     }
 
-    const keys = await this.#floor.scan(now, from => session.read(dueKeys(session.tables, from, now)));
+    const keys = await this.#floor.scan(now, since => session.read(dueKeys(session.tables, since, now)));
     if (keys.reduce((sum, { count }) => sum + Number(count), 0) >= Math.min(claim.limit, maxDueMessages)) {
       this.#backlogFoundAt = now;
       return this.#claimFirstOfKeys(claim);

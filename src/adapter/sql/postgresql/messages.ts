@@ -9,6 +9,7 @@ import {
   outcomeAssignments,
   type ClaimedMessageRow,
   type DueKeyRow,
+  type DueSince,
   type MessageClaim,
   type MessageIdRow,
   type MessageOutcomeRow,
@@ -94,7 +95,10 @@ export function claimMessages(t: Tables, claim: MessageClaim): Statement<Claimed
   `);
 }
 
-/** The LIMIT is a literal: with a bound one, the generic plan expects a tenth of all due messages. */
+/**
+ * The LIMIT is a literal: with a bound one, the generic plan expects a tenth of all due messages. The states are listed
+ * with `in`, so that the time range also bounds the index by state, which the planner may choose after a vacuum.
+ */
 function chosen(t: Tables, claim: MessageClaim): Statement {
   return claim.of === 'ids'
     ? sql`
@@ -105,7 +109,7 @@ function chosen(t: Tables, claim: MessageClaim): Statement {
       `
     : sql`
         select id from ${t.outbox}
-        where ordering_key is null and (state = 'pending' or state = 'sending')
+        where ordering_key is null and state in ('pending', 'sending')
           and next_send_at <= ${claim.now} and next_send_at >= ${claim.from}
         order by next_send_at
         limit ${new Raw(String(Number(claim.limit)))}
@@ -163,10 +167,10 @@ export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
 }
 
 /** Implements `MessageStatements.dueKeys`. Each state has its own scan, which the index returns in order of time. */
-export function dueKeys({ outbox }: Tables, from: Micros, now: Micros) {
-  const dueIn = (state: 'pending' | 'sending') => sql`
+export function dueKeys({ outbox }: Tables, since: DueSince, now: Micros) {
+  const dueIn = (state: keyof DueSince) => sql`
     select ordering_key, next_send_at from ${outbox}
-    where state = ${new Raw(`'${state}'`)} and next_send_at >= ${from} and next_send_at <= ${now}
+    where state = ${new Raw(`'${state}'`)} and next_send_at >= ${since[state]} and next_send_at <= ${now}
     order by next_send_at
     limit ${new Raw(String(maxDueMessages))}
   `;
