@@ -39,6 +39,7 @@ function parseOptions() {
       only: { type: 'string', default: '' },
       must: flag,
       paired: flag,
+      manual: flag,
       missing: flag,
       systems: { type: 'string', default: '' },
       repeats: { type: 'string' },

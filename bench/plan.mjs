@@ -1,5 +1,6 @@
 import { cellNamed, cells } from './cells.mjs';
 import { range } from './measure/numbers.mjs';
+import { cellsOf } from './report/comparisons.mjs';
 import { isAvailable } from './rig/with-database.mjs';
 import { mainTargets, minRepeats, targets } from './targets.mjs';
 
@@ -8,12 +9,13 @@ import { mainTargets, minRepeats, targets } from './targets.mjs';
  * repeat. A cell's repeats are adjacent, so that an interrupted run leaves complete cells behind. Cells with a target on
  * a ratio of times are repeated, and come first.
  */
-export function planOf({ only, must, paired, systems, repeats = minRepeats }) {
+export function planOf({ only, must, paired, manual, systems, repeats = minRepeats }) {
   const named = only.map(cellNamed);
 
   return cells
     .filter(cell => named.length === 0 || named.includes(cell))
     .filter(({ name }) => !must || mainTargets.some(target => target.cell === name))
+    .filter(({ name }) => !manual || Object.values(cellsOf).flat().includes(name))
     .filter(({ turns }) => !paired || turns !== undefined)
     .toSorted((a, b) => isRepeated(b) - isRepeated(a))
     .flatMap(cell => measurementsOf(cell, isRepeated(cell) ? repeats : 1, systems));

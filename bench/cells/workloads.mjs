@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addAnalyzed, addHistory, rateAndBuffers } from './steps.mjs';
-import { ours, tenAtOnce } from './variants.mjs';
+import { ours, tenAtOnce, variant } from './variants.mjs';
 
 export const workloadCells = {
   growth: {
@@ -53,7 +53,7 @@ export const workloadCells = {
   'snapshot-messages': {
     title: 'Outbox messages under a held snapshot',
     description:
-      'One relay sends 20,000 messages under a held snapshot, each with a random key or with none. Before and after that, 50 single messages are added, ten a second. Figures are buffers per message.',
+      'One relay sends 20,000 messages under a held snapshot, each with a random key or with none. Before and after that, 50 single messages are added, ten a second. Figures are buffers per message. The relay has a `timeout` of 1 s, so that the leases of its claims lie in the past.',
     shape: { adapter: 'outbox', isProducerOnly: true },
     variants: [variant('ours', 'default', { hasKeys: true }), variant('ours', 'default', { note: 'no keys' })],
     async run(rig) {
@@ -61,6 +61,8 @@ export const workloadCells = {
       const report = await rig.connect();
       await report.query('begin isolation level repeatable read; select 1');
       await rig.run('add', { count: 20_000, perTransaction: 1000 });
+      // The index entries of claims are dated up to two leases ahead.
+      await sleep(8000);
       const held = await buffersPerMessage(rig);
 
       return { 'before: add()': before.add, 'before: relay': before.relay, 'add()': held.add, relay: held.relay };

@@ -13,6 +13,7 @@ export async function environmentOf(server) {
 
   return {
     commit: spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim(),
+    version: read('package.json').version,
     machine: `${os.cpus().length} cores, ${os.cpus()[0].model}, ${Math.round(os.totalmem() / 2 ** 30)} GB`,
     versions: {
       Node: process.versions.node,

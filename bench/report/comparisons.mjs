@@ -9,27 +9,28 @@ const [consume, run, broker] = phases.map(([, figure]) => figure);
 const lone = 'lone message: p50, ms';
 const byHand = { baseline: 'pg-boss' };
 const graphile = { baseline: 'graphile-worker' };
-const detail = { isDetail: true };
+const headlined = { isHeadline: true };
 
-/** The paired comparisons. Without a `baseline`, the best peer is the divisor. The README leaves out the details. */
+/** The paired comparisons. Without a `baseline`, the best peer is the divisor. The README has the headlined ones. */
 const scenarios = [
   scenario('Consume a message', 'pipeline', consume, byHand),
-  scenario('Consume a message', 'pipeline', consume, { ...graphile, ...detail }),
+  scenario('Consume a message', 'pipeline', consume, graphile),
   scenario('Run its job', 'pipeline', run, byHand),
   scenario('Run its job', 'pipeline', run, graphile),
-  scenario("From NATS to the job's effect", 'pipeline', broker, byHand),
+  scenario("From NATS to the job's effect", 'pipeline', broker, { ...byHand, ...headlined }),
   scenario('The same for a lone message', 'pipeline', lone, { ...byHand, ...latency }),
-  scenario('A lone message with batch handlers', 'lone-message', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency, ...detail }),
-  scenario('A lone message with batch handlers, after a backlog', 'pipeline', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency, ...detail }),
-  ...phases.flatMap(phase => inBatches('pipeline', 50, phase)),
-  scenario('Consume a message, 2 ms from the database', 'pipeline-2ms', consume, detail),
-  scenario('Run its job, 2 ms from the database', 'pipeline-2ms', run, detail),
-  scenario('Run a backlog of empty jobs', 'drain', 'jobs/s'),
+  scenario('A lone message with batch handlers', 'lone-message', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency }),
+  scenario('A lone message with batch handlers, after a backlog', 'pipeline', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency }),
+  ...inBatches('pipeline', 50, phases[2]).map(each => ({ ...each, ...headlined })),
+  scenario('Consume a message, 2 ms from the database', 'pipeline-2ms', consume),
+  scenario('Run its job, 2 ms from the database', 'pipeline-2ms', run),
+  scenario('Run a backlog of empty jobs', 'drain', 'jobs/s', headlined),
   scenario('The same on SQLite', 'sqlite', 'jobs/s'),
-  scenario('Start a job that another process staged', 'latency', 'p50, ms', latency),
-  scenario('Enqueue in a transaction', 'stage', 'jobs/s'),
-  scenario('Enqueue outside a transaction', 'submit', 'jobs/s', detail),
-  scenario('Enqueue in bulk', 'bulk', 'jobs/s', detail),
+  scenario('Start a job that another process staged', 'latency', 'p50, ms', { ...latency, ...headlined }),
+  scenario("Five jobs a second, by the server's CPU time per job", 'low-rate', 'server CPU, µs', latency),
+  scenario('Enqueue in a transaction', 'stage', 'jobs/s', headlined),
+  scenario('Enqueue outside a transaction', 'submit', 'jobs/s'),
+  scenario('Enqueue in bulk', 'bulk', 'jobs/s'),
 ]; // prettier-ignore
 
 const kafkaJs = { ...byHand, peerLabel: 'KafkaJS and pg-boss, singly' };
@@ -47,31 +48,39 @@ const kafkaFigures = [
   ['Idle consumer, % of a core', 'kafka-idle', 'ours', 'CPU, % of a core'],
 ];
 
-/** The unpaired comparisons: each cell's first target, under a label that needs no knowledge of the harness. */
-const unpairedLabels = {
-  definitions: 'Run a backlog of 200 definitions',
-  tuned: 'Run a backlog with tuned settings, keeping finished jobs',
-  writing: 'The same with handlers that write',
-  limits: 'Run a backlog with a concurrency limit per key',
-  mysql: 'Run a backlog on MySQL',
-};
+/** The unpaired comparisons. */
+const repeated = [
+  ...Object.entries({
+    definitions: 'Run a backlog of 200 definitions',
+    tuned: 'Run a backlog with tuned settings, keeping finished jobs',
+    writing: 'The same with handlers that write',
+    limits: 'Run a backlog with a concurrency limit per key',
+    mysql: 'Run a backlog on MySQL',
+  }).map(([name, label]) => ({ ...mainTargets.find(({ cell }) => cell === name), label })),
+  scenario('Run the empty steps of a long workflow', 'steps-long', 'steps/s'),
+  scenario('Run steps that insert a row', 'steps-transactional', 'steps/s'),
+];
 
 /** The rows of "What features cost": label, cell, figure, and the variants with and without the feature. */
 const features = [
-  ['Run jobs that store a small result', 'features', 'jobs/s', 'ours, with a result', 'ours'],
-  ['Run jobs that have `onFailure`', 'features', 'jobs/s', 'ours, with onFailure', 'ours'],
-  ['Submit with `dedupe: { key }`, one caller', 'features', 'submits/s', 'ours, dedupe while active', 'ours'],
-  ["The same with `while: 'waiting'`", 'features', 'submits/s', 'ours, dedupe while waiting', 'ours'],
   ['Run jobs of 200 keys, with a concurrency of two per key', 'limits', 'jobs/s', 'ours, two per key', 'ours'],
   ['Run the jobs of one ordered key (one run)', 'limits-ordered', 'jobs/s', 'ours'],
-  ['Run jobs through PgBouncer (one run)', 'stacks', 'jobs/s', 'ours, PgBouncer', 'ours'],
   ['Run jobs on MySQL instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MySQL', 'ours, on PostgreSQL'],
   ['Run jobs on MariaDB instead of PostgreSQL', 'mysql', 'jobs/s', 'ours, on MariaDB', 'ours, on PostgreSQL'],
 ];
 
+/** The cells behind each generated table of the manual. */
+export const cellsOf = {
+  overview: scenarios.map(({ cell }) => cell),
+  kafka: [...kafkaScenarios.map(({ cell }) => cell), ...kafkaFigures.map(([, cell]) => cell)],
+  unpaired: repeated.map(({ cell }) => cell),
+  features: features.map(([, cell]) => cell),
+  snapshot: ['snapshot-messages'],
+};
+
 export function headline(rows) {
   const lines = measured(scenarios, rows)
-    .filter(({ isDetail }) => !isDetail)
+    .filter(({ isHeadline }) => isHeadline)
     .map(each => [each.label, peerText(each), valueText(each), standingOf(each.values)]);
 
   return table(['Scenario', 'Compared with', 'Our speed ÷ theirs', 'We are'], lines, 2);
@@ -82,12 +91,7 @@ export function overview(rows) {
 }
 
 export function unpaired(rows) {
-  const labelled = Object.entries(unpairedLabels).map(([name, label]) => ({
-    ...mainTargets.find(({ cell }) => cell === name),
-    label,
-  }));
-
-  return detailedTable(labelled, rows);
+  return detailedTable(repeated, rows);
 }
 
 export function batchSizes(rows) {
@@ -107,16 +111,23 @@ export function batchHeap(rows) {
 
 export function kafkaTables(rows) {
   const rates = kafkaFigures.map(([label, ...series]) => [label, quartiles([...seriesOf(rows, ...series).values()])]);
-  const memory = rows
-    .filter(({ cell, figures }) => cell === 'kafka-memory' && figures !== undefined)
-    .flatMap(({ variant, figures }) =>
-      ['heap', 'RSS'].map(name => [
-        `A million records${variant.replace('ours', '')}: peak ${name} (growth), MiB`,
-        `${format(figures[`${name}, MiB`])} (${format(figures[`${name} growth, MiB`])})`,
-      ]),
-    );
 
-  return [detailedTable(kafkaScenarios, rows), table(['measurement', 'result'], [...rates, ...memory], 1)];
+  return [detailedTable(kafkaScenarios, rows), table(['measurement', 'result'], rates, 1)];
+}
+
+export function heldSnapshot(rows) {
+  const lines = [
+    ['`outbox.add()` with a key', 'ours', 'add()'],
+    ['The relay, with keys', 'ours', 'relay'],
+    ['The relay, without keys', 'ours, no keys', 'relay'],
+  ].map(([label, variant, figure]) => [
+    label,
+    ...[`before: ${figure}`, figure].map(name =>
+      quartiles([...seriesOf(rows, 'snapshot-messages', variant, name).values()]),
+    ),
+  ]);
+
+  return table(['buffers per message', 'no snapshot', 'held snapshot'], lines, 1);
 }
 
 export function featureCosts(rows) {

@@ -10,14 +10,14 @@ export function report(results) {
 
 /** The machine, the versions, and how quiet the machine was, for each run that contributed. */
 export function conditions({ runs, rows }) {
-  const lines = runs.flatMap(({ id, commit, scale, machine, versions }) => {
+  const lines = runs.flatMap(({ id, version, commit, scale, machine, versions }) => {
     const ofRun = rows.filter(({ run }) => run === id);
     if (ofRun.length === 0) return [];
     const names = [...new Set(ofRun.map(({ cell }) => `\`${cell}\``))];
     const others = ofRun.map(({ othersPercent }) => othersPercent).filter(Number.isFinite);
 
     return [
-      `- Measured on ${id.slice(0, 10)} at commit ${commit}${scale === 1 ? '' : `, at scale ${scale}`}`,
+      `- Measured on ${id.slice(0, 10)} at commit ${commit}${version ? ` (${version})` : ''}${scale === 1 ? '' : `, at scale ${scale}`}`,
       ofRun.length > rows.length / 2 ? '.' : ` (only ${names.join(', ')}).`,
       ` ${machine}.`,
       others.length === 0 ? '' : ` Other programs used ${spread(others)} % of the CPU.`,

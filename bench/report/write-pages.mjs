@@ -1,8 +1,17 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { cellNamed } from '../cells.mjs';
 import { settings } from '../settings.mjs';
-import { batchHeap, batchSizes, featureCosts, headline, kafkaTables, overview, unpaired } from './comparisons.mjs';
+import {
+  batchHeap,
+  batchSizes,
+  cellsOf,
+  featureCosts,
+  headline,
+  heldSnapshot,
+  kafkaTables,
+  overview,
+  unpaired,
+} from './comparisons.mjs';
 import { measurements } from './measurements.mjs';
 import { conditions, verdicts } from './report.mjs';
 import { table } from './table.mjs';
@@ -16,20 +25,18 @@ export function writePages(results) {
   writeBetweenMarkers('bench/results.md', 'figures', sections);
   writeBetweenMarkers('bench/results.md', 'batches', [batchSizes(rows), ...batchHeap(rows)]);
 
-  const { paired = [], repeated = [], kafka = [] } = Object.groupBy(rows, groupOf);
-  const write = (marker, ...parts) => writeBetweenMarkers('docs/benchmarks.md', marker, parts);
-  write('overview', overview(rows), ...machines(runs, paired));
-  write('kafka', ...kafkaTables(rows), ...machines(runs, kafka));
+  const setupOf = marker =>
+    setups(
+      runs,
+      rows.filter(({ cell }) => cellsOf[marker].includes(cell)),
+    );
+  const write = (marker, ...parts) => writeBetweenMarkers('docs/benchmarks.md', marker, [...parts, ...setupOf(marker)]);
+  write('overview', overview(rows));
+  write('kafka', ...kafkaTables(rows));
   write('unpaired', unpaired(rows));
   write('features', featureCosts(rows));
-  write('machine', ...machines(runs, repeated));
-  writeBetweenMarkers('README.md', 'figures', [headline(rows), ...machines(runs, paired)]);
-}
-
-function groupOf({ cell }) {
-  const { shape, turns } = cellNamed(cell);
-  if (shape?.needsKafka) return 'kafka';
-  return turns === undefined ? 'repeated' : 'paired';
+  write('snapshot', heldSnapshot(rows));
+  writeBetweenMarkers('README.md', 'figures', [headline(rows), ...setupOf('overview')]);
 }
 
 function writeBetweenMarkers(page, marker, parts) {
@@ -43,12 +50,12 @@ function writeBetweenMarkers(page, marker, parts) {
 }
 
 /** One sentence for each setup that contributed a measurement. */
-function machines(runs, rows) {
+function setups(runs, rows) {
   const sentences = runs
     .filter(({ id }) => rows.some(({ run }) => run === id))
     .map(
-      ({ machine, versions }) =>
-        `Measured on ${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}.`,
+      ({ version, machine, versions }) =>
+        `Version ${version} on ${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}.`,
     );
 
   return [...new Set(sentences)];

@@ -10,7 +10,8 @@ export function open({ orm, hasKeys }) {
   const jobs = new Jobs({ orm });
   const charged = defineMessage()({ name: 'order.charged', key: hasKeys ? ({ id }) => `order:${id}` : null });
   let unsent = 0;
-  const relay = jobs.relay({ transport: { publish: async messages => void (unsent -= messages.length) } });
+  const publish = async messages => void (unsent -= messages.length);
+  const relay = jobs.relay({ transport: { publish }, timeout: '1s' });
 
   return {
     prepare: () => orm.migrator.up(),
