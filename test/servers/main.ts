@@ -15,7 +15,7 @@ interface Run {
 }
 
 const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/plans/plans.test.ts'];
-const ofPostgresql = [...ofStore, 'test/migrations/(shipped|host-created).test.ts'];
+const ofPostgresql = [...ofStore, 'test/migrations/(shipped|host-created).test.ts', 'test/cli/doctor-vacuum.test.ts'];
 const ofMysql = [...ofStore, 'test/mysql/migration.test.ts'];
 const conda = (spec: string) => () => condaPrograms(spec.replace('=', '-'), spec);
 
