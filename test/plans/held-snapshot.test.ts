@@ -90,6 +90,18 @@ describe.each(databases.filter(({ driver }) => driver === 'postgresql'))('on $dr
         const fromBeginning = await costOf(sendAll);
         expect(fromBeginning).toBeGreaterThan(150);
         expect(fromBeginning).toBeLessThan(sent / 4);
+
+        // A blocked key makes each claim repeat that scan, but no costlier one.
+        await addMessages(orm, 'head', 1, {
+          ordering_key: `'x'`,
+          state: `'review'`,
+          stop_code: `'refused'`,
+          created_at: 1,
+        });
+        await addMessages(orm, 'follower', 1, { ordering_key: `'x'`, next_send_at: 2, created_at: 2 });
+        clock.advance(1001);
+        await sendAll();
+        expect(await costOf(sendAll)).toBeLessThan(3 * fromBeginning);
       } finally {
         await unsubscribe();
       }

@@ -158,6 +158,17 @@ forEachDriver(driver => {
     expect(await send()).toEqual(['m-2']);
   });
 
+  test('the messages of a key follow each other at once after a retry of the first', async () => {
+    await world.add(ids(3), { key: 'a' });
+    const { token } = await store.claim({ isOrdered: true, limit: 10, leaseMs });
+    const nextSendAt = world.clock.now() + 300_000;
+    await store.settle(token, [{ id: 'm-1', state: 'pending', nextSendAt, error: 'refused', wasSent: true }]);
+    await idle();
+    world.clock.advance(200);
+
+    expect([await send(), await send(), await send()]).toEqual([['m-1'], ['m-2'], ['m-3']]);
+  });
+
   test('an earlier message of the key goes first, even if nothing has announced it', async () => {
     await addUnannounced({ key: 'a' });
     await world.add([{ id: 'next' }], { key: 'a' });

@@ -75,8 +75,10 @@ export type DueKeyRow = {
   readonly count: Numeric;
   /** The earliest `next_send_at` among them. */
   readonly dueAt: Numeric;
-  /** The key's oldest unfinished message, if that can be sent. */
+  /** The key's oldest unfinished message. Null for the messages without a key. */
   readonly id: string | null;
+  /** Whether that message can be sent. If not, it blocks the others. */
+  readonly isDue: boolean | null;
 };
 
 /** How many messages of each state `dueKeys` reads. */

@@ -12,13 +12,18 @@ const rescanAfter: DueSince = { pending: 1_000_000, sending: 60_000_000 };
  * The due time at which an outbox relay's index scans start. While another session holds a snapshot, PostgreSQL keeps
  * the index entries of sent messages, and a scan from the beginning visits them all.
  *
- * No unsent message that the relay has seen or been notified of is due before the floor. A wrong floor only delays a
- * message, because the order of a key is checked without it.
+ * No message that the relay has seen or been notified of, and could send, is due before the floor. A wrong floor only
+ * delays a message, because the order of a key is checked without it.
  */
 export class DueFloor {
   #floor: Micros = 0;
   /** The earliest time passed to `lowerTo` since the current scan began. That scan may not have seen its message. */
   #lowest: Micros = 0;
+  /**
+   * The earliest due time of the messages that wait behind an earlier one of their key. They can wait for days, so they
+   * hold back only the scan that finds them again.
+   */
+  #blockedSince: Micros = Infinity;
   readonly #rescannedAt = { pending: 0, sending: 0 };
 
   get value(): Micros {
@@ -34,13 +39,18 @@ export class DueFloor {
   async scan(now: Micros, read: (since: DueSince) => Promise<DueKeyRow[]>): Promise<DueKeyRow[]> {
     const startOf = (state: keyof DueSince) =>
       Math.abs(now - this.#rescannedAt[state]) > rescanAfter[state] ? 0 : this.#floor;
-    const since = { pending: startOf('pending'), sending: startOf('sending') };
+    const since = { pending: Math.min(startOf('pending'), this.#blockedSince), sending: startOf('sending') };
     this.#lowest = Infinity;
     const rows = await read(since);
 
-    this.#floor = Math.min(now, this.#lowest, ...rows.map(({ dueAt }) => Number(dueAt)));
+    this.#floor = Math.min(now, this.#lowest, earliest(rows.filter(({ isDue }) => isDue !== false)));
+    this.#blockedSince = earliest(rows.filter(({ isDue }) => isDue === false));
     if (since.pending === 0) this.#rescannedAt.pending = now;
     if (since.sending === 0) this.#rescannedAt.sending = now;
     return rows;
   }
+}
+
+function earliest(rows: readonly DueKeyRow[]): Micros {
+  return Math.min(...rows.map(({ dueAt }) => Number(dueAt)));
 }

@@ -84,10 +84,6 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const spread = microsOfMs(leaseMs);
     const mark = { token: randomUUID(), now, leaseUntil: now + spread, spread };
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
-    // Without notifications, the commits of other processes can't lower the floor.
-    if (this.#deps.hints.reach === 'local') {
-      this.#floor.lowerTo(0);
-    }
     // The lease runs from here until `settle()`, including the waits for a connection.
     const rows = await withPriority(() => (isOrdered ? this.#claimOrdered(claim) : this.#claimUnordered(claim)));
 
@@ -194,19 +190,20 @@ export class MikroOrmOutboxStore implements OutboxStore {
   /** Claims the oldest unfinished message of each ordering key. Without a backlog, it reads only the keys that are due. */
   async #claimOrdered(claim: Claim): Promise<ClaimedMessageRow[]> {
     const { now } = claim.mark;
-    const { session, dialect } = this.#deps;
-    const { dueKeys } = dialect;
+    const { session, dialect, hints, clock } = this.#deps;
+    // Without notifications, the commits of other processes can't lower the floor, so it must not rise.
+    const dueKeys = hints.reach === 'everywhere' ? dialect.dueKeys : undefined;
     if (dueKeys === undefined || Math.abs(now - this.#backlogFoundAt) < backlogTtl) {
       return this.#claimFirstOfKeys(claim);
     }
 
     const keys = await this.#floor.scan(now, since => session.read(dueKeys(session.tables, since, now)));
     if (keys.reduce((sum, { count }) => sum + Number(count), 0) >= Math.min(claim.limit, maxDueMessages)) {
-      this.#backlogFoundAt = now;
+      this.#backlogFoundAt = clock.now();
       return this.#claimFirstOfKeys(claim);
     }
 
-    const firsts = keys.flatMap(({ id }) => (id === null ? [] : [{ id }]));
+    const firsts = keys.flatMap(({ id, isDue }) => (isDue ? [{ id: id! }] : []));
     return this.#claimById(without(firsts, claim.skipped), claim);
   }
 

@@ -166,7 +166,10 @@ export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
   `;
 }
 
-/** Implements `MessageStatements.dueKeys`. Each state has its own scan, which the index returns in order of time. */
+/**
+ * Implements `MessageStatements.dueKeys`. Each state has its own scan, which the index returns in order of time. It isn't
+ * prepared: a plan that was cached for a tiny table would scan the table once for each key of a burst.
+ */
 export function dueKeys({ outbox }: Tables, since: DueSince, now: Micros) {
   const dueIn = (state: keyof DueSince) => sql`
     select ordering_key, next_send_at from ${outbox}
@@ -175,8 +178,8 @@ export function dueKeys({ outbox }: Tables, since: DueSince, now: Micros) {
     limit ${new Raw(String(maxDueMessages))}
   `;
 
-  return prepared(sql<DueKeyRow>`
-    select keys.count, keys.due_at as "dueAt", case when first.is_due then first.id end as id
+  return sql<DueKeyRow>`
+    select keys.count, keys.due_at as "dueAt", first.id, first.is_due as "isDue"
     from (
       select ordering_key, count(*) as count, min(next_send_at) as due_at
       from ((${dueIn('pending')}) union all (${dueIn('sending')})) due
@@ -189,7 +192,7 @@ export function dueKeys({ outbox }: Tables, since: DueSince, now: Micros) {
       order by m.ordering_key, m.created_at
       limit 1
     ) first on true
-  `);
+  `;
 }
 
 /** The number of table pages to read: about 20,000 receipts (inbox rows). */
