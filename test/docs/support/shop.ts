@@ -120,6 +120,7 @@ export declare class AdminGuard {
   canActivate(): boolean;
 }
 export declare const server: { close(): Promise<void> };
+export declare const relay: { stop(): Promise<void> };
 export declare const request: { readonly headers: { readonly traceparent: string } };
 export declare const metrics: { observe(name: string, value: number, labels: Readonly<Record<string, string>>): void };
 export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
