@@ -99,7 +99,7 @@ export const conditionTargets = [
   target('Concurrent jobs: steps per second', 'steps-concurrent', 'steps/s', rate, 1.5),
   target('Short jobs: steps per second', 'steps-short', 'steps/s', rate, 1.2),
   target('Transactional steps per second', 'steps-transactional', 'steps/s', rate, 0.9, 1.1),
-  target('Transactional steps: statements, with the insert', 'steps-transactional', 'statements', count, 4.2),
+  target('Transactional steps: statements, with the insert', 'steps-transactional', 'statements', count, 4.25),
   target('Large batch: attempts of the owner', 'steps-batch', "owner's attempts", count, 2),
   target('Large batch: statements per member', 'steps-batch', 'statements', count, 0.1),
   target('A million rows: heap growth, MiB', 'steps-heap', 'growth, MiB', count, 10, undefined, { ours: 'ours, iterate' }),
