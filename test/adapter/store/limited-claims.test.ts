@@ -26,6 +26,8 @@ if (drivers.includes('postgresql')) {
 
   test('a claim under a concurrency limit takes one round trip after the poll query', async () => {
     await open();
+    // The first statement that could be prepared also checks for a pooler.
+    await jobs.store.claim(aClaim({ limit: 10 }));
     await jobs.submit([1, 2, 3, 4].map(priority => aSubmission({ queue: 'capped', priority })));
     let priorities: number[] = [];
 
