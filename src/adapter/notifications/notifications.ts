@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
-import { earliestInstant, latestInstant, msBetween, uptime, type Micros } from '../../core/basics/clock.ts';
+import { earliestInstant, latestInstant, msBetween, soonest, uptime, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { byteLength, isStorable, sha256 } from '../../core/basics/text.ts';
@@ -331,8 +331,7 @@ const maxInt32 = 2_147_483_647;
  */
 export function payloadOf(sender: string, hints: readonly Hint[]): string {
   const due = hints.filter(hint => hint.kind === 'due');
-  const sinces = hints.flatMap(hint => (hint.kind === 'message' ? [hint.since ?? 0] : []));
-  const messageSince = sinces.reduce((earliest, since) => Math.min(earliest, since), sinces[0] ?? 0);
+  const messageSince = soonest(hints.map(hint => (hint.kind === 'message' ? (hint.since ?? 0) : null))) ?? 0;
   const withoutLanes: Notification = {
     from: sender,
     cancel: hints.flatMap(hint => (hint.kind === 'cancel' ? [hint.key] : [])),

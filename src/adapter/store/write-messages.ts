@@ -1,6 +1,6 @@
 import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { Micros } from '../../core/basics/clock.ts';
+import { soonest, type Micros } from '../../core/basics/clock.ts';
 import {
   InvalidMessageError,
   MessageContractError,
@@ -66,7 +66,7 @@ export async function writeMessages(
     await write(session, placed.slice(start, start + batchSize), inserted, isLast ? insertLast : undefined);
   }
 
-  return placed.reduce((earliest, { nextSendAt }) => Math.min(earliest, nextSendAt), now);
+  return soonest(placed.map(({ nextSendAt }) => nextSendAt)) ?? now;
 }
 
 /** Deletes the messages that a failed call has inserted. */
