@@ -43,6 +43,8 @@ export interface Role {
   readonly alarmDelay?: number;
   /** How much longer than other roles it may take to recover its items, in seconds. @default 0 */
   readonly recoveryDelay?: number;
+  /** How long a slow item may wait for the earlier slow items of its key, in seconds. @default 0 */
+  readonly slowKeyDelay?: number;
   /** The documented limit of `stop()` in an outage, in seconds. @default an executor's */
   readonly stopLimit?: number;
   /** How many connections it may open outside the pool, to cancel abandoned statements. @default 0 */

@@ -12,6 +12,7 @@ export const faults: Fault[] = [
       await cell.addBacklog();
       await cell.spawn();
       await cell.spawn();
+      await cell.pass(cell.role.slowKeyDelay ?? 0);
     },
   },
   {

@@ -24,6 +24,7 @@ export interface Content {
   readonly padding: string;
 }
 
+export const slowSeconds = 150;
 /** The first try, and the default `maxFailures`. */
 const maxFailedStarts = 11;
 const crashed = /message_recovered/;
@@ -144,7 +145,7 @@ export function publish(cell: Cell, ids: readonly string[], key = (id: string) =
 
 export function messageOf(cell: Cell, id: string): Message {
   const flaw = cell.items.get(id)!;
-  const seconds = flaw === 'slow' ? 150 : flaw === null ? 2 + (numberOf(id) % 3) : 0.5;
+  const seconds = flaw === 'slow' ? slowSeconds : flaw === null ? 2 + (numberOf(id) % 3) : 0.5;
   const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
   // A callback holds SQLite's write lock, so there it takes no time.
   const content: Content = { flaw, seconds: cell.database.hasSingleWriter ? 0 : seconds, padding };

@@ -4,7 +4,7 @@ import { kafka, nats, rabbitmqQuorum } from '../brokers/brokers.ts';
 import type { App, Flaw, ItemState, QueueBroker, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { consumerOn, dependsOnDatabase, numberOf, together } from '../harness/messaging.ts';
-import { auditEffects, consumerOf, messageOf, publish, work } from './consumer.ts';
+import { auditEffects, consumerOf, messageOf, publish, slowSeconds, work } from './consumer.ts';
 import { role as executor } from './executor.ts';
 
 type Handle = (app: App, unit: Unit<TestOrm['em']>, message: Message) => Promise<void>;
@@ -109,6 +109,8 @@ function keeping(broker: QueueBroker, handle: Handle): Role {
     ...consumer,
     isSampled: false,
     hasReplicas: true,
+    // Up to three of the ten slow items share a key.
+    slowKeyDelay: 2 * slowSeconds,
     // It also waits up to three seconds to return its claims.
     stopLimit: consumer.stopLimit! + 3,
     exemptions: { ...consumer.exemptions, '0.2.0 beside this version': 'that release has no `keepDeadLetters`' },
@@ -222,7 +224,7 @@ function keyOf(id: string): string | null {
   return groupOf(id) === null ? null : `key-${groupOf(id)}`;
 }
 
-/** Up to five good items share a key, live ones among them. The first two items, which may be slow, have none. */
+/** Up to five good items share a key, live ones among them. The first two items, which most faults make slow, have none. */
 function groupOf(id: string): number | null {
   const number = numberOf(id);
 
