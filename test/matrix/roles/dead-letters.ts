@@ -31,6 +31,9 @@ function storing(broker: QueueBroker): Role {
         'broker topic deleted and created again at once':
           "replays are ordered by offset, so a key's dead letters from the new topic can pass those from the old one",
       }),
+      ...(broker === rabbitmqQuorum && {
+        'clock jumps an hour back': "replays are ordered by the consumer's clock, so a later dead letter can go first",
+      }),
     },
     // A message that is being stored holds no lease, and on SQLite no other callback runs meanwhile.
     signs: { ...role.signs!, takeover: /message_recovered|executors_lapsed/, blocked: /event_loop_blocked/ },
