@@ -28,6 +28,7 @@ import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import { errorText } from '../core/basics/error-text.ts';
 import { isJobsError, SchemaMissingError } from '../core/basics/errors.ts';
 import { sha256 } from '../core/basics/text.ts';
+import { withPriority } from '../core/loops/connection-priority.ts';
 import { checkedDelivery, type Delivery } from '../core/messages/message.ts';
 import type { Claimed, DeadLetter, DeadLetterAccess, Stored } from './broker-call.ts';
 import { documentOf, envelopeOf } from './dead-letter-format.ts';
@@ -40,6 +41,8 @@ export interface DeadLetterStoreParts {
   readonly maxBytes: number | undefined;
 }
 
+type Statements = Pick<Session, 'tables' | 'read' | 'write' | 'atomically'>;
+
 const sweptPerRead = 500;
 const longestScan = 1000;
 
@@ -49,7 +52,7 @@ const longestScan = 1000;
  */
 export class DeadLetterStore implements DeadLetterAccess {
   readonly leaseMs: number;
-  readonly #session: Session;
+  readonly #session: Statements;
   readonly #clock: Clock;
   readonly #maxBytes: number;
   readonly #consumer: string;
@@ -65,7 +68,7 @@ export class DeadLetterStore implements DeadLetterAccess {
     source: string,
   ) {
     this.leaseMs = leaseMs;
-    this.#session = session;
+    this.#session = withPoolPriority(session);
     this.#clock = clock;
     this.#maxBytes = maxBytes;
     this.#consumer = consumer;
@@ -212,6 +215,21 @@ export class DeadLetterStore implements DeadLetterAccess {
   #after(ms: number): Micros {
     return this.#clock.now() + microsOfMs(Math.ceil(ms));
   }
+}
+
+/**
+ * Behind a backlog in the pool, a timeout while storing would pause the whole consumer, and the claims of replays would
+ * expire. Only the consumer's held messages and its one loop of replays send statements, so their number is bounded.
+ */
+function withPoolPriority(session: Session): Statements {
+  return {
+    get tables() {
+      return session.tables;
+    },
+    read: command => withPriority(() => session.read(command)),
+    write: command => withPriority(() => session.write(command)),
+    atomically: work => withPriority(() => session.atomically(work)),
+  };
 }
 
 function idsOf(rows: ReadonlyArray<{ readonly message_id: string }>): string[] {

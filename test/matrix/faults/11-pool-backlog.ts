@@ -2,7 +2,7 @@ import type { Fault } from '../contracts.ts';
 import { lease } from '../harness/cell.ts';
 import { check } from '../harness/invariants.ts';
 
-const leaseEvents = ['lease_lost', 'attempt_lost', 'message_not_handled', 'relay_lease_expired'];
+const leaseEvents = ['lease_lost', 'attempt_lost', 'message_not_handled', 'replay_poll_failed', 'relay_lease_expired'];
 
 export const faults: Fault[] = [
   {
