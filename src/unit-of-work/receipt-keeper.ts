@@ -38,11 +38,7 @@ export class ReceiptKeeper {
   }
 
   start(): void {
-    this.#setTimer(this.#dependencies.leaseMs / 3, () => {
-      this.#renewal = this.#renew().then(() => this.start());
-      // A renewal may hang.
-      this.#watchExpiry();
-    });
+    this.#renewAfter(this.#dependencies.leaseMs / 3);
   }
 
   /** Stops renewing the lease and watching its expiry, without waiting for a renewal in flight. */
@@ -55,6 +51,21 @@ export class ReceiptKeeper {
   end(): Promise<void> | undefined {
     this.stop();
     return this.#renewal;
+  }
+
+  get #leftMs(): number {
+    return (this.#leaseUntil - this.#dependencies.clock.now()) / microsOfMs(1);
+  }
+
+  #renewAfter(ms: number): void {
+    this.#setTimer(ms, () => {
+      // A renewal that fails late can leave less than a third of the lease.
+      this.#renewal = this.#renew().then(() => {
+        this.#renewAfter(Math.min(this.#dependencies.leaseMs / 3, Math.max(this.#leftMs, 0)));
+      });
+      // A renewal may hang.
+      this.#watchExpiry();
+    });
   }
 
   async #renew(): Promise<void> {
@@ -76,11 +87,11 @@ export class ReceiptKeeper {
   }
 
   #watchExpiry(): void {
-    const left = this.#leaseUntil - this.#dependencies.clock.now();
-    if (left <= 0) {
+    const leftMs = this.#leftMs;
+    if (leftMs <= 0) {
       this.#lose();
     } else {
-      this.#setTimer(left / microsOfMs(1), () => this.#watchExpiry());
+      this.#setTimer(leftMs, () => this.#watchExpiry());
     }
   }
 

@@ -100,6 +100,26 @@ describe('a lease', () => {
     await keeper.end();
   });
 
+  test('is lost when it expires before the retry of a renewal that failed late', async () => {
+    let fail!: (error: Error) => void;
+    const { time, keeper, signal } = setup(() => new Promise((_, reject) => (fail = reject)));
+
+    time.advance(20_000);
+    await settle();
+    time.advance(30_000);
+    fail(new Error('no connection'));
+    await settle();
+    time.advance(9999);
+    await settle();
+    expect(signal.aborted).toBe(false);
+    time.advance(1);
+    await settle();
+
+    expect(signal.reason).toBeInstanceOf(MessageLostError);
+    fail(new Error('no connection'));
+    await keeper.end();
+  });
+
   test('is lost when it expires while a renewal hangs', async () => {
     let end!: (until: Micros | null) => void;
     const { time, keeper, signal } = setup(() => new Promise(resolve => (end = resolve)));
