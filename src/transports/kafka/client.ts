@@ -163,6 +163,11 @@ export function watchLog(client: Client, warn: (text: string) => void): void {
   });
 }
 
+/** Reports each failed connection. One that a broker or its load balancer closes is only a notice, which `watchLog` skips. */
+export function watchConnections(client: Client, onFailure: (text: string) => void): void {
+  client.on('event.log', (entry: LogEntry) => entry.fac === 'FAIL' && onFailure(textOf(entry)));
+}
+
 function textOf({ message }: LogEntry): string {
   const text = message.replace(/^\[thrd:.*?\]: | \(after \d+ms.*$/g, '');
   // Write on any topic grants a producer id, so no right on the cluster is needed.
@@ -175,8 +180,7 @@ export async function connect(client: Client, timeoutMs: number): Promise<void> 
   let cause: string | undefined;
   let wasCreated = false;
   watchLog(client, text => (cause = text));
-  // A connection that the broker closes is only a notice.
-  client.on('event.log', (entry: LogEntry) => entry.fac === 'FAIL' && (cause ??= textOf(entry)));
+  watchConnections(client, text => (cause ??= text));
   client.once('connection.failure', () => (wasCreated = true));
   try {
     await promisify(client.connect.bind(client))({ timeout: timeoutMs, allTopics: false });

@@ -2,7 +2,7 @@ import { promisify } from 'node:util';
 import { sha256 } from '../../core/basics/text.ts';
 import type { Deliveries, Intake } from '../source.ts';
 import { Assignments } from './assignments.ts';
-import { connect, createClient, disconnect, loadClients, nameOf, watchLog } from './client.ts';
+import { connect, createClient, disconnect, loadClients, nameOf, watchConnections, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient, KafkaError, Offset, Partition } from './client.ts';
 import { Fetcher, queueNonEmpty } from './fetcher.ts';
 import type { KafkaConfig } from './options.ts';
@@ -65,6 +65,8 @@ export class GroupMember implements Deliveries {
   #topicProblem: string | null = null;
   #stall: string | null = null;
   #lastWarning = '';
+  /** The first since the member was last seen in its group. */
+  #connectionFailure: string | null = null;
   #groupMisses = 0;
   #topicMisses = 0;
   #inboxMisses = 0;
@@ -105,6 +107,7 @@ export class GroupMember implements Deliveries {
     this.#fetcher = new Fetcher({ client, intake, assignments, warn: text => this.#warn(text) });
 
     watchLog(client, text => this.#warn(text));
+    watchConnections(client, text => (this.#connectionFailure ??= text));
     client.on('event.stats', ({ message }: { message: string }) => this.#onStatistics(message));
     client.on('rebalance', ({ code }: KafkaError, partitions: Partition[]) => {
       this.#rebalances.push({ isAssign: code === assignPartitions, partitions });
@@ -201,13 +204,17 @@ export class GroupMember implements Deliveries {
     const wasOut = this.#groupMisses >= missesOfGroup;
     this.#groupMisses = isInGroup ? 0 : this.#groupMisses + 1;
     if (this.#groupMisses === missesOfGroup) {
-      this.#intake.setDisconnected(new Error(this.#lastWarning || "The consumer can't join its group."));
+      const cause = this.#lastWarning || this.#connectionFailure || "The consumer can't join its group.";
+      this.#intake.setDisconnected(new Error(cause));
     } else if (wasOut && isInGroup) {
       this.#lastWarning = '';
       this.#intake.setDisconnected(null);
     }
 
-    if (isInGroup) this.#checkPartitions(statistics);
+    if (isInGroup) {
+      this.#connectionFailure = null;
+      this.#checkPartitions(statistics);
+    }
     if (state === 'up') {
       this.#topicCheck ??= attempt(() => this.#checkTopics()).then(() => void (this.#topicCheck = null));
     }
