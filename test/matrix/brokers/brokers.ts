@@ -46,7 +46,8 @@ export const kafka: QueueBroker = {
   isSampled: false,
   causes: {
     down: /Disconnected|Connection reset|Kafka is unreachable|Could not connect to Kafka/,
-    silent: timedOut,
+    // The relay reports the outage before its client has logged a timeout.
+    silent: new RegExp(`${timedOut.source}|Kafka is unreachable`, 'i'),
     // The producer answers before the relay's timeout, and the retry joins the records that are still on their way.
     slow: /Kafka has not confirmed a record/,
     'queue deleted': /doesn\\?'t exist|Unknown topic/i,

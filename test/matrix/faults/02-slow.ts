@@ -12,7 +12,9 @@ export const faults: Fault[] = [
       await cell.addBacklog();
       await cell.spawn();
       await cell.spawn();
-      await cell.pass(cell.role.slowKeyDelay ?? 0);
+
+      const { recoveryDelay = 0, slowKeyDelay = 0 } = cell.role;
+      await expectProgress(cell, [...cell.items.keys()], recoveryDelay + slowKeyDelay);
     },
   },
   {

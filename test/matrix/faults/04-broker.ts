@@ -17,7 +17,9 @@ export const faults = (Object.keys(outages) as BrokerOutage[]).map((outage): Fau
   exemption: role => (role.breakBroker === undefined ? `the ${role.name} talks to no broker` : null),
   run: async cell => {
     await addWorkload(cell);
-    await cell.spawn();
+    const worker = await cell.spawn();
+    // Time doesn't stand still for Kafka, and an outage during a consumer's first connect makes its start fail.
+    await cell.until("Progress: start() doesn't resolve", lease, () => worker.isStarted, 1);
     const { cause, restore } = await cell.role.breakBroker!(cell, outage);
     const backlog = await (outage === 'slow' ? cell.add(relayBatchSize + 5) : cell.addBacklog());
 
