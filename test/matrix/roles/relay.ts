@@ -44,8 +44,6 @@ function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
       silence: /The database did not respond/,
     },
     alarmDelay: maxMessageLag,
-    // Kafka's client learns late that a topic is back, so a message can still fail and begin a backoff of up to 384 s.
-    recoveryDelay: broker === kafka ? 60 : 0,
     exemptions: {
       'many items kill the process': 'a message has no `onInterrupt`, so each one is like the one of its own row',
       'many items hang without a timeout': oneCall,
