@@ -1,6 +1,7 @@
 // Runs cells of the fault matrix. See README.md.
 //   node test/matrix/main.ts [--sample] [--list] [--parallel <n>] [--repeat <n>] [pattern…]
 import { parseArgs } from 'node:util';
+import { bundleForChildren } from '../support/child.ts';
 import { mysqlFlavors, startMysql, urlVariables } from '../support/mysql.ts';
 import { startPostgres } from '../support/postgres.ts';
 import { stopSharedServers } from './brokers/shared-servers.ts';
@@ -35,6 +36,7 @@ if (flags.list) {
 
 /** @returns how many failed */
 async function runAll(all: readonly TableCell[]): Promise<number> {
+  bundleForChildren();
   const servers = await startServers(all.map(({ database }) => database.name));
   // Each server of a cell registers a listener for the exit.
   process.setMaxListeners(0);

@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { patienceMs } from './until.ts';
@@ -74,6 +74,12 @@ export function spawnNode(
       return exited;
     },
   };
+}
+
+/** Makes later children load `src` from a bundle, so that they start faster. */
+export function bundleForChildren(): void {
+  const builder = ['--disable-warning=ExperimentalWarning', path.join(root, 'test/support/build-bundle.mjs')];
+  process.env.TEST_BUNDLE = execFileSync(process.execPath, builder, { encoding: 'utf8' }).trim();
 }
 
 const root = fileURLToPath(new URL('../../', import.meta.url));

@@ -1,7 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { writeAssets } from '../../scripts/dashboard-assets.mjs';
 import { installMikroOrm } from '../../scripts/install-mikro-orm.mjs';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
+import { bundleForChildren } from './child.ts';
 import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
 
@@ -9,9 +9,7 @@ export default async function globalSetup({ collectCoverage } = {}) {
   if (collectCoverage) process.env.NODE_DISABLE_COMPILE_CACHE = '1'; // cached bytecode has no counters
   if (process.env.TEST_COMPAT) installMikroOrm(process.env.TEST_COMPAT.replace('mikro-orm-', ''));
   writeAssets();
-
-  const builder = ['--disable-warning=ExperimentalWarning', `${import.meta.dirname}/build-bundle.mjs`];
-  process.env.TEST_BUNDLE = execFileSync(process.execPath, builder, { encoding: 'utf8' }).trim();
+  bundleForChildren();
 
   globalThis.__MYSQL__ = await startMysqlServers(process.env);
 

@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { MysqlServer, type MysqlFlavor } from '../../../scripts/mysql-server.ts';
 import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
 import { dropMysqlDatabase, mysqlUrl } from '../../support/mysql.ts';
+import { scratchRoot } from '../../support/scratch.ts';
 import type { DatabaseInstance, Outage, Restore, Write } from '../contracts.ts';
 
 /** Commits survive a kill of the server. Without asynchronous I/O, the files of a stopped server don't change. */
@@ -19,6 +20,7 @@ const ownSettings = {
 const app = `app@'127.0.0.1'`;
 /** The server ends an idle transaction of the library after 15 s, and one of a handler much later. */
 const longestIdleSeconds = 20;
+const templates = new Map<MysqlFlavor, string>();
 
 interface OwnServer {
   readonly server: MysqlServer;
@@ -218,8 +220,20 @@ export class MysqlInstance implements DatabaseInstance {
 }
 
 async function startServer(flavor: MysqlFlavor): Promise<OwnServer> {
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), `mikro-orm-jobs-${flavor}-`));
-  MysqlServer.initialise(flavor, path.join(folder, 'primary'));
+  const folder = fs.mkdtempSync(path.join(scratchRoot(), `mikro-orm-jobs-${flavor}-`));
+  await fs.promises.cp(templateOf(flavor), path.join(folder, 'primary'), { recursive: true });
 
   return { folder, server: await MysqlServer.start(flavor, path.join(folder, 'primary'), ownSettings) };
+}
+
+/** A new data directory to copy, because initializing one blocks all cells for seconds. */
+function templateOf(flavor: MysqlFlavor): string {
+  if (!templates.has(flavor)) {
+    const folder = fs.mkdtempSync(path.join(os.tmpdir(), `mikro-orm-jobs-${flavor}-template-`));
+    process.once('exit', () => fs.rmSync(folder, { recursive: true, force: true }));
+    MysqlServer.initialise(flavor, folder);
+    templates.set(flavor, folder);
+  }
+
+  return templates.get(flavor)!;
 }
