@@ -38,7 +38,13 @@ export class ReceiptKeeper {
   }
 
   start(): void {
-    this.#renewAfter(this.#dependencies.leaseMs / 3);
+    const intervalMs = this.#dependencies.leaseMs / 3;
+    this.#setTimer(intervalMs, () => {
+      // After a failed renewal, the lease can expire before the next one is due.
+      this.#renewal = this.#renew().then(() => (this.#leftMs > intervalMs ? this.start() : this.#watchExpiry()));
+      // A renewal may hang.
+      this.#watchExpiry();
+    });
   }
 
   /** Stops renewing the lease and watching its expiry, without waiting for a renewal in flight. */
@@ -55,17 +61,6 @@ export class ReceiptKeeper {
 
   get #leftMs(): number {
     return (this.#leaseUntil - this.#dependencies.clock.now()) / microsOfMs(1);
-  }
-
-  #renewAfter(ms: number): void {
-    this.#setTimer(ms, () => {
-      // A renewal that fails late can leave less than a third of the lease.
-      this.#renewal = this.#renew().then(() => {
-        this.#renewAfter(Math.min(this.#dependencies.leaseMs / 3, Math.max(this.#leftMs, 0)));
-      });
-      // A renewal may hang.
-      this.#watchExpiry();
-    });
   }
 
   async #renew(): Promise<void> {

@@ -102,7 +102,7 @@ describe('a lease', () => {
 
   test('is lost when it expires before the retry of a renewal that failed late', async () => {
     let fail!: (error: Error) => void;
-    const { time, keeper, signal } = setup(() => new Promise((_, reject) => (fail = reject)));
+    const { time, keeper, signal, renewals } = setup(() => new Promise((_, reject) => (fail = reject)));
 
     time.advance(20_000);
     await settle();
@@ -116,7 +116,8 @@ describe('a lease', () => {
     await settle();
 
     expect(signal.reason).toBeInstanceOf(MessageLostError);
-    fail(new Error('no connection'));
+    // `end()` would wait for another renewal.
+    expect(renewals()).toBe(1);
     await keeper.end();
   });
 
