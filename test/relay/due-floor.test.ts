@@ -1,9 +1,11 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { maxDueMessages } from '../../src/adapter/sql/outbox.ts';
 import { DueFloor } from '../../src/adapter/store/due-floor.ts';
 import type { OutboxStore } from '../../src/core/contracts/messages.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { dropOrm, forEachDriver } from '../support/orm.ts';
+import { randomNumbers } from '../support/random.ts';
 import { until } from '../support/until.ts';
 import { aMessage, ids, World } from './world.ts';
 
@@ -13,9 +15,9 @@ test('a notification that arrives during a scan keeps the floor down', async () 
   const floor = new DueFloor();
 
   await floor.scan(100, async () => (floor.lowerTo(40), []));
-  expect(floor.value).toBe(40);
+  expect(floor.unordered).toBe(40);
   await floor.scan(110, async () => []);
-  expect(floor.value).toBe(110);
+  expect(floor.unordered).toBe(110);
 });
 
 forEachDriver(driver => {
@@ -36,10 +38,10 @@ forEachDriver(driver => {
   afterAll(() => dropOrm(world.orm));
 
   /** Claims both kinds of messages and records them as sent. */
-  async function send(by = store): Promise<string[]> {
+  async function send(by = store, limit = 10): Promise<string[]> {
     const sent: string[] = [];
     for (const isOrdered of [true, false]) {
-      const { token, messages } = await by.claim({ isOrdered, limit: 10, leaseMs });
+      const { token, messages } = await by.claim({ isOrdered, limit, leaseMs });
       sent.push(...messages.map(({ id }) => id));
       await by.settle(
         token,
@@ -64,6 +66,14 @@ forEachDriver(driver => {
     await setDue(Number.MAX_SAFE_INTEGER);
     await idle(by);
     await setDue(dueAt);
+  }
+
+  /** Adds messages of a key whose first one is stopped. */
+  async function addBlocked(key: string, count: number): Promise<void> {
+    await world.add(ids(count, key), { key });
+    await world.orm.em.fork().execute(`
+      update durable_outbox_message set state = 'review', stop_code = 'refused' where id = '${key}-1'
+    `);
   }
 
   describe.each([
@@ -140,6 +150,15 @@ forEachDriver(driver => {
       expect(await send()).toEqual(['lost']);
     });
 
+    test('at once behind more blocked messages than a scan reads', async () => {
+      await addBlocked('blocked', maxDueMessages + 100);
+      world.clock.advance(1);
+      await world.add([{ id: 'healthy' }], options);
+      world.clock.advance(1);
+
+      expect(await send(store, 2 * maxDueMessages)).toEqual(['healthy']);
+    });
+
     test('at once if notifications are off', async () => {
       const polling = adapterOf(world.orm.em, world.clock).makeOutbox();
       await addUnannounced(options, polling);
@@ -176,15 +195,41 @@ forEachDriver(driver => {
     expect([...(await send()), ...(await send())]).toEqual(['lost', 'next']);
   });
 
-  test('a blocked key with a large backlog does not hide the keys that became due after it', async () => {
-    await world.add(ids(600), { key: 'blocked' });
-    await world.orm.em.fork().execute(`
-      update durable_outbox_message set state = 'review', stop_code = 'refused' where id = 'm-1'
-    `);
-    world.clock.advance(1);
-    await world.add([{ id: 'healthy' }], { key: 'other' });
+  test.each([1, 2, 3, 4, 5, 6])('no sequence of events hides a message that can be sent (seed %i)', async seed => {
+    const random = randomNumbers(seed);
+    const pick = <T>(choices: readonly T[]) => choices[Math.floor(random() * choices.length)]!;
+    const other = adapterOf(world.orm.em, world.clock).makeOutbox();
+    const claim = (by: OutboxStore) => by.claim({ isOrdered: random() < 0.5, limit: pick([1, 500]), leaseMs: 1000 });
+    const anyKey = () => pick([{}, {}, { key: 'a' }, { key: 'b' }]);
+    const events: Array<(id: string) => unknown> = [
+      id => world.add(ids(pick([1, 3]), id), anyKey()),
+      id =>
+        world.jobs.unitOfWork.execute(async ({ outbox }) => {
+          outbox.add(aMessage({ id }), anyKey());
+          world.clock.advance(100);
+          await claim(store);
+        }),
+      id => random() < 0.2 && addBlocked(id, pick([2, maxDueMessages + 1])),
+      () => claim(other),
+      () => store.isAnyDue(),
+      async () => {
+        const { token, messages } = await claim(store);
+        const nextSendAt = world.clock.now() + pick([0, 700_000]);
+        await store.settle(
+          token,
+          messages.map(({ id }) => ({ id, state: 'pending', nextSendAt, error: 'refused', wasSent: true })),
+        );
+      },
+    ];
 
-    const { messages } = await store.claim({ isOrdered: true, limit: 1000, leaseMs });
-    expect(messages.map(({ id }) => id)).toEqual(['healthy']);
+    for (let step = 1; step <= 80; step++) {
+      await pick(events)(`s${step}`);
+      world.clock.advance(pick([1, 300, 1100]));
+      if (step % 5 === 0) {
+        while ((await send()).length > 0);
+        // Without notifications, a relay has no floor.
+        expect([step, await send(other)]).toEqual([step, []]);
+      }
+    }
   });
 });

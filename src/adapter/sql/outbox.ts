@@ -75,6 +75,8 @@ export type DueKeyRow = {
   readonly count: Numeric;
   /** The earliest `next_send_at` among them. */
   readonly dueAt: Numeric;
+  /** The same among those that are `sending`. */
+  readonly sendingDueAt: Numeric | null;
   /** The key's oldest unfinished message. Null for the messages without a key. */
   readonly id: string | null;
   /** Whether that message can be sent. If not, it blocks the others. */

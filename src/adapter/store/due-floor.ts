@@ -1,5 +1,5 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import type { DueKeyRow, DueSince } from '../sql/outbox.ts';
+import { maxDueMessages, type DueKeyRow, type DueSince } from '../sql/outbox.ts';
 
 /**
  * The longest time between two scans of a state from the beginning. A `pending` message lies before the floor if its
@@ -9,48 +9,54 @@ import type { DueKeyRow, DueSince } from '../sql/outbox.ts';
 const rescanAfter: DueSince = { pending: 1_000_000, sending: 60_000_000 };
 
 /**
- * The due time at which an outbox relay's index scans start. While another session holds a snapshot, PostgreSQL keeps
+ * The due times at which an outbox relay's index scans start. While another session holds a snapshot, PostgreSQL keeps
  * the index entries of sent messages, and a scan from the beginning visits them all.
  *
- * No message that the relay has seen or been notified of, and could send, is due before the floor. A wrong floor only
- * delays a message, because the order of a key is checked without it.
+ * Each scan has its own floor, which passes no message that it would read, even one that can't be sent yet. A message that
+ * waits for days behind an earlier one of its key therefore holds back only the scan of its state. The order of a key is
+ * checked without a floor.
  */
 export class DueFloor {
-  #floor: Micros = 0;
-  /** The earliest time passed to `lowerTo` since the current scan began. That scan may not have seen its message. */
+  #floors = { pending: 0, sending: 0, unordered: 0 };
+  /** The earliest time passed to `lowerTo` since the last scan began. That scan may not have seen its message. */
   #lowest: Micros = 0;
-  /**
-   * The earliest due time of the messages that wait behind an earlier one of their key. They can wait for days, so they
-   * hold back only the scan that finds them again.
-   */
-  #blockedSince: Micros = Infinity;
   readonly #rescannedAt = { pending: 0, sending: 0 };
 
-  get value(): Micros {
-    return this.#floor;
+  /** Where a claim of messages without an ordering key starts. */
+  get unordered(): Micros {
+    return Math.min(this.#floors.unordered, this.#lowest);
   }
 
   lowerTo(dueAt: Micros): void {
-    this.#floor = Math.min(this.#floor, dueAt);
     this.#lowest = Math.min(this.#lowest, dueAt);
   }
 
-  /** Runs a scan of the due messages, and moves the floor to the earliest that it finds. */
+  /** Runs a scan of the due messages, and moves the floors to the earliest that it finds. */
   async scan(now: Micros, read: (since: DueSince) => Promise<DueKeyRow[]>): Promise<DueKeyRow[]> {
     const startOf = (state: keyof DueSince) =>
-      Math.abs(now - this.#rescannedAt[state]) > rescanAfter[state] ? 0 : this.#floor;
-    const since = { pending: Math.min(startOf('pending'), this.#blockedSince), sending: startOf('sending') };
+      Math.abs(now - this.#rescannedAt[state]) > rescanAfter[state] ? 0 : Math.min(this.#floors[state], this.#lowest);
+    const since = { pending: startOf('pending'), sending: startOf('sending') };
+    // These floors stay if the scan fails.
+    this.#floors = { ...since, unordered: this.unordered };
     this.#lowest = Infinity;
     const rows = await read(since);
 
-    this.#floor = Math.min(now, this.#lowest, earliest(rows.filter(({ isDue }) => isDue !== false)));
-    this.#blockedSince = earliest(rows.filter(({ isDue }) => isDue === false));
+    const earliest = (some: readonly DueKeyRow[], time: 'dueAt' | 'sendingDueAt') =>
+      Math.min(now, ...some.map(row => Number(row[time] ?? now)));
+    // A scan that ended at its limit may not have reached the messages without a key.
+    const isComplete = countOf(rows) < maxDueMessages;
+    this.#floors = {
+      pending: earliest(rows, 'dueAt'),
+      sending: earliest(rows, 'sendingDueAt'),
+      unordered: earliest(isComplete ? rows.filter(({ id }) => id === null) : rows, 'dueAt'),
+    };
     if (since.pending === 0) this.#rescannedAt.pending = now;
     if (since.sending === 0) this.#rescannedAt.sending = now;
     return rows;
   }
 }
 
-function earliest(rows: readonly DueKeyRow[]): Micros {
-  return Math.min(...rows.map(({ dueAt }) => Number(dueAt)));
+/** The number of messages that a scan has read. */
+export function countOf(rows: readonly DueKeyRow[]): number {
+  return rows.reduce((sum, { count }) => sum + Number(count), 0);
 }

@@ -27,7 +27,7 @@ import {
 } from '../sql/outbox.ts';
 import type { SchemaCheck } from '../sql/schema-check.ts';
 import type { Session } from '../sql/session.ts';
-import { DueFloor } from './due-floor.ts';
+import { countOf, DueFloor } from './due-floor.ts';
 
 /** How long claims resume from `#cursor` before they scan from the floor again. */
 const cursorTtl: Micros = 1_000_000;
@@ -169,7 +169,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
       this.#cursorSince = mark.now;
     }
 
-    const floor = this.#floor.value;
+    const floor = this.#floor.unordered;
     const from = Math.max(this.#cursor, floor);
     const rows = await this.#claimRows({ ...mark, of: 'unordered', from, limit });
     if (rows.length > 0) {
@@ -198,7 +198,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     }
 
     const keys = await this.#floor.scan(now, since => session.read(dueKeys(session.tables, since, now)));
-    if (keys.reduce((sum, { count }) => sum + Number(count), 0) >= Math.min(claim.limit, maxDueMessages)) {
+    if (countOf(keys) >= Math.min(claim.limit, maxDueMessages)) {
       this.#backlogFoundAt = clock.now();
       return this.#claimFirstOfKeys(claim);
     }

@@ -172,16 +172,17 @@ export function newestOfKeys({ outbox }: Tables, keys: readonly string[]) {
  */
 export function dueKeys({ outbox }: Tables, since: DueSince, now: Micros) {
   const dueIn = (state: keyof DueSince) => sql`
-    select ordering_key, next_send_at from ${outbox}
+    select ordering_key, state, next_send_at from ${outbox}
     where state = ${new Raw(`'${state}'`)} and next_send_at >= ${since[state]} and next_send_at <= ${now}
     order by next_send_at
     limit ${new Raw(String(maxDueMessages))}
   `;
 
   return sql<DueKeyRow>`
-    select keys.count, keys.due_at as "dueAt", first.id, first.is_due as "isDue"
+    select keys.count, keys.due_at as "dueAt", keys.sending_due_at as "sendingDueAt", first.id, first.is_due as "isDue"
     from (
-      select ordering_key, count(*) as count, min(next_send_at) as due_at
+      select ordering_key, count(*) as count, min(next_send_at) as due_at,
+        min(next_send_at) filter (where state = 'sending') as sending_due_at
       from ((${dueIn('pending')}) union all (${dueIn('sending')})) due
       group by ordering_key
     ) keys
