@@ -70,7 +70,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
 
   async isAnyDue(): Promise<boolean> {
     const { tables, read } = this.#deps.session;
-    const [row] = await read(anyDue(tables, this.#deps.clock.now()));
+    // The relay claims nothing while its poll waits for a connection.
+    const [row] = await withPriority(() => read(anyDue(tables, this.#deps.clock.now())));
     if (row!.isAnyDue) {
       this.#floor.lowerTo(0);
     }

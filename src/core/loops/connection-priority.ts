@@ -3,8 +3,8 @@ import { AsyncVariable } from './async-context.ts';
 const priority = new AsyncVariable<{ isActive: boolean } | null>();
 
 /**
- * Lets the connection requests of `work` pass a backlog in the pool. Use it for statements that a lease depends on, and
- * only if their number is bounded.
+ * Lets the connection requests of `work` pass a backlog in the pool. Use it for statements that a lease or the flow of
+ * messages depends on, and only if their number is bounded.
  */
 export async function withPriority<T>(work: () => Promise<T>): Promise<T> {
   const scope = { isActive: true };

@@ -2,7 +2,14 @@ import type { Fault } from '../contracts.ts';
 import { lease } from '../harness/cell.ts';
 import { check } from '../harness/invariants.ts';
 
-const leaseEvents = ['lease_lost', 'attempt_lost', 'message_not_handled', 'replay_poll_failed', 'relay_lease_expired'];
+const failureEvents = [
+  'lease_lost',
+  'attempt_lost',
+  'message_not_handled',
+  'replay_poll_failed',
+  'relay_lease_expired',
+  'relay_failed',
+];
 
 export const faults: Fault[] = [
   {
@@ -14,7 +21,7 @@ export const faults: Fault[] = [
       worker.resume(cell.now);
 
       await cell.pass(4 * lease);
-      const lost = cell.log.filter(({ event }) => leaseEvents.includes(event));
+      const lost = cell.log.filter(({ event }) => failureEvents.includes(event));
       check(
         'Progress',
         lost.map(({ text }) => text),
