@@ -7,6 +7,7 @@ export const faults: Fault[] = [
     name: 'broker topic deleted and created again at once',
     exemption: ({ broker }) => (broker?.name === 'Kafka' ? null : "only Kafka's clients keep a position in a topic"),
     run: async cell => {
+      cell.mayReorder = true;
       const old = await cell.addBacklog();
       await cell.spawn();
       await expectProgress(cell, old);

@@ -46,6 +46,8 @@ export class Cell {
   /** Whether a worker that kills itself is replaced, as a supervisor would do. */
   isSupervised = false;
   hasRunOldRelease = false;
+  /** Whether the fault is a documented exception to the order in which a key's messages are consumed. */
+  mayReorder = false;
   /** Ends the refusal that `refuse()` began. */
   endRefusal: Restore = () => {};
   readonly #column: Column;

@@ -190,9 +190,8 @@ async function audit(cell: Cell): Promise<string[]> {
   const latestFirst = withoutSplitStarts(cell.starts)
     .sort((a, b) => a.at - b.at)
     .reverse();
-  // Only Kafka keeps the order of a key across processes. As documented, re-creating its topic can change that order.
-  const isRecreated = cell.log.some(({ event }) => event === 'topic_recreated');
-  const isOrdered = (cell.workers.length === 1 || cell.role.broker === kafka) && !isRecreated;
+  // Only Kafka keeps the order of a key across processes.
+  const isOrdered = (cell.workers.length === 1 || cell.role.broker === kafka) && !cell.mayReorder;
   // Each message is placed at its last start, the one that was committed.
   const committed = isOrdered ? [...new Set(latestFirst.map(({ id }) => id))].reverse() : [];
 
