@@ -25,6 +25,8 @@ export interface Role {
   readonly capacity: number;
   /** How many callbacks run at once. @default capacity */
   readonly concurrency?: number;
+  /** How many good items go ahead of the bad ones. @default 0 */
+  readonly itemsAhead?: number;
   /** How many new items must finish after the fault. @default 2 */
   readonly itemsAfterFault?: number;
   /** The longest that a healthy process may take to pick up an item, in seconds. */

@@ -11,6 +11,7 @@ const allAttempts = 1500;
 export function badItems(name: string, flaw: Flaw, count: (cell: Cell) => number): Fault {
   const run = async (cell: Cell) => {
     cell.isSupervised = flaw.startsWith('kills');
+    if (cell.role.itemsAhead) await cell.add(cell.role.itemsAhead);
     const bad = await cell.add(count(cell), flaw);
     const good = await cell.addBacklog();
     await cell.spawn();

@@ -25,6 +25,8 @@ function withBatches(broker: QueueBroker, options: BatchingOptions<Message>): Ro
     name: `${single.name} with batches`,
     flaws: { ...single.flaws, throws: /a member is broken/ },
     signs: { ...single.signs!, leaseLost, blocked: leaseLost },
+    // An idle consumer runs its first deliveries at once, so a bad one among them might be in no batch.
+    itemsAhead: 8,
     // The members of a batch whose lease has expired run one at a time, for up to four seconds each.
     recoveryDelay: batching.capacity * 4,
     exemptions,
