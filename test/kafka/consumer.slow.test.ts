@@ -6,6 +6,7 @@ import { expect, test } from '@jest/globals';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
+import { kafkaProxyTo } from '../matrix/brokers/kafka-topic.ts';
 import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { closeOrm, dbNameOf, openOrm } from '../support/orm.ts';
@@ -222,6 +223,33 @@ describeWithKafka('Kafka consumers over longer times', () => {
     expect(byKey(await service.untilEffects(50))).toEqual(byKey(idsOf(5, 10)));
     await service.untilNoLag();
     await eventually(() => service.isHealthy());
+  });
+
+  test('a warning from before an outage is not named as its cause', async () => {
+    const service = await setting.service();
+    await service.send(idsOf(1, 5));
+    await setting.peer.admin.setOffsets({
+      groupId: service.name,
+      topic: service.name,
+      partitions: [{ partition: 0, offset: '1' }],
+    });
+    await setting.peer.admin.deleteTopicRecords({ topic: service.name, partitions: [{ partition: 0, offset: '4' }] });
+    // A connection that a proxy closes causes no warning of its own.
+    const proxy = kafkaProxyTo(setting.cluster.nodes[0]!.port);
+    await proxy.listen();
+    await service.start(undefined, { config: { 'bootstrap.servers': `127.0.0.1:${proxy.port}` } });
+
+    try {
+      expect((await service.log.until('broker_warning')).error).toMatch(/offset reset/);
+      // The client reports on its group every 5 s.
+      await staysInGroup(service, 6000);
+      proxy.begin('down');
+
+      expect(String((await service.log.until('consumer_disconnected')).error)).toMatch(/Disconnected|Connection reset/);
+    } finally {
+      await service.stop();
+      await proxy.stop();
+    }
   });
 
   // It must be the last, because the disk stays offline.

@@ -64,8 +64,8 @@ export class GroupMember implements Deliveries {
   #left: Promise<void> | undefined;
   #topicProblem: string | null = null;
   #stall: string | null = null;
+  /** The last warning and the first failed connection since the member was last seen in its group. */
   #lastWarning = '';
-  /** The first since the member was last seen in its group. */
   #connectionFailure: string | null = null;
   #groupMisses = 0;
   #topicMisses = 0;
@@ -207,11 +207,11 @@ export class GroupMember implements Deliveries {
       const cause = this.#lastWarning || this.#connectionFailure || "The consumer can't join its group.";
       this.#intake.setDisconnected(new Error(cause));
     } else if (wasOut && isInGroup) {
-      this.#lastWarning = '';
       this.#intake.setDisconnected(null);
     }
 
     if (isInGroup) {
+      this.#lastWarning = '';
       this.#connectionFailure = null;
       this.#checkPartitions(statistics);
     }

@@ -31,7 +31,7 @@ export class KafkaTopic implements Queue {
   }
 
   private constructor(peer: KafkaPeer, port: number) {
-    this.proxy = new BrokerProxy(port, link => redirectingWire(link, port, this.proxy.port));
+    this.proxy = kafkaProxyTo(port);
     this.#peer = peer;
   }
 
@@ -97,6 +97,11 @@ export class KafkaTopic implements Queue {
 
     return ids;
   }
+}
+
+export function kafkaProxyTo(port: number): BrokerProxy {
+  const proxy: BrokerProxy = new BrokerProxy(port, link => redirectingWire(link, port, proxy.port));
+  return proxy;
 }
 
 /** A broker tells its clients where to connect, so its address is replaced in every reply. Time never waits for one. */
