@@ -53,13 +53,20 @@ function relayTo(broker: Broker, name: string, refusals: Role['flaws']): Role {
     exemptionOn: (database, fault) => exemptionOn(broker, database, fault),
     broker,
     breakBroker: async (cell, outage) => {
+      const deletesTopic = broker === kafka && outage === 'queue deleted';
       // Time doesn't stand still for Kafka, so a send could land between the reading and the deletion.
-      if (broker === kafka && outage === 'queue deleted') {
+      if (deletesTopic) {
         await cell.until('Progress: the first sends', 120, async () => (await cell.itemsIn('pending')).length === 0);
       }
       // What a deleted queue had received was delivered.
       await cell.receiver!.received();
-      return breakBroker(cell, outage);
+      const { cause, restore } = await breakBroker(cell, outage);
+      // The client takes a moment to find the topic again. A message that fails meanwhile can back off for 384 s.
+      const restoreTopic = async () => {
+        await restore();
+        await cell.pass(30);
+      };
+      return { cause, restore: deletesTopic ? restoreTopic : restore };
     },
 
     create: async app => app.jobs.relay({ transport: withFlaws(app, await broker.connect(app)) }),
