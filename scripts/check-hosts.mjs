@@ -32,6 +32,7 @@ const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ..
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
 
 const startRabbitmq = () => startBroker(RabbitmqServer);
+const startNats = () => startBroker(NatsServer);
 
 const recipes = {
   application: 'recipes',
@@ -47,7 +48,7 @@ const scenarios = [
   {
     ...recipes,
     name: 'recipes for Nest microservices',
-    servers: { AMQP_URL: startRabbitmq, NATS_URL: () => startBroker(NatsServer) },
+    servers: { AMQP_URL: startRabbitmq, NATS_URL: startNats },
     runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
     timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
   },
@@ -128,6 +129,7 @@ const scenarios = [
     name: `tarball with programs for ${release}`,
     application: `released-${release}`,
     install: addTarballStrictly,
+    servers: { NATS_URL: startNats },
     // tsgo is seven times as fast as tsc, which other scenarios cover.
     runs: [`"${root}/node_modules/.bin/tsgo" -p .`, 'npm test'],
   })),

@@ -145,6 +145,8 @@ export declare const place: JobDefinition<{ orderId: string }, { orderId: string
 export declare const handlePlace: RegisteredHandler<EntityManager>;
 export declare const refundCharge: (chargeId: string) => Promise<void>;
 export declare const tenantOf: (message: Message) => string;
+export declare const relay: { stop(): Promise<void> };
+export declare const registry: { decode(value: Buffer): Promise<{ orderId: string }> };
 export declare class SoldOutError extends Error {}
 export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
 export declare const tracer: {
