@@ -14,7 +14,7 @@ export class StatementLog {
   /**
    * The statements of one call, in order. Omits what runs in the background: an earlier call's notification, the
    * listener's initial queries, and the reset of an idle MySQL connection. Also omits that connection's setup, which a
-   * call needs only if the reset has happened.
+   * call needs only if the reset has happened, and the one-time check for a pooler.
    */
   async of(call: () => Promise<unknown>): Promise<string[]> {
     this.#lines.length = 0;
@@ -23,6 +23,9 @@ export class StatementLog {
     return this.#lines
       .splice(0)
       .map(line => line.replace(/^\[query\] /, '').replace(/ \[took .*$/s, ''))
-      .filter(statement => !/^select (pg_notify\(|sought)|^set (@@session\.\w+ = )?@durable_job_/.test(statement));
+      .filter(
+        statement =>
+          !/^select (pg_notify\(|pg_backend_pid\(|sought)|^set (@@session\.\w+ = )?@durable_job_/.test(statement),
+      );
   }
 }
