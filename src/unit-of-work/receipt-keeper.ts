@@ -21,7 +21,7 @@ export class ReceiptKeeper {
   readonly #controller: AbortController;
   #state: 'held' | 'lost' | 'stopped' = 'held';
   #leaseUntil: Micros;
-  /** Cancels the one timer: that of the next renewal or, during a renewal, that of the lease's expiry. */
+  /** Cancels the one timer: that of the next renewal or, if none is scheduled, that of the lease's expiry. */
   #cancelTimer: (() => void) | undefined;
   #renewal: Promise<void> | undefined;
 

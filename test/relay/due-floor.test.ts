@@ -20,6 +20,17 @@ test('a notification that arrives during a scan keeps the floor down', async () 
   expect(floor.unordered).toBe(110);
 });
 
+test('a scan that fails does not forget an earlier notification', async () => {
+  const floor = new DueFloor();
+  await floor.scan(100, async () => []);
+  floor.lowerTo(40);
+
+  await expect(floor.scan(110, () => Promise.reject(new Error('down')))).rejects.toThrow('down');
+
+  expect(floor.unordered).toBe(40);
+  await floor.scan(120, async since => (expect(since).toEqual({ pending: 40, sending: 40 }), []));
+});
+
 forEachDriver(driver => {
   if (driver !== 'postgresql') return;
 

@@ -13,8 +13,8 @@ const rescanAfter: DueSince = { pending: 1_000_000, sending: 60_000_000 };
  * the index entries of sent messages, and a scan from the beginning visits them all.
  *
  * Each scan has its own floor, which passes no message that it would read, even one that can't be sent yet. A message that
- * waits for days behind an earlier one of its key therefore holds back only the scan of its state. The order of a key is
- * checked without a floor.
+ * waits for days behind an earlier one of its key therefore does not hold back the costly scan of `sending`. The order of
+ * a key is checked without a floor.
  */
 export class DueFloor {
   #floors = { pending: 0, sending: 0, unordered: 0 };
