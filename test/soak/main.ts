@@ -67,8 +67,8 @@ async function deploy(): Promise<void> {
   await createAccounts(em);
   await em.execute(createTrailTable);
   await createJournal(sql => em.execute(sql), driver);
-  // No earlier release has the Kafka transport, so the application gets its broker with the upgrade.
-  const lacksBroker = first !== current && options.broker === 'kafka';
+  // If the release lacks the Kafka transport, the application gets its broker with the upgrade.
+  const lacksBroker = options.broker === 'kafka' && previous?.hasKafka === false;
   await fleet.open({ ...releaseOf(first, hasNewFeatures), ...(lacksBroker && { brokerUrl: null }) }, options.processes);
 
   if (first !== current) {
@@ -115,7 +115,7 @@ async function soak(): Promise<number> {
   return (performance.now() - began) / 60_000;
 }
 
-/** Begins after the upgrade, because the consumers of an earlier release can't handle these messages. */
+/** Begins after the upgrade, because the consumers of an earlier release may not handle these messages. */
 async function burstUntil(over: AbortSignal): Promise<void> {
   while (!over.aborted) {
     fleet.sendToAny('burst');

@@ -23,12 +23,12 @@ const databases = ['postgresql', 'mysql', 'mariadb', 'sqlite'];
 const driver = (values.sqlite ? 'sqlite' : values.database) as Driver;
 if (!databases.includes(driver)) throw new Error(`Unknown database ${driver}. Use ${databases.join(', ')}.`);
 
-const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolean }>> = {
-  '0.2.0': { commit: 'f61a027', hasNewFeatures: false },
-  '1.0.0': { commit: 'eacb75c7', hasNewFeatures: true },
-  '1.1.0': { commit: '3cec6dca', hasNewFeatures: true },
-  '1.2.0': { commit: '113ca467', hasNewFeatures: true },
-  '1.3.0': { commit: 'ab4af04b', hasNewFeatures: true },
+const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolean; hasKafka: boolean }>> = {
+  '0.2.0': { commit: 'f61a027', hasNewFeatures: false, hasKafka: false },
+  '1.0.0': { commit: 'eacb75c7', hasNewFeatures: true, hasKafka: false },
+  '1.1.0': { commit: '3cec6dca', hasNewFeatures: true, hasKafka: false },
+  '1.2.0': { commit: '113ca467', hasNewFeatures: true, hasKafka: false },
+  '1.3.0': { commit: 'ab4af04b', hasNewFeatures: true, hasKafka: false },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);
