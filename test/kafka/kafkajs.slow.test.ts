@@ -81,6 +81,11 @@ describeWithKafka('the recipe of docs/kafkajs.md', () => {
     await add('beside', topic);
 
     await untilStaged('beside');
-    expect(await jobs.outbox.get('after')).toMatchObject({ state: 'pending' });
+    // The relay keeps retrying the message, so its state alternates with `sending`.
+    await until(async () => {
+      const { state, lastError } = (await jobs.outbox.get('after'))!;
+      return state === 'pending' && lastError !== null;
+    });
+    expect((await jobs.outbox.get('after'))!.lastError).toContain('Could not send to Kafka');
   });
 });
