@@ -1,5 +1,5 @@
 // Runs a test suite: by default that of `TEST_SUITE`, or else the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|kafka|large|browser|matrix|programs|servers] <its arguments>…]
+//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|kafka|large|browser|matrix|programs|simulation|servers] <its arguments>…]
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { suites as jestSuites } from '../test/suites.mjs';
@@ -39,6 +39,7 @@ const suites = {
     await (await import('../test/support/global-teardown.mjs')).default();
   },
   matrix: args => runProgram('test/matrix/main.ts', args),
+  simulation: args => runProgram('test/transports/simulation/main.ts', args),
   servers: args => runProgram('test/servers/main.ts', args),
 };
 
