@@ -1,0 +1,141 @@
+import { createRequire } from 'node:module';
+import { deleteContent } from '../../../src/adapter/sql/inbox-content.ts';
+import { discardReceipts, requestReplays } from '../../../src/adapter/sql/inbox-dead-letters.ts';
+import type { Session } from '../../../src/adapter/sql/session.ts';
+import { runnerOf, sql, type Run, type Statement } from '../../../src/adapter/sql/statement.ts';
+import { tablesOf } from '../../../src/adapter/sql/tables.ts';
+import { systemClock } from '../../../src/core/basics/clock.ts';
+import { jobEntities } from '../../../src/entities/index.ts';
+import { createOrm, dropOrm } from '../../support/orm.ts';
+import type { Random } from '../../support/property.ts';
+import { consumerName, type Sent } from './setup.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+const orm = await createOrm('sqlite', jobEntities, { createSchema: false });
+const tables = tablesOf(orm.em);
+const sqlite = createRequire(import.meta.url)('better-sqlite3')(':memory:');
+sqlite.exec(`
+  ${await orm.schema.getCreateSchemaSQL()};
+  create table refused (id text primary key);
+  create trigger refuse before insert on ${tables.inbox.sql} when new.message_id in refused
+  begin select raise(abort, 'refused'); end;
+`);
+await dropOrm(orm);
+
+const prepared = new Map();
+
+export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
+  if (!prepared.has(text)) prepared.set(text, sqlite.prepare(text));
+  const statement = prepared.get(text);
+  const values = params.map(value => (typeof value === 'boolean' ? Number(value) : value));
+
+  return statement.reader ? statement.all(values) : (statement.run(values), []);
+}
+
+const run = runnerOf(async statement => query(statement));
+
+export function emptyTables(): void {
+  sqlite.exec(`delete from ${tables.inbox.sql}; delete from ${tables.content.sql}; delete from refused`);
+}
+
+/** The library's tables in SQLite, as the rules and an operator see them. */
+export class Database {
+  refuse({ id }: Sent): void {
+    query(sql`insert or ignore into refused values (${id})`);
+  }
+
+  acceptAll(): void {
+    query(sql`delete from refused`);
+  }
+
+  receiptOf({ id }: Sent) {
+    return query(sql<{ state: string; token: string | null; isListed: number }>`
+      select state, token, state <> 'processed' and finished_at is not null as isListed
+      from ${tables.inbox} where message_id = ${id}
+    `)[0];
+  }
+
+  /** Searches the documents, because an unreadable delivery is stored under an id of its own. */
+  lettersOf({ label }: Sent) {
+    return query(sql<{ id: string; state: string }>`
+      select message_id as id, state from ${tables.content} where instr(document, ${label}) > 0
+    `);
+  }
+
+  /** Returns whether it has queued a replay. */
+  replay(sent: Sent): boolean {
+    const batch = this.#batchOf(sent);
+    return batch.ids.length > 0 && query(requestReplays(tables, batch) as Statement).length > 0;
+  }
+
+  /** Returns whether it has discarded a stored dead letter. */
+  discard(sent: Sent): boolean {
+    const batch = this.#batchOf(sent);
+    const now = systemClock.now();
+    if (batch.ids.length === 0) return false;
+    if (query(discardReceipts(tables, batch, { until: now }, now) as Statement).length === 0) return false;
+
+    query(deleteContent(tables, consumerName, batch.ids));
+    return true;
+  }
+
+  #batchOf(sent: Sent) {
+    return { consumer: consumerName, ids: this.lettersOf(sent).map(({ id }) => id) };
+  }
+}
+
+/** How a statement fares: it fails at once while the database is `down`, and waits while it is `silent`. */
+export type Reach = 'up' | 'down' | 'silent';
+
+/** A process's connections to the database. Like those to a server, they have latency, and can lose a reply. */
+export class Connections implements Pick<Session, 'tables' | 'read' | 'write' | 'atomically'> {
+  readonly tables = tables;
+  readonly #time: Pick<VirtualTime, 'sleep'>;
+  readonly #random: Random;
+  readonly #reach: () => Reach;
+  readonly #run: Run;
+
+  /** @param onStatement called before each statement, which fails if it throws */
+  constructor(
+    time: Pick<VirtualTime, 'sleep'>,
+    random: Random,
+    reach: () => Reach,
+    onStatement: (text: string) => void,
+  ) {
+    this.#time = time;
+    this.#random = random;
+    this.#reach = reach;
+    this.#run = runnerOf(statement => (onStatement(statement.sql), run(statement)));
+  }
+
+  readonly read: Run = command => this.#roundTrip(() => this.#run(command));
+  readonly write = this.read;
+
+  /** The statements take no time, so no other connection sees the open transaction. */
+  readonly atomically = <T>(work: (run: Run) => Promise<T>): Promise<T> =>
+    this.#roundTrip(async () => {
+      query(sql`begin`);
+      try {
+        const result = await work(this.#run);
+        query(sql`commit`);
+        return result;
+      } catch (error) {
+        query(sql`rollback`);
+        throw error;
+      }
+    });
+
+  async #roundTrip<T>(execute: () => Promise<T>): Promise<T> {
+    await this.#transmit(this.#random.integer(1, 10));
+    const result = await execute();
+    if (this.#random.chance(0.1)) await this.#transmit(this.#random.integer(1, 200));
+
+    return result;
+  }
+
+  async #transmit(ms: number): Promise<void> {
+    await this.#time.sleep(ms);
+    while (this.#reach() === 'silent') await this.#time.sleep(this.#random.integer(1000, 3000));
+    if (this.#reach() === 'down') throw new Error('The database is down.');
+  }
+}

@@ -1,0 +1,251 @@
+import type { Answer, DeliveryHandle, FetchWindow } from '../../../src/transports/source.ts';
+import type { Log } from '../../executor/support/log.ts';
+import type { Database } from './database.ts';
+import type { Sent, Setup } from './setup.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+/** One life of a replica, from its start to its exit or crash. */
+export interface Process {
+  readonly name: string;
+  readonly log: Log;
+  readonly hasEnded: boolean;
+  /** Whether a statement has failed or hung in the last 35 s, which covers the longest backoff and a stop. */
+  readonly hasLostDatabase: boolean;
+}
+
+export interface Callback {
+  readonly process: Process;
+  readonly members: readonly Sent[];
+  readonly isReplay: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** What has happened to a message so far. */
+class Fate {
+  hasEffect = false;
+  /** At the queue's delivery limit. */
+  isDropped = false;
+  /** By the operator. */
+  isDiscarded = false;
+  /** Whether a consumer has logged `message_order_abandoned`. */
+  isUnordered = false;
+  /** The messages of the operator's last request that has replayed it, in order of sending. */
+  replayedWith: readonly Sent[] | null = null;
+  /** Each process's deliveries of it, and how many callbacks it has started since the last one was revoked. */
+  readonly holders = new Map<Process, { handles: DeliveryHandle[]; lateStarts: number }>();
+}
+
+/** Checks the manual's promises at each delivery, callback, commit and answer, and keeps the history of the run. */
+export class Rules {
+  readonly history: string[] = [];
+  /** The first rule that was broken. Throwing it would only look like a failed handler to the consumer. */
+  violation: string | null = null;
+  /** A queue keeps the deliveries of a broken connection for a while, like those of a competing consumer. */
+  hasBrokenConnection = false;
+  readonly #setup: Setup;
+  readonly #time: VirtualTime;
+  readonly #database: Database;
+  /** In order of sending. */
+  readonly #fates = new Map<Sent, Fate>();
+  /** The messages of each key that aren't known to be finished, in order of sending. */
+  readonly #lines = new Map<string | null, Set<Sent>>();
+  /** Each with the fencing token of its lease. */
+  readonly #callbacks = new Map<Callback, unknown>();
+  readonly #deliveries = new Map<Process, DeliveryHandle[]>();
+
+  constructor(setup: Setup, time: VirtualTime, database: Database) {
+    this.#setup = setup;
+    this.#time = time;
+    this.#database = database;
+  }
+
+  get #promisesOrder(): boolean {
+    const { broker, isExclusive, replicas } = this.#setup;
+    return broker === 'partitioned' || isExclusive || (replicas === 1 && !this.hasBrokenConnection);
+  }
+
+  note(process: Process | null, text: string): void {
+    if (this.violation !== null || process?.hasEnded) return;
+
+    this.history.push(`${(this.#time.now / 1000).toFixed(3).padStart(9)} ${process?.name ?? '--'} ${text}`);
+  }
+
+  check(holds: boolean, rule: string, subject: string): void {
+    if (!holds) this.violation ??= `${subject} breaks the rule: ${rule}.`;
+  }
+
+  fateOf(sent: Sent): Fate {
+    return this.#fates.get(sent)!;
+  }
+
+  /** A callback can't commit after its lease was lost or its batch was split, so it no longer counts. */
+  running(): Callback[] {
+    return [...this.#callbacks.keys()].filter(({ process, signal }) => !process.hasEnded && !signal.aborted);
+  }
+
+  sent(sent: Sent): void {
+    const { label, key, defect, setbacks } = sent;
+    this.note(null, [`${label} is sent with key ${key}`, defect ?? [], setbacks].flat().join(', '));
+    this.#fates.set(sent, new Fate());
+    if (defect !== 'unreadable') this.#lines.set(key, (this.#lines.get(key) ?? new Set<Sent>()).add(sent));
+  }
+
+  delivered(process: Process, sent: Sent, handle: DeliveryHandle, { maxHeld, size }: FetchWindow): void {
+    this.note(process, `receives ${sent.label}${handle.isNearLimit || handle.isLast ? ' near its limit' : ''}`);
+    const { holders } = this.fateOf(sent);
+    holders.set(process, { handles: [...(holders.get(process)?.handles ?? []), handle], lateStarts: 0 });
+
+    const all = this.#deliveries.get(process) ?? [];
+    const held = all.push(handle) > maxHeld ? all.filter(({ isOpen }) => isOpen) : all;
+    this.#deliveries.set(process, held);
+    this.check(held.length <= maxHeld + size, 'held memory is bounded', process.name);
+  }
+
+  started(callback: Callback): void {
+    const { process, members, isReplay } = callback;
+    const { concurrency, batchSize } = this.#setup;
+    const labels = labelsOf(members);
+    this.note(process, `starts ${labels}${isReplay ? ' as a replay' : ''}`);
+
+    const running = this.running();
+    const keys = members.flatMap(({ key }) => key ?? []);
+    const isOneTenant = members.every(({ tenant }) => tenant === members[0]!.tenant);
+    this.check(running.filter(each => each.process === process).length < concurrency, '`concurrency` holds', labels);
+    this.check(members.length <= batchSize && isOneTenant, 'a batch keeps to `size` and `groupBy`', labels);
+    this.check(new Set(keys).size === keys.length, 'a batch has at most one message of each key', labels);
+
+    for (const sent of members) {
+      this.#checkOrder(sent, isReplay);
+      for (const other of running) this.#checkOverlap(sent, callback, other);
+      if (!isReplay) this.#checkNotRevoked(sent, process);
+    }
+    this.#callbacks.set(callback, this.#database.receiptOf(members[0]!)?.token);
+  }
+
+  ended(callback: Callback): void {
+    this.#callbacks.delete(callback);
+  }
+
+  committed({ process, members }: Callback): void {
+    this.note(process, `commits ${labelsOf(members)}`);
+    for (const sent of members) {
+      this.check(!this.fateOf(sent).hasEffect, 'each effect happens once', sent.label);
+      this.fateOf(sent).hasEffect = true;
+    }
+  }
+
+  answered(process: Process, sent: Sent, { kind }: Answer): void {
+    this.note(process, `answers ${sent.label}: ${kind}`);
+    if (kind === 'ack') {
+      this.check(this.#isDone(sent), 'a message is acknowledged only after its commit', sent.label);
+    } else if (kind === 'reject') {
+      this.check(this.#isFinished(sent), 'a message is dead-lettered and stored before it is rejected', sent.label);
+      this.check(process.log.of('message_rejected').length > 0, 'a rejection is logged', sent.label);
+    }
+  }
+
+  offsetPassed(sent: Sent): void {
+    this.check(this.#isFinished(sent), 'no offset passes an unfinished record', sent.label);
+  }
+
+  /** A consumer can't list a message without the database or a receipt of its own, or if its last delivery is cut off. */
+  dropped(holder: Process, sent: Sent, isCutOff: boolean): void {
+    this.note(null, `${sent.label} is dropped at the delivery limit`);
+    const fate = this.fateOf(sent);
+    fate.isDropped = true;
+    const lacksReceipt = sent.defect === 'refused' || sent.defect === 'conflicting';
+    if (isCutOff || holder.hasLostDatabase || lacksReceipt || this.#isFinished(sent)) return;
+
+    const isKept = this.#mustBeStored(sent) ? this.#isStored(sent) : this.#database.receiptOf(sent)?.isListed === 1;
+    this.check(isKept, 'a message is listed and stored before the queue drops it', sent.label);
+  }
+
+  /** Call it when the broker has no more messages. */
+  checkNotLost(sent: Sent): void {
+    this.check(this.#isFinished(sent) || this.fateOf(sent).isDropped, 'no message is lost', sent.label);
+  }
+
+  #checkOrder(sent: Sent, isReplay: boolean): void {
+    const { replayedWith, isUnordered } = this.fateOf(sent);
+    if (sent.key === null || sent.defect === 'unreadable' || isUnordered || !this.#promisesOrder) return;
+    if (isReplay) return this.#checkReplayOrder(sent, replayedWith!);
+
+    const line = this.#lines.get(sent.key)!;
+    for (const earlier of line.has(sent) ? line : []) {
+      if (earlier === sent) break;
+
+      const isOver = this.#isFinished(earlier) || this.fateOf(earlier).isDropped;
+      this.check(isOver, 'a key keeps its order', `${sent.label} before ${earlier.label}`);
+      line.delete(earlier);
+    }
+  }
+
+  #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
+    for (const earlier of request.slice(0, request.indexOf(sent)).filter(({ key }) => key === sent.key)) {
+      const isPending =
+        this.fateOf(earlier).replayedWith === request &&
+        this.#database.lettersOf(earlier).every(({ state }) => state !== 'stored') &&
+        !this.#isDone(earlier);
+      this.check(!isPending, 'the replays of a key keep their order', `${sent.label} before ${earlier.label}`);
+    }
+  }
+
+  #checkOverlap(sent: Sent, starting: Callback, running: Callback): void {
+    const other = running.members.find(each => each === sent || (each.key !== null && each.key === sent.key));
+    if (other === undefined) return;
+    // An operator who replays or discards a message near its delivery limit fences its running callback.
+    if (this.#database.receiptOf(other)?.token !== this.#callbacks.get(running)) return;
+
+    const isAllowed = other !== sent && this.#mayOverlap([sent, other], starting, running);
+    this.check(isAllowed, 'no callback of a key overlaps another', `${sent.label} beside ${other.label}`);
+  }
+
+  /** The exceptions in the references on brokers and on stored dead letters. */
+  #mayOverlap(pair: readonly Sent[], a: Callback, b: Callback): boolean {
+    const fates = pair.map(sent => this.fateOf(sent));
+    const isOneProcess = a.process === b.process;
+    if (fates.some(({ isUnordered }) => isUnordered)) return true;
+    if (a.isReplay !== b.isReplay) return !isOneProcess || this.#setup.broker === 'partitioned';
+
+    return !isOneProcess && !a.isReplay && (!this.#promisesOrder || fates.some(({ isDropped }) => isDropped));
+  }
+
+  /** A record that was ready or running when its partition was revoked still gets its try in a batch, and one alone. */
+  #checkNotRevoked(sent: Sent, process: Process): void {
+    if (this.#setup.broker !== 'partitioned') return;
+
+    const holder = this.fateOf(sent).holders.get(process)!;
+    if (!holder.handles.some(({ isOpen }) => isOpen)) holder.lateStarts++;
+    const allowed = this.#setup.batchSize === 1 ? 1 : 2;
+    this.check(holder.lateStarts <= allowed, 'a record is not retried after its partition was revoked', sent.label);
+  }
+
+  #isDone(sent: Sent): boolean {
+    const { hasEffect, isDiscarded } = this.fateOf(sent);
+    return hasEffect || isDiscarded || sent.defect === 'filtered';
+  }
+
+  /** Whether the broker may forget the message. */
+  #isFinished(sent: Sent): boolean {
+    if (this.#isDone(sent)) return true;
+
+    const isDead =
+      sent.defect === 'unreadable' ||
+      sent.defect === 'conflicting' ||
+      this.fateOf(sent).replayedWith !== null ||
+      this.#database.receiptOf(sent)?.state === 'dead_lettered';
+    return isDead && (!this.#mustBeStored(sent) || this.#isStored(sent));
+  }
+
+  #mustBeStored({ defect }: Sent): boolean {
+    return this.#setup.keepDeadLetters && (defect !== 'unstorable' || this.#setup.broker === 'partitioned');
+  }
+
+  #isStored(sent: Sent): boolean {
+    return this.#database.lettersOf(sent).length > 0;
+  }
+}
+
+export function labelsOf(messages: readonly Sent[]): string {
+  return messages.map(({ label }) => label).join(' ');
+}

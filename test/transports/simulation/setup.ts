@@ -1,0 +1,73 @@
+/** Like a quorum queue of RabbitMQ, a durable consumer of NATS JetStream, and a Kafka topic. */
+export const brokerKinds = ['redelivering', 'delaying', 'partitioned'] as const;
+
+export interface Setup {
+  readonly broker: (typeof brokerKinds)[number];
+  readonly replicas: number;
+  /** The manual's setup for order in a queue: a single active consumer, or `max_ack_pending: 1`. */
+  readonly isExclusive: boolean;
+  /** How often a queue delivers a message at most. */
+  readonly deliveryLimit: number;
+  /** How long a redelivering queue's source holds a delivery before it requeues it. */
+  readonly holdLimitMs: number;
+  readonly partitions: number;
+  readonly concurrency: number;
+  /** 1 for a handler of single messages. */
+  readonly batchSize: number;
+  readonly keepDeadLetters: boolean;
+  readonly poolSize: number;
+  readonly maxFailures: number;
+}
+
+export const defaultSetup: Setup = {
+  broker: 'redelivering',
+  replicas: 1,
+  isExclusive: false,
+  deliveryLimit: Infinity,
+  holdLimitMs: 600_000,
+  partitions: 1,
+  concurrency: 4,
+  batchSize: 1,
+  keepDeadLetters: true,
+  poolSize: 10,
+  maxFailures: 3,
+};
+
+/** What goes wrong in one call of the handler. A `slow` one outlasts a batch's `splitAfter` and a lease renewal. */
+export type Setback = 'fail' | 'snooze' | 'slow' | 'crash';
+
+/**
+ * What is wrong with a message until the application is fixed.
+ *
+ * - `rejected`: the handler throws a `PermanentError`.
+ * - `unstorable`: the same, and `read` adds a function, which a dead letter can't have.
+ * - `unreadable`: `read` throws.
+ * - `snoozing`, `hanging`: the handler snoozes each time, or doesn't return.
+ * - `refused`: a trigger refuses its receipt.
+ *
+ * No fix helps a message that is `conflicting` (it has the id of another one) or `filtered` out by the source.
+ */
+export type Defect =
+  | 'rejected'
+  | 'unstorable'
+  | 'unreadable'
+  | 'snoozing'
+  | 'hanging'
+  | 'refused'
+  | 'conflicting'
+  | 'filtered';
+
+/** A message as its sender knows it. */
+export interface Sent {
+  /** Its content, which is unique and no part of another one's. */
+  readonly label: string;
+  readonly id: string;
+  readonly key: string | null;
+  /** The group of its batch. */
+  readonly tenant: string;
+  /** Each call of the handler takes the first. */
+  readonly setbacks: Setback[];
+  readonly defect: Defect | null;
+}
+
+export const consumerName = 'billing';
