@@ -18,7 +18,7 @@ import {
   insertBatchReceipts,
   insertReceipt,
   leaseExpiredError,
-  markDiscarded,
+  listNearLimit,
   newReceiptRow,
   postponeReceipt,
   probeInbox,
@@ -158,8 +158,8 @@ export class Inbox {
     await this.#session.write(releaseBatch(this.#session.tables, receipt, this.#clock.now()));
   }
 
-  async markDiscarded(delivery: Delivery): Promise<void> {
-    await this.#transition(markDiscarded(this.#session.tables, delivery, this.#clock.now()));
+  async listNearLimit(delivery: Delivery): Promise<void> {
+    await this.#transition(listNearLimit(this.#session.tables, delivery, this.#clock.now()));
   }
 
   /** Counts the messages that were tried and are unfinished. */

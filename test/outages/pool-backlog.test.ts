@@ -56,7 +56,7 @@ forEachConcurrentDriver(driver => {
     const answers = await Promise.all([
       outbox.isAnyDue(),
       inbox.probe(),
-      inbox.markDiscarded(aMessage()),
+      inbox.listNearLimit(aMessage()),
       inbox.countStarted([aMessage({ id: 'other' })]),
     ]);
 

@@ -40,7 +40,7 @@ function create(
     concurrency,
     window,
     status,
-    inbox: { probe, markDiscarded: async () => true, countStarted },
+    inbox: { probe, listNearLimit: async () => true, countStarted },
   });
 }
 
@@ -179,7 +179,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       const { handle } = messages[below(messages.length)]!;
       if (event === 0 || (isDown && event < 8)) isDown = !isDown;
       if (event === 10) disconnect();
-      if (event > 30 && handle?.isOpen) held.release(handle);
+      if (event > 30 && handle?.isOpen) held.requeueKey(handle);
       if (event === 11) {
         await stop();
         disconnect();
@@ -319,7 +319,7 @@ test('a delivery at the hold limit is requeued with the others of its key, in or
   const held = create(2);
   const requeued: string[] = [];
   const handles = ['a1', 'b1', 'a2', 'a3'].map(id => deliver(held, { id, key: id[0] }, never, () => requeued.push(id)));
-  held.release(handles[2]!);
+  held.requeueKey(handles[2]!);
 
   expect(requeued).toEqual(['a1', 'a2', 'a3']);
 });

@@ -222,13 +222,13 @@ forEachDriver(driver => {
 
       expect(await inbox.attempt(aMessage(), throwing(new Error('a')))).toMatchObject({ isNewFailure: true });
       expect(await inbox.probe()).toBeNull();
-      expect(await inbox.markDiscarded(aMessage())).toBe(false);
+      expect(await inbox.listNearLimit(aMessage())).toBe(false);
     });
   });
 
   describe('a message that its broker is about to discard', () => {
     test('is listed before its first try, and until a later delivery is processed', async () => {
-      expect(await brokerInbox().markDiscarded(aMessage())).toBe(true);
+      expect(await brokerInbox().listNearLimit(aMessage())).toBe(true);
       expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 0, lastError: discardedError }]);
 
       await consume(throwing(new Error('no')));
@@ -242,7 +242,7 @@ forEachDriver(driver => {
 
     test('stays listed when its last try crashes, and can be replayed', async () => {
       await lapse();
-      await brokerInbox().markDiscarded(aMessage());
+      await brokerInbox().listNearLimit(aMessage());
       await lapse();
       expect(await listed()).toMatchObject([{ lastError: `${discardedError}\nlast error: ${leaseExpiredError}` }]);
 
@@ -254,7 +254,7 @@ forEachDriver(driver => {
 
     test('keeps its snooze and is not pruned', async () => {
       await consume(throwing(new SnoozeError('5h')));
-      await brokerInbox().markDiscarded(aMessage());
+      await brokerInbox().listNearLimit(aMessage());
       world.time.advance(1000);
 
       expect(await world.unitOfWork.prune({ olderThan: 0 })).toBe(0);
@@ -264,7 +264,7 @@ forEachDriver(driver => {
 
     test('is not listed or replayed if it was processed', async () => {
       await consume();
-      await brokerInbox().markDiscarded(aMessage());
+      await brokerInbox().listNearLimit(aMessage());
 
       expect(await listed()).toEqual([]);
       expect(await operator().replay('m-1', 'billing')).toBe('not_dead_lettered');
@@ -273,8 +273,8 @@ forEachDriver(driver => {
     test('is listed by its next try if that was impossible before', async () => {
       const [inOutage, wrapped] = [brokerInbox(), forwarding()];
       const [first, second] = [aMessage({ id: 'a' }), aMessage({ id: 'b' })];
-      expect(await withoutInbox(() => inOutage.markDiscarded(first))).toBe(false);
-      expect(await wrapped.markDiscarded(second)).toBe(false);
+      expect(await withoutInbox(() => inOutage.listNearLimit(first))).toBe(false);
+      expect(await wrapped.listNearLimit(second)).toBe(false);
 
       await inOutage.attempt(first, throwing(new SnoozeError('5h')));
       await wrapped.attempt(second, throwing(new SnoozeError('5h')));
@@ -285,7 +285,7 @@ forEachDriver(driver => {
     test('is paged in one order with dead-lettered messages', async () => {
       for (const id of ['a', 'b', 'c', 'd']) {
         await (id === 'a' || id === 'c'
-          ? brokerInbox().markDiscarded(aMessage({ id }))
+          ? brokerInbox().listNearLimit(aMessage({ id }))
           : consume(throwing(new PermanentError('no')), id));
         world.time.advance(1);
       }

@@ -28,7 +28,7 @@ const deadLetterColumns = columnsOf('inbox', [
 ]); // prettier-ignore
 const listedStates = ['dead_lettered', 'failed', 'processing'].map(state => new Raw(`'${state}'`));
 
-/** Dead-lettered messages and those that their broker discards (see `markDiscarded`), the most recent first. */
+/** Dead-lettered messages and those that their broker discards (see `listNearLimit`), the most recent first. */
 export function listDeadLettered(t: Tables, filter: InboxFilter, after: MessagePosition | null, limit: number) {
   // Not every database derives an index range from a row comparison.
   const position =

@@ -69,13 +69,13 @@ export class BatchCollector<Member> {
   close(batch: Batch<Member>): void {
     const groups = this.#open.get(batch.handler)!;
     if (groups.get(batch.group) === batch) groups.delete(batch.group);
-    this.#release(batch);
+    this.#makeReady(batch);
   }
 
   end(batch: Batch<Member>): void {
     this.#active--;
     this.#members -= batch.members.length;
-    this.#scheduleRelease();
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -95,16 +95,16 @@ export class BatchCollector<Member> {
     const batch: Batch<Member> = { handler, group, members: [], bytes: 0, createdAt: performance.now() };
     this.#open.set(handler, groups.set(group, batch));
     this.#deferred.add(batch);
-    this.#scheduleRelease();
+    this.#scheduleCheck();
     return batch;
   }
 
   /** An immediate runs after the event loop has read the deliveries that are already in the socket. */
-  #scheduleRelease(): void {
-    if (this.#deferred.size > 0 && !this.#isStopped) this.#immediate ??= setImmediate(() => this.#releaseDue());
+  #scheduleCheck(): void {
+    if (this.#deferred.size > 0 && !this.#isStopped) this.#immediate ??= setImmediate(() => this.#makeDueReady());
   }
 
-  #releaseDue(): void {
+  #makeDueReady(): void {
     this.#immediate = undefined;
     clearTimeout(this.#timer);
     const now = performance.now();
@@ -112,14 +112,14 @@ export class BatchCollector<Member> {
 
     for (const batch of this.#deferred) {
       const dueMs = batch.createdAt + Math.min(batch.members.length - 1, longestDeferralMs) - now;
-      if (this.#active < eagerBatches || dueMs <= 0) this.#release(batch);
+      if (this.#active < eagerBatches || dueMs <= 0) this.#makeReady(batch);
       else nextMs = Math.min(nextMs, dueMs);
     }
-    if (this.#deferred.size > 0) this.#timer = setTimeout(() => this.#scheduleRelease(), Math.ceil(nextMs));
+    if (this.#deferred.size > 0) this.#timer = setTimeout(() => this.#scheduleCheck(), Math.ceil(nextMs));
     this.#onChange();
   }
 
-  #release(batch: Batch<Member>): void {
+  #makeReady(batch: Batch<Member>): void {
     if (this.#deferred.delete(batch)) {
       this.#active++;
       this.#onReady(batch);

@@ -7,7 +7,7 @@ import type { ConsumerStatus } from './consumer-status.ts';
 
 export interface KeeperParts {
   readonly store: DeadLetterAccess;
-  readonly inbox: Pick<BrokerInbox<never>, 'markDiscarded'>;
+  readonly inbox: Pick<BrokerInbox<never>, 'listNearLimit'>;
   readonly status: ConsumerStatus;
   /** Whether the broker has no dead letters of its own, so that a message must not be answered until it is stored. */
   readonly isOnlyCopy: boolean;
@@ -87,7 +87,7 @@ export class DeadLetterKeeper {
 
   async #settleAtLimit(): Promise<void> {
     if (!this.#isAtLimit || this.#isSettled) return;
-    if (!(await this.#parts.inbox.markDiscarded(this.#letter.message))) {
+    if (!(await this.#parts.inbox.listNearLimit(this.#letter.message))) {
       throw new Error('A message near its delivery limit could not be listed.');
     }
 

@@ -32,7 +32,7 @@ interface HeldMessagesParts {
   readonly concurrency: number;
   readonly window: FetchWindow;
   readonly status: ConsumerStatus;
-  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'markDiscarded' | 'countStarted'>;
+  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'listNearLimit' | 'countStarted'>;
 }
 
 interface Held {
@@ -41,7 +41,7 @@ interface Held {
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight: number;
   /** Set when the broker may discard the message. Resolves after the write that lists it in `jobs.inbox`. */
-  flagged: Promise<unknown> | null;
+  listed: Promise<unknown> | null;
   /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
   wasUnavailable?: boolean;
   polls: Backoff | null;
@@ -182,7 +182,7 @@ export class HeldMessages {
     }
     this.#meanChars = this.#chars / this.#weight;
 
-    if (needsFlag(handle)) void this.#flag(held);
+    if (mustBeListed(handle)) void this.#listNearLimit(held);
     if (handle.isNearLimit && !this.#isStopping && this.#order.abandon(held)) {
       this.#status.orderAbandoned(received.message.id);
     }
@@ -199,7 +199,9 @@ export class HeldMessages {
       this.#onIdle = resolve;
       this.#advance();
     });
-    await Promise.all([...this.#all].map(async held => (isOnLastDelivery(held) ? this.#flag(held) : held.flagged)));
+    await Promise.all(
+      [...this.#all].map(async held => (isOnLastDelivery(held) ? this.#listNearLimit(held) : held.listed)),
+    );
   }
 
   /** The unanswered deliveries, in the order in which their messages first arrived. */
@@ -208,7 +210,7 @@ export class HeldMessages {
   }
 
   /** Requeues an open delivery with all others of its key, in order. Their messages keep their positions. */
-  release(handle: DeliveryHandle): void {
+  requeueKey(handle: DeliveryHandle): void {
     const all = [...this.#all].filter(({ received }) => !received.isReplay);
     const key = all.find(({ handles }) => handles.includes(handle))?.received.key ?? null;
     const ofKey = all.flatMap(({ received, handles }) => (key !== null && received.key === key ? handles : []));
@@ -227,7 +229,7 @@ export class HeldMessages {
   }
 
   #hold(received: Received, handle: DeliveryHandle): Held {
-    const held: Held = { received, handles: [handle], weight: 0, flagged: null, polls: null, timer: undefined };
+    const held: Held = { received, handles: [handle], weight: 0, listed: null, polls: null, timer: undefined };
     this.#all.add(held);
     this.#weigh(held, 1);
     if (!received.isReplay && !this.#byId.has(identityOf(received))) this.#byId.set(identityOf(received), held);
@@ -240,7 +242,7 @@ export class HeldMessages {
     // Redeliveries join batches too: most were only prefetched, and the inbox leaves out those that have failed.
     const { batch } = held.received;
     // A message near its delivery limit can't afford another one's crash, and may overtake an earlier one of its key.
-    if (batch === undefined || held.handles.some(needsFlag)) this.#enqueueAlone(held);
+    if (batch === undefined || held.handles.some(mustBeListed)) this.#enqueueAlone(held);
     else this.#batches.add(held, batch);
   }
 
@@ -275,11 +277,11 @@ export class HeldMessages {
     }
 
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
-    for (const { flagged } of members) if (flagged !== null) await flagged;
+    for (const { listed } of members) if (listed !== null) await listed;
     const received = members.map(held => held.received);
     const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
 
-    this.#release(false, batch);
+    this.#freeSlot(false, batch);
     for (const [index, held] of members.entries()) {
       const result = results[index];
       // Only a single try stores a dead letter.
@@ -293,19 +295,19 @@ export class HeldMessages {
   async #run(held: Held, isRetry: boolean, batch?: Batch<Held>): Promise<void> {
     const { keeper, key } = held.received;
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
-    if (held.flagged !== null) await held.flagged.then(() => keeper?.storeAtLimit());
+    if (held.listed !== null) await held.listed.then(() => keeper?.storeAtLimit());
     const tried = await held.received.attempt();
-    if (tried.outcome === 'failed' && key === null && isOnLastDelivery(held)) await this.#flag(held);
+    if (tried.outcome === 'failed' && key === null && isOnLastDelivery(held)) await this.#listNearLimit(held);
     const result = keeper === undefined ? tried : await keeper.follow(tried);
 
-    this.#release(isRetry, batch);
+    this.#freeSlot(isRetry, batch);
     this.#follow(held, result);
     this.#advance();
   }
 
-  #release(isRetry: boolean, batch: Batch<Held> | undefined): void {
+  #freeSlot(isRetry: boolean, batch: Batch<Held> | undefined): void {
     if (batch !== undefined) this.#batches.end(batch);
-    this.#slots.release(isRetry);
+    this.#slots.freeSlot(isRetry);
     this.#stall.reset();
   }
 
@@ -386,10 +388,10 @@ export class HeldMessages {
     this.#advance();
   }
 
-  #flag(held: Held): Promise<unknown> {
+  #listNearLimit(held: Held): Promise<unknown> {
     const { message, keeper } = held.received;
-    if (held.flagged === null) this.#status.nearLimit(message.id);
-    return (held.flagged ??= keeper?.storeAtLimit() ?? this.#inbox.markDiscarded(message));
+    if (held.listed === null) this.#status.nearLimit(message.id);
+    return (held.listed ??= keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(message));
   }
 
   #finish(held: Held, answer: Answer): void {
@@ -426,7 +428,7 @@ function isSame(a: Message, b: Message): boolean {
   return a.name === b.name && a.version === b.version && a.content === b.content;
 }
 
-function needsFlag({ isNearLimit, isLast, isRedelivery }: DeliveryHandle): boolean {
+function mustBeListed({ isNearLimit, isLast, isRedelivery }: DeliveryHandle): boolean {
   return isNearLimit || (isLast && isRedelivery);
 }
 
@@ -487,7 +489,7 @@ class ConsumerSlots<Item> {
   #running = 0;
   #runningRetries = 0;
 
-  /** Each call of `start` must be followed by a `release()`. */
+  /** Each call of `start` must be followed by a `freeSlot()`. */
   constructor(size: number, start: (item: Item, isRetry: boolean) => void) {
     this.#size = size;
     this.#start = start;
@@ -510,7 +512,7 @@ class ConsumerSlots<Item> {
     (isRetry ? this.#retries : this.#firstTries).set(item, this.#position++);
   }
 
-  release(isRetry: boolean): void {
+  freeSlot(isRetry: boolean): void {
     this.#running--;
     if (isRetry) this.#runningRetries--;
   }

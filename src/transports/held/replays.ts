@@ -14,7 +14,7 @@ const pollMs = 5000;
 const longestPauseMs = 60_000;
 const sweepMs = 3_600_000;
 const stepTimeoutMs = 60_000;
-const releaseTimeoutMs = 3000;
+const returnTimeoutMs = 3000;
 /** One statement has a subquery for each claim, and SQLite allows 500. */
 const maxClaims = 200;
 
@@ -50,8 +50,8 @@ export class Replays {
     await drained;
     ended.abort();
 
-    const released = loop.then(() => this.#release());
-    await settlesWithin(released, releaseTimeoutMs);
+    const returned = loop.then(() => this.#returnClaims());
+    await settlesWithin(returned, returnTimeoutMs);
   }
 
   async #loop(stopping: AbortSignal, ended: AbortSignal): Promise<void> {
@@ -187,7 +187,7 @@ export class Replays {
   }
 
   /** Returns the unfinished replays, so that another process needn't wait for their claims to expire. */
-  async #release(): Promise<void> {
+  async #returnClaims(): Promise<void> {
     await this.#writeAnswers();
     await this.#parts.store.requeue([...this.#open.keys()], 0);
   }

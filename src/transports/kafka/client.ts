@@ -186,7 +186,7 @@ export async function connect(client: Client, timeoutMs: number): Promise<void> 
     await promisify(client.connect.bind(client))({ timeout: timeoutMs, allTopics: false });
   } catch (error) {
     // Only a disconnect frees the callbacks that retain the client. The producer's public one needs a connection.
-    (client._disconnect ?? client.disconnect).call(client, () => release(client));
+    (client._disconnect ?? client.disconnect).call(client, () => removeListeners(client));
     const { message, stack } = error as Error;
     // The consumer keeps only a part of librdkafka's text in `message`.
     if (!wasCreated) throw refusalOf(/^Error: (.+)/.exec(stack ?? '')?.[1] ?? message);
@@ -206,11 +206,11 @@ function withAdvice(cause: string): string {
 
 /** Never rejects. Without a broker, the client continues to close in the background. */
 export async function disconnect(client: Client): Promise<void> {
-  const closed = new Promise(resolve => client.disconnect(resolve)).then(() => release(client));
+  const closed = new Promise(resolve => client.disconnect(resolve)).then(() => removeListeners(client));
   await settlesWithin(closed, 5000);
 }
 
 /** The addon never frees a consumer's `rebalance_cb`, which retains the client and all that its listeners reach. */
-function release(client: Client): void {
+function removeListeners(client: Client): void {
   client.removeAllListeners().on('error', () => {});
 }

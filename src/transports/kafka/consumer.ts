@@ -5,7 +5,7 @@ import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { traceIn, type Source } from '../source.ts';
 import { GroupMember } from './group-member.ts';
 import { checkConsumerOptions, consumerConfigOf, type KafkaConsumerOptions, type KafkaOptions } from './options.ts';
-import { keyOf, logFormat, placeOf, readRecord, type KafkaRecord } from './record.ts';
+import { keyOf, partitionedSource, placeOf, readRecord, type KafkaRecord } from './record.ts';
 
 /** The running consumers of each `Jobs` that store dead letters, by the signal of their stop. */
 const running = new WeakMap<object, Map<AbortSignal, KafkaConsumerOptions>>();
@@ -29,7 +29,7 @@ export function kafkaConsumer<Em extends EntityManager>(
     queue: group,
     address: group,
     logger: connecting.logger,
-    log: logFormat,
+    partitions: partitionedSource,
     // To an application with its own `read`, a tombstone may mean a deletion.
     accepts: filter ?? (({ value }) => value !== null || read !== undefined),
     idOf: placeOf,

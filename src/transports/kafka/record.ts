@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../core/messages/message.ts';
 import { readDocument } from '../read-document.ts';
-import type { LogFormat } from '../source.ts';
+import type { PartitionedSource } from '../source.ts';
 import { nameOf, type RawRecord } from './client.ts';
 
 /** A record as `read`, `key` and `filter` get it. */
@@ -48,7 +48,7 @@ export function readRecord({ value }: KafkaRecord): Message {
   return readDocument(value?.toString() ?? '');
 }
 
-export const logFormat: LogFormat<KafkaRecord> = {
+export const partitionedSource: PartitionedSource<KafkaRecord> = {
   partitionOf: nameOf,
   placeOf,
   fieldsOf: ({ value, ...fields }): StoredFields => ({ ...fields, isTombstone: value === null }),

@@ -1,7 +1,7 @@
 import { Assignments } from '../../../src/transports/kafka/assignments.ts';
 import type { Offset } from '../../../src/transports/kafka/client.ts';
 import { parseCommit } from '../../../src/transports/kafka/partition-progress.ts';
-import { logFormat, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
+import { partitionedSource, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
 import { Topics } from '../../../src/transports/kafka/topics.ts';
 import type { Intake, Source } from '../../../src/transports/source.ts';
 import { Broker, Link, rawRecordOf, type BrokerParts } from './broker.ts';
@@ -29,7 +29,7 @@ export class PartitionedBroker extends Broker<Member> {
   }));
 
   override sourceFor(process: Process): Source<KafkaRecord> {
-    return { ...super.sourceFor(process), log: logFormat };
+    return { ...super.sourceFor(process), partitions: partitionedSource };
   }
 
   publish(sent: Sent): void {

@@ -150,7 +150,7 @@ class RedeliveringLink extends QueueLink {
     if (!handle.isOpen || this.intake.stopping.aborted) return;
 
     if (handle.isRedelivery && this.intake.isPaused()) this.intake.reconnect();
-    else this.intake.release(handle);
+    else this.intake.requeueKey(handle);
   }
 }
 
