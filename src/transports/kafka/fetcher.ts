@@ -2,6 +2,7 @@ import { WakeUp } from '../../core/loops/waiting.ts';
 import type { Intake } from '../source.ts';
 import type { Assignment, Assignments } from './assignments.ts';
 import { nameOf, type ConsumerClient, type KafkaError, type Partition, type RawRecord } from './client.ts';
+import { errorCodes } from './error-codes.ts';
 import type { KafkaRecord } from './record.ts';
 
 interface FetcherParts {
@@ -15,7 +16,7 @@ interface FetcherParts {
 export const queueNonEmpty = 'queue.nonEmpty';
 
 /** A fatal error, and a client that is closed. librdkafka recovers from all others by itself. */
-const fatalCodes = new Set([-150, -172]);
+const fatalCodes = new Set([errorCodes.ERR__FATAL, errorCodes.ERR__STATE]);
 const idlePollMs = 500;
 /** `queue_non_empty_cb` is undocumented, so the fetcher polls often until it has been called once. */
 const unsignalledPollMs = 20;

@@ -4,6 +4,7 @@ import type { Deliveries, Intake } from '../source.ts';
 import { Assignments } from './assignments.ts';
 import { connect, createClient, disconnect, loadClients, nameOf, watchConnections, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient, KafkaError, Offset, Partition } from './client.ts';
+import { errorCodes } from './error-codes.ts';
 import { Fetcher, queueNonEmpty } from './fetcher.ts';
 import type { KafkaConfig } from './options.ts';
 import { RecentWarnings } from './recent-warnings.ts';
@@ -29,8 +30,6 @@ interface Rebalance {
   readonly partitions: Partition[];
 }
 
-const assignPartitions = -175;
-const groupAuthorizationFailed = 30;
 const startTimeoutMs = 10_000;
 const requestTimeoutMs = 2000;
 const commitEveryMs = 1000;
@@ -110,7 +109,7 @@ export class GroupMember implements Deliveries {
     watchConnections(client, text => (this.#connectionFailure ??= text));
     client.on('event.stats', ({ message }: { message: string }) => this.#onStatistics(message));
     client.on('rebalance', ({ code }: KafkaError, partitions: Partition[]) => {
-      this.#rebalances.push({ isAssign: code === assignPartitions, partitions });
+      this.#rebalances.push({ isAssign: code === errorCodes.ERR__ASSIGN_PARTITIONS, partitions });
       this.#fetcher.interrupt();
       if (this.#closing.signal.aborted) this.#loop = this.#loop.then(() => this.#applyRebalances());
     });
@@ -316,7 +315,9 @@ async function refusalOfGroup(client: ConsumerClient, subscription: Subscription
   const error = await new Promise<KafkaError | null>(resolve => client.consume(1, resolve));
   const group = subscription.config['group.id'] as string;
 
-  return error?.code === groupAuthorizationFailed ? `this user isn't authorized to join the group "${group}"` : null;
+  return error?.code === errorCodes.ERR_GROUP_AUTHORIZATION_FAILED
+    ? `this user isn't authorized to join the group "${group}"`
+    : null;
 }
 
 function namedIn({ topics }: Subscription): string[] {

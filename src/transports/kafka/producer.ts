@@ -9,6 +9,7 @@ import {
   type KafkaError,
   type ProducerClient,
 } from './client.ts';
+import { errorCodes } from './error-codes.ts';
 import type { KafkaConfig } from './properties.ts';
 
 export interface OutgoingRecord {
@@ -35,9 +36,6 @@ interface Delivery {
   report: Report;
   onReport: () => void;
 }
-
-export const messageTimedOut = -192;
-const fatal = -150;
 
 /** How long `send()` waits for the next report, at least. */
 const patienceMs = 3000;
@@ -191,7 +189,8 @@ export class Producer implements Connection {
       this.#unreported.set(opaque, delivery);
     } catch (error) {
       delivery.report = error as KafkaError;
-      if (delivery.report.code === fatal) this.#fail(new Error(this.explain('The Kafka producer has failed.')));
+      if (delivery.report.code === errorCodes.ERR__FATAL)
+        this.#fail(new Error(this.explain('The Kafka producer has failed.')));
     }
 
     return delivery;
@@ -204,7 +203,7 @@ export class Producer implements Connection {
     if (error === null) {
       this.#latencyMs = performance.now() - delivery.startedAt;
       this.#warning = null;
-    } else if (error.code === messageTimedOut) {
+    } else if (error.code === errorCodes.ERR__MSG_TIMED_OUT) {
       this.#noteStall();
     }
     this.#unreported.delete(opaque);

@@ -1,9 +1,8 @@
 import { promisify } from 'node:util';
 import type { AdminClient, Partition, TopicDescription } from './client.ts';
+import { errorCodes } from './error-codes.ts';
 
 const timeoutMs = 2000;
-const unknownTopic = 3;
-const topicAuthorizationFailed = 29;
 /** Kafka's ACL operations `ALL` and `READ`. */
 const readOperations = new Set([2, 3]);
 
@@ -43,11 +42,11 @@ export class Topics {
 }
 
 function problemOf({ name, error, authorizedOperations = [] }: TopicDescription): string | null {
-  if (error?.code === unknownTopic) return `the topic "${name}" doesn't exist`;
+  if (error?.code === errorCodes.ERR_UNKNOWN_TOPIC_OR_PART) return `the topic "${name}" doesn't exist`;
 
   // A broker that doesn't report operations sends none.
   const lacksRead = authorizedOperations.length > 0 && !authorizedOperations.some(each => readOperations.has(each));
-  if (lacksRead || error?.code === topicAuthorizationFailed) {
+  if (lacksRead || error?.code === errorCodes.ERR_TOPIC_AUTHORIZATION_FAILED) {
     return `this user isn't authorized to read the topic "${name}"`;
   }
 
