@@ -2,14 +2,13 @@ import { promisify } from 'node:util';
 import { sha256 } from '../../core/basics/text.ts';
 import type { Deliveries, Intake } from '../source.ts';
 import { Assignments } from './assignments.ts';
-import { connect, createClient, disconnect, loadClients, nameOf, watchConnections, watchLog } from './client.ts';
+import { connect, createClient, disconnect, loadClients, nameOf } from './client.ts';
 import type { AdminClient, ConsumerClient, KafkaError, Offset, Partition } from './client.ts';
 import { errorCodes } from './error-codes.ts';
 import { Fetcher, queueNonEmpty } from './fetcher.ts';
+import { MemberHealth } from './member-health.ts';
 import type { KafkaConfig } from './options.ts';
-import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
-import { StallWatch, type Statistics } from './statistics.ts';
 import { Topics } from './topics.ts';
 
 export interface Subscription {
@@ -35,11 +34,6 @@ const requestTimeoutMs = 2000;
 const commitEveryMs = 1000;
 /** How long a stopping member keeps its partitions for the callbacks that still run. */
 const leaveAfterMs = 3000;
-/** How many statistics in a row must find a problem. A rebalance, a leader election or a failover ends sooner. */
-const missesOfGroup = 3;
-const missesOfTopics = 2;
-const missesOfInbox = 5;
-const silentAfterMs = 10_000;
 
 /** One membership in a consumer group. The client reconnects and rejoins by itself, so only a fatal error ends it. */
 export class GroupMember implements Deliveries {
@@ -51,24 +45,14 @@ export class GroupMember implements Deliveries {
   readonly #admin: AdminClient;
   readonly #assignments: Assignments;
   readonly #fetcher: Fetcher;
-  readonly #recentWarnings = new RecentWarnings();
-  readonly #stallWatch = new StallWatch();
+  readonly #health: MemberHealth;
   readonly #closing = new AbortController();
   /** The loop applies them between two fetches, so that no fetch returns a record of an old assignment. */
   readonly #rebalances: Rebalance[] = [];
   readonly #commitTimer: NodeJS.Timeout;
   #leaveTimer: NodeJS.Timeout | undefined;
   #loop: Promise<void>;
-  #topicCheck: Promise<void> | null = null;
   #left: Promise<void> | undefined;
-  #topicProblem: string | null = null;
-  #stall: string | null = null;
-  /** The last warning and the first failed connection since the member was last seen in its group. */
-  #lastWarning = '';
-  #connectionFailure: string | null = null;
-  #groupMisses = 0;
-  #topicMisses = 0;
-  #inboxMisses = 0;
 
   /** Rejects if the cluster is unreachable, a topic is missing, or a topic or the group is refused. */
   static async join(subscription: Subscription, intake: Intake<KafkaRecord>): Promise<GroupMember> {
@@ -103,11 +87,17 @@ export class GroupMember implements Deliveries {
     this.#admin = admin;
     const assignments = new Assignments({ client, intake, clusterId, firstTopicIds: subscription.firstTopicIds });
     this.#assignments = assignments;
-    this.#fetcher = new Fetcher({ client, intake, assignments, warn: text => this.#warn(text) });
+    this.#health = new MemberHealth({
+      client,
+      admin,
+      intake,
+      assignments,
+      namedTopics: namedIn(subscription),
+      closing: this.#closing.signal,
+      fail: this.#fail,
+    });
+    this.#fetcher = new Fetcher({ client, intake, assignments, warn: text => this.#health.warn(text) });
 
-    watchLog(client, text => this.#warn(text));
-    watchConnections(client, text => (this.#connectionFailure ??= text));
-    client.on('event.stats', ({ message }: { message: string }) => this.#onStatistics(message));
     client.on('rebalance', ({ code }: KafkaError, partitions: Partition[]) => {
       this.#rebalances.push({ isAssign: code === errorCodes.ERR__ASSIGN_PARTITIONS, partitions });
       this.#fetcher.interrupt();
@@ -194,75 +184,6 @@ export class GroupMember implements Deliveries {
     return promisify(this.#client.committed.bind(this.#client))(partitions, requestTimeoutMs);
   }
 
-  #onStatistics(json: string): void {
-    if (this.#closing.signal.aborted) return;
-
-    const statistics = JSON.parse(json) as Statistics;
-    const { state, join_state } = statistics.cgrp;
-    const isInGroup = state === 'up' && join_state === 'steady';
-    const wasOut = this.#groupMisses >= missesOfGroup;
-    this.#groupMisses = isInGroup ? 0 : this.#groupMisses + 1;
-    if (this.#groupMisses === missesOfGroup) {
-      const cause = this.#lastWarning || this.#connectionFailure || "The consumer can't join its group.";
-      this.#intake.setDisconnected(new Error(cause));
-    } else if (wasOut && isInGroup) {
-      this.#intake.setDisconnected(null);
-    }
-
-    if (isInGroup) {
-      this.#lastWarning = '';
-      this.#connectionFailure = null;
-      this.#checkPartitions(statistics);
-    }
-    if (state === 'up') {
-      this.#topicCheck ??= attempt(() => this.#checkTopics()).then(() => void (this.#topicCheck = null));
-    }
-  }
-
-  #checkPartitions(statistics: Statistics): void {
-    const { all } = this.#assignments;
-    // Unchanged offsets too, because their last commit may have failed.
-    this.#assignments.commit(all);
-    this.#stall = this.#stallWatch.check(
-      statistics,
-      all.filter(({ isPaused }) => !isPaused),
-    );
-    this.#intake.setBlocked(this.#topicProblem ?? this.#stall);
-
-    // A try that hangs reports no outage.
-    if (all.some(({ load, answeredAt }) => load > 0 && performance.now() - answeredAt > silentAfterMs)) {
-      void this.#intake.checkInbox();
-    }
-    // Other replicas may still reach the database, so this one frees its partitions until it does too.
-    this.#inboxMisses = this.#intake.isInboxDown() ? this.#inboxMisses + 1 : 0;
-    if (this.#inboxMisses >= missesOfInbox) this.#intake.reconnect();
-  }
-
-  /** librdkafka reports none of these reliably. After a topic is created again, it even keeps its position. */
-  async #checkTopics(): Promise<void> {
-    const names = [...namedIn(this.#subscription), ...this.#assignments.all.map(({ topic }) => topic)];
-    const topics = await Topics.describe(this.#admin, names);
-    if (this.#closing.signal.aborted) return;
-
-    const problem = topics.problem(this.#assignments.all);
-    this.#topicMisses = problem === null ? 0 : this.#topicMisses + 1;
-    this.#topicProblem = this.#topicMisses >= missesOfTopics ? problem : null;
-    this.#intake.setBlocked(this.#topicProblem ?? this.#stall);
-    // The next assignment of its partitions starts at their beginning.
-    const recreated = this.#assignments.findRecreated(topics);
-    if (recreated !== undefined) this.#fail(new Error(`The topic "${recreated}" was deleted and created again.`));
-  }
-
-  #warn(warning: string): void {
-    if (isOfRebalance(warning)) return;
-
-    const text = /inconsistent group protocol/i.test(warning)
-      ? `${warning}. The group has members of another client, such as KafkaJS. This consumer joins when they have left.`
-      : warning;
-    this.#lastWarning = text;
-    if (this.#recentWarnings.isNew(text, performance.now())) this.#intake.warn(text);
-  }
-
   async #leave(): Promise<void> {
     this.#closing.abort();
     clearInterval(this.#commitTimer);
@@ -274,7 +195,7 @@ export class GroupMember implements Deliveries {
     await attempt(() => this.#commitAll());
     this.#assignments.revoke(all);
     if (all.length === 0) await attempt(() => this.#unsubscribe());
-    await this.#topicCheck;
+    await this.#health.settled();
     await disconnect(this.#client);
     this.#intake.setBlocked(null);
     this.#fail(undefined);
@@ -322,11 +243,6 @@ async function refusalOfGroup(client: ConsumerClient, subscription: Subscription
 
 function namedIn({ topics }: Subscription): string[] {
   return topics.filter(topic => !topic.startsWith('^'));
-}
-
-/** A commit that meets a rebalance is refused, which is normal in every deployment. A later one repeats it. */
-function isOfRebalance(warning: string): boolean {
-  return /^Offset commit .*(rebalance in progress|generation id is not valid|member epoch is stale)/i.test(warning);
 }
 
 /** For a step whose failure changes nothing that follows. */
