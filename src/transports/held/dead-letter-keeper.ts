@@ -1,6 +1,3 @@
-import { isUtf8 } from 'node:buffer';
-import { sha256 } from '../../core/basics/text.ts';
-import type { Message } from '../../core/messages/message.ts';
 import type { DeadLetter, DeadLetterAccess, Stored } from '../../unit-of-work/broker-call.ts';
 import { tryResultFor, type BrokerInbox, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
@@ -104,20 +101,4 @@ export class DeadLetterKeeper {
 
     return stored;
   }
-}
-
-/** Without a `place` in a log, equal bodies share one entry. */
-export function unreadableMessage(body: Uint8Array, place?: string): Message {
-  const version = isUtf8(body) ? 'utf8' : 'base64';
-  const content = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString(version);
-
-  const hash = sha256(`${place ?? ''}${version} ${content}`);
-  // An id has at most 255 characters, and the name of a topic alone may have 249.
-  const id = place === undefined ? hash : `${place.slice(-200)}:${hash.slice(0, 12)}`;
-
-  return { id: `unreadable:${id}`, name: 'unreadable', version, content };
-}
-
-export function bodyOfUnreadable({ version, content }: Message): Buffer {
-  return Buffer.from(content, version as BufferEncoding);
 }

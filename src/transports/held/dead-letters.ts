@@ -1,0 +1,151 @@
+import { isUtf8 } from 'node:buffer';
+import { sha256 } from '../../core/basics/text.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
+import type { Message } from '../../core/messages/message.ts';
+import type { DeadLetter, Envelope } from '../../unit-of-work/broker-call.ts';
+import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
+import { snapshotOf } from '../../unit-of-work/dead-letter-format.ts';
+import type { DeliveryHandle, Source } from '../source.ts';
+import { DeadLetterKeeper, type KeeperParts, type Unreadable } from './dead-letter-keeper.ts';
+import type { HeldMessages, Received } from './held-messages.ts';
+import { Replays } from './replays.ts';
+
+interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy'> {
+  readonly source: Source<Delivery>;
+  readonly held: Pick<HeldMessages, 'add'>;
+  readonly concurrency: number;
+  /** Returns null for a delivery that the source doesn't accept, and throws for an unreadable one. */
+  readonly read: (delivery: Delivery) => Received | null;
+  /** Throws what the consumer's `key` option throws. */
+  readonly keyOf: (delivery: Delivery) => string | null;
+  readonly attemptOf: (envelope: Envelope) => Received['attempt'];
+}
+
+const tableCheckMs = 5000;
+const processed: TryResult = { outcome: 'processed', reply: 'ack' };
+
+/** What `keepDeadLetters` adds to a consumer: it stores dead letters and unreadable deliveries, and runs their replays. */
+export class DeadLetters<Delivery> {
+  readonly #parts: DeadLettersParts<Delivery> & KeeperParts;
+  #lastArrival = 0;
+
+  constructor(parts: DeadLettersParts<Delivery>) {
+    this.#parts = { ...parts, isOnlyCopy: parts.source.partitions !== undefined };
+  }
+
+  /** A consumer may start during a database outage, so this waits only briefly. @throws SchemaMissingError */
+  async checkTable(): Promise<void> {
+    const checked = this.#parts.store.check();
+    if (await settlesWithin(checked, tableCheckMs)) await checked;
+  }
+
+  withKeeper(received: Received, delivery: Delivery, handle: DeliveryHandle): Received {
+    return { ...received, keeper: this.#keeperOf(received, delivery, handle) };
+  }
+
+  /** Holds a delivery that can't be read until it is stored. It waits for no key. */
+  takeUnreadable(delivery: Delivery, handle: DeliveryHandle, error: unknown): void {
+    const { message } = this.#asUnreadable(delivery);
+    const partition = this.#parts.source.partitions?.partitionOf(delivery);
+    // Only a log's delivery can be replayed, which needs its order.
+    const key = partition === undefined ? null : this.#keyOfUnreadable(delivery);
+    const keeper = this.#keeperOf({ message, key, unreadable: { error } }, delivery, handle);
+    const attempt: Received['attempt'] = async () => ({ outcome: 'invalid', reply: 'reject', error });
+
+    this.#parts.held.add({ message, key: null, partition, keeper, attempt }, handle);
+  }
+
+  /** Claims replays until `stopping` is aborted, and keeps their claims until `drained` resolves. Never rejects. */
+  runReplays(stopping: AbortSignal, drained: Promise<unknown>): Promise<void> {
+    const { store, status, concurrency, held, attemptOf } = this.#parts;
+    const take = (envelope: Envelope, handle: DeliveryHandle) => {
+      const attempt = envelope.delivery ? () => this.#replayUnreadable(envelope) : attemptOf(envelope);
+      held.add({ ...envelope, isReplay: true, attempt }, handle);
+    };
+
+    return new Replays({ store, status, concurrency, take }).run(stopping, drained);
+  }
+
+  #asUnreadable(delivery: Delivery): Unreadable {
+    const { bodyOf, partitions } = this.#parts.source;
+    return {
+      message: unreadableMessage(bodyOf(delivery), partitions?.placeOf(delivery)),
+      delivery: partitions?.fieldsOf(delivery),
+    };
+  }
+
+  #keyOfUnreadable(delivery: Delivery): string | null {
+    try {
+      return this.#parts.keyOf(delivery);
+    } catch {
+      return this.#parts.source.keyOf(delivery);
+    }
+  }
+
+  /** Reads a stored delivery with the current options. It stays stored until its message is processed, or stored itself. */
+  async #replayUnreadable({ message, delivery: fields }: Envelope): Promise<TryResult> {
+    const result = await this.#attemptRestored(fields!, bodyOfUnreadable(message));
+    if (result.reply === 'requeue') return result;
+
+    try {
+      await this.#parts.store.finishUnreadable(message.id, result.outcome === 'invalid' ? result : null);
+    } catch (error) {
+      return tryResultFor(error);
+    }
+    return result.outcome === 'invalid' ? result : processed;
+  }
+
+  async #attemptRestored(fields: object, body: Buffer): Promise<TryResult> {
+    let received: Received | null;
+    let keeper: DeadLetterKeeper;
+    try {
+      const { delivery, position } = this.#parts.source.partitions!.restore(fields, body);
+      received = this.#parts.read(delivery);
+      if (received === null) return processed;
+      keeper = this.#keeperOf(received, delivery, { position });
+    } catch (error) {
+      return { outcome: 'invalid', reply: 'reject', error };
+    }
+
+    const tried = await received.attempt();
+    if (tried.outcome === 'invalid') return tried;
+
+    const result = await keeper.follow(tried);
+    keeper.close();
+    // Its dead letter can't be stored, so the delivery stays the only copy.
+    if (tried.reply === 'reject' && result.outcome === 'refused') {
+      return { ...result, outcome: 'invalid', reply: 'reject' };
+    }
+    if (result.reply === 'reject') this.#parts.status.rejected(received.message.id, result.error);
+    return result;
+  }
+
+  #keeperOf(
+    { message, key, trace, unreadable }: Envelope & Pick<DeadLetter, 'unreadable'>,
+    delivery: Delivery,
+    { position }: Pick<DeliveryHandle, 'position'>,
+  ): DeadLetterKeeper {
+    const arrivedAt = (this.#lastArrival = Math.max(Date.now() * 1000, this.#lastArrival + 1));
+    // An operator can search by the sender's key, even if this consumer keeps no order.
+    const keyed = { key: key ?? this.#parts.source.keyOf(delivery), isOrdered: key !== null };
+    const letter = { message: snapshotOf(message), ...keyed, trace, position, arrivedAt, unreadable };
+
+    return new DeadLetterKeeper(this.#parts, letter, () => this.#asUnreadable(delivery));
+  }
+}
+
+/** Without a `place` in a log, equal bodies share one entry. */
+function unreadableMessage(body: Uint8Array, place?: string): Message {
+  const version = isUtf8(body) ? 'utf8' : 'base64';
+  const content = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString(version);
+
+  const hash = sha256(`${place ?? ''}${version} ${content}`);
+  // An id has at most 255 characters, and the name of a topic alone may have 249.
+  const id = place === undefined ? hash : `${place.slice(-200)}:${hash.slice(0, 12)}`;
+
+  return { id: `unreadable:${id}`, name: 'unreadable', version, content };
+}
+
+function bodyOfUnreadable({ version, content }: Message): Buffer {
+  return Buffer.from(content, version as BufferEncoding);
+}
