@@ -7,7 +7,8 @@ import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts
 import { snapshotOf } from '../../unit-of-work/dead-letter-format.ts';
 import type { DeliveryHandle, Source } from '../source.ts';
 import { DeadLetterKeeper, type KeeperParts, type Unreadable } from './dead-letter-keeper.ts';
-import type { HeldMessages, Received } from './held-messages.ts';
+import type { Received } from './held-message.ts';
+import type { HeldMessages } from './held-messages.ts';
 import { Replays } from './replays.ts';
 
 interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy'> {

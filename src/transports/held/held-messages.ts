@@ -1,51 +1,20 @@
 import { runDetached } from '../../core/loops/async-context.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
-import type { Envelope } from '../../unit-of-work/broker-call.ts';
 import type { BrokerInbox, TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { Answer, DeliveryHandle, FetchWindow } from '../source.ts';
-import { BatchCollector, type Batch, type BatchMembership } from './batch-collector.ts';
+import { BatchCollector, type Batch } from './batch-collector.ts';
+import { ConsumerSlots, ConsumerStallWatch } from './consumer-slots.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
-import type { DeadLetterKeeper } from './dead-letter-keeper.ts';
+import { HeldMessage, type Received } from './held-message.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
-
-export interface Received extends Envelope {
-  /** Set for a delivery from a log. Its key and its id count only within the partition. */
-  readonly partition?: string | undefined;
-  /** Whether it is a stored dead letter. The database keeps its place among the replays of its key. */
-  readonly isReplay?: boolean;
-  /** Set for a broker's delivery to a consumer with `keepDeadLetters`. */
-  readonly keeper?: DeadLetterKeeper;
-  /** Undefined if the message runs alone. */
-  readonly batch?: Batchable | undefined;
-  /** Tries to handle the message once, alone. Never rejects. */
-  attempt(): Promise<TryResult>;
-}
-
-export interface Batchable extends BatchMembership {
-  /** Tries the members in one transaction. Those without a result must run alone. Never rejects. */
-  attempt(members: readonly Received[]): Promise<ReadonlyArray<TryResult | undefined>>;
-}
 
 interface HeldMessagesParts {
   readonly concurrency: number;
   readonly window: FetchWindow;
   readonly status: ConsumerStatus;
   readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'listNearLimit' | 'countStarted'>;
-}
-
-interface Held {
-  readonly received: Received;
-  handles: DeliveryHandle[];
-  /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
-  weight: number;
-  /** Set when the broker may discard the message. Resolves after the write that lists it in `jobs.inbox`. */
-  listed: Promise<unknown> | null;
-  /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
-  wasUnavailable?: boolean;
-  polls: Backoff | null;
-  timer: NodeJS.Timeout | undefined;
 }
 
 const maxHeldChars = 64 * 2 ** 20;
@@ -55,25 +24,27 @@ const busyReplayMs = 3000;
  * The messages that a consumer has received and not finished. A message that waits for a retry, the database or an
  * earlier message with its ordering key takes no concurrency slot. A message outlives its delivery, so a redelivery
  * keeps its position among those of its key. A batch takes one slot, and has at most one message of each key.
+ *
+ * Only this class changes a message's state. `held-message.ts` has their diagram.
  */
 export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
   readonly #inbox: HeldMessagesParts['inbox'];
   readonly #window: FetchWindow;
-  readonly #slots: ConsumerSlots<Held | Batch<Held>>;
-  readonly #batches: BatchCollector<Held>;
+  readonly #slots: ConsumerSlots<HeldMessage | Batch<HeldMessage>>;
+  readonly #batches: BatchCollector<HeldMessage>;
   readonly #outage: InboxOutage;
   readonly #stall: ConsumerStallWatch;
   /** In order of arrival. */
-  readonly #all = new Set<Held>();
-  readonly #byId = new Map<string, Held>();
-  readonly #order: KeyOrder<Held>;
+  readonly #all = new Set<HeldMessage>();
+  readonly #byId = new Map<string, HeldMessage>();
+  readonly #order: KeyOrder;
   /**
    * The messages that may have crashed a process, and wait to run one at a time. A crash can leave hundreds, so only the
    * first polls often, and it wakes the next.
    */
-  readonly #suspects = new Set<Held>();
+  readonly #suspects = new Set<HeldMessage>();
   #weight = 0;
   #chars = 0;
   /** The mean content length of the held messages at the last delivery. */
@@ -95,7 +66,7 @@ export class HeldMessages {
       () => this.#advance(),
     );
     this.#order = new KeyOrder({
-      start: (held, isRetry) => (isRetry ? this.#slots.enqueue(held, true) : this.#admit(held)),
+      start: (held, isRetry) => (isRetry ? this.#enqueueAlone(held, true) : this.#admit(held)),
       countStarted: async messages => (this.#isStopping ? null : inbox.countStarted(messages)),
       onChange: () => this.#advance(),
     });
@@ -194,13 +165,13 @@ export class HeldMessages {
     this.#outage.stop();
     this.#batches.stop();
     this.#stall.reset();
-    this.#all.forEach(({ timer }) => clearTimeout(timer));
+    this.#all.forEach(held => held.cancelRetry());
     await new Promise<void>(resolve => {
       this.#onIdle = resolve;
       this.#advance();
     });
     await Promise.all(
-      [...this.#all].map(async held => (isOnLastDelivery(held) ? this.#listNearLimit(held) : held.listed)),
+      [...this.#all].map(async held => (held.isOnLastDelivery ? this.#listNearLimit(held) : held.listed)),
     );
   }
 
@@ -219,17 +190,14 @@ export class HeldMessages {
 
   /** Drops the newest first, so that no message starts in place of an earlier one of its key. */
   dropRevoked(): void {
-    for (const held of [...this.#all].filter(isRevoked).toReversed()) {
-      if (held.timer === undefined && !this.#order.isWaiting(held)) continue;
-
-      clearTimeout(held.timer);
-      this.#finish(held, { kind: 'requeue', afterMs: 0 });
+    for (const held of [...this.#all].toReversed()) {
+      if (held.isRevoked && !held.isStarted) this.#finish(held, { kind: 'requeue', afterMs: 0 });
     }
     this.#advance();
   }
 
-  #hold(received: Received, handle: DeliveryHandle): Held {
-    const held: Held = { received, handles: [handle], weight: 0, listed: null, polls: null, timer: undefined };
+  #hold(received: Received, handle: DeliveryHandle): HeldMessage {
+    const held = new HeldMessage(received, handle);
     this.#all.add(held);
     this.#weigh(held, 1);
     if (!received.isReplay && !this.#byId.has(identityOf(received))) this.#byId.set(identityOf(received), held);
@@ -238,17 +206,20 @@ export class HeldMessages {
     return held;
   }
 
-  #admit(held: Held): void {
+  #admit(held: HeldMessage): void {
     // Redeliveries join batches too: most were only prefetched, and the inbox leaves out those that have failed.
     const { batch } = held.received;
     // A message near its delivery limit can't afford another one's crash, and may overtake an earlier one of its key.
-    if (batch === undefined || held.handles.some(mustBeListed)) this.#enqueueAlone(held);
-    else this.#batches.add(held, batch);
+    if (batch === undefined || held.handles.some(mustBeListed)) return this.#enqueueAlone(held);
+
+    held.moveTo('batched');
+    this.#batches.add(held, batch);
   }
 
-  #enqueueAlone(held: Held): void {
-    // A redelivery may fail slowly again, so it counts as a retry, and retries get only half of the slots.
-    this.#slots.enqueue(held, held.handles[0]!.isRedelivery);
+  /** A redelivery may fail slowly again, so it counts as a retry, and retries get only half of the slots. */
+  #enqueueAlone(held: HeldMessage, isRetry = held.handles[0]!.isRedelivery): void {
+    held.moveTo('ready');
+    this.#slots.enqueue(held, isRetry);
   }
 
   #advance(): void {
@@ -268,7 +239,7 @@ export class HeldMessages {
     this.onChange();
   }
 
-  async #runBatch(batch: Batch<Held>): Promise<void> {
+  async #runBatch(batch: Batch<HeldMessage>): Promise<void> {
     this.#batches.close(batch);
     const { members } = batch;
     const first = members[0]!;
@@ -276,6 +247,7 @@ export class HeldMessages {
       return this.#run(first, false, batch);
     }
 
+    for (const held of members) held.moveTo('running');
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
     for (const { listed } of members) if (listed !== null) await listed;
     const received = members.map(held => held.received);
@@ -292,12 +264,13 @@ export class HeldMessages {
   }
 
   /** @param batch the batch whose only member this is */
-  async #run(held: Held, isRetry: boolean, batch?: Batch<Held>): Promise<void> {
+  async #run(held: HeldMessage, isRetry: boolean, batch?: Batch<HeldMessage>): Promise<void> {
     const { keeper, key } = held.received;
+    held.moveTo('running');
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
     if (held.listed !== null) await held.listed.then(() => keeper?.storeAtLimit());
     const tried = await held.received.attempt();
-    if (tried.outcome === 'failed' && key === null && isOnLastDelivery(held)) await this.#listNearLimit(held);
+    if (tried.outcome === 'failed' && key === null && held.isOnLastDelivery) await this.#listNearLimit(held);
     const result = keeper === undefined ? tried : await keeper.follow(tried);
 
     this.#freeSlot(isRetry, batch);
@@ -305,19 +278,19 @@ export class HeldMessages {
     this.#advance();
   }
 
-  #freeSlot(isRetry: boolean, batch: Batch<Held> | undefined): void {
+  #freeSlot(isRetry: boolean, batch: Batch<HeldMessage> | undefined): void {
     if (batch !== undefined) this.#batches.end(batch);
     this.#slots.freeSlot(isRetry);
     this.#stall.reset();
   }
 
-  #follow(held: Held, result: TryResult): void {
+  #follow(held: HeldMessage, result: TryResult): void {
     const { id } = held.received.message;
     if (result.outcome === 'behind_suspect') this.#suspects.add(held);
     else this.#removeSuspect(held);
 
     // Its previous try couldn't reach the inbox either, but that pause has ended, so the message is the likely cause.
-    const isOwnError = held.wasUnavailable === true && !this.isPaused;
+    const isOwnError = held.wasUnavailable && !this.isPaused;
     held.wasUnavailable = result.outcome === 'unavailable';
     if (result.outcome === 'unavailable' && isOwnError) {
       if (!held.polls?.hasFailed) this.#status.notHandled(id, 'a message could not be tried', result.error);
@@ -325,7 +298,7 @@ export class HeldMessages {
       return this.#retryLater(held, result);
     } else if (result.outcome === 'unavailable') {
       this.#outage.tryFailed(id, result.error);
-      return this.#slots.enqueue(held, true);
+      return this.#enqueueAlone(held, true);
     }
     // An `invalid` or `aborted` try may not have reached the database, so it doesn't prove that an outage is over.
     if (result.outcome !== 'invalid' && result.outcome !== 'aborted') this.#outage.end();
@@ -345,56 +318,54 @@ export class HeldMessages {
     this.#retryLater(held, result);
   }
 
-  #retryLater(held: Held, result: TryResult): void {
+  #retryLater(held: HeldMessage, result: TryResult): void {
     const open = held.handles.find(({ isOpen }) => isOpen);
     held.polls ??= new Backoff(1000, 30_000);
     const { key, partition, isReplay } = held.received;
-    if (isRevoked(held)) return this.#finish(held, { kind: 'requeue', afterMs: 0 });
+    if (held.isRevoked) return this.#finish(held, { kind: 'requeue', afterMs: 0 });
     // Its retry may be hours away, and here it would block the live messages of its key.
     if (isReplay && result.outcome === 'busy') return this.#finish(held, { kind: 'requeue', afterMs: busyReplayMs });
 
     const mustStay = partition !== undefined || (key !== null && !isReplay);
     const { kind, afterMs } = nextTryFor(result, mustStay, open, held.polls);
 
-    if (kind === 'requeue') {
-      this.#finish(held, { kind, afterMs });
-    } else if (!this.#isStopping) {
-      const [firstSuspect] = this.#suspects;
-      const ms = held === firstSuspect ? shortestPollMs : afterMs;
-      held.timer = setTimeout(() => this.#wake(held, kind === 'wait_and_requeue'), ms);
-      this.#order.postpone(held);
-    }
+    if (kind === 'requeue') return this.#finish(held, { kind, afterMs });
+
+    held.moveTo('postponed');
+    if (this.#isStopping) return;
+
+    const [firstSuspect] = this.#suspects;
+    const ms = held === firstSuspect ? shortestPollMs : afterMs;
+    held.scheduleRetry(ms, () => this.#wake(held, kind === 'wait_and_requeue'));
+    this.#order.endTurn(held);
   }
 
-  #removeSuspect(held: Held): void {
+  #removeSuspect(held: HeldMessage): void {
     if (!this.#suspects.delete(held)) return;
 
     const [next] = this.#suspects;
-    if (next?.timer !== undefined) {
-      clearTimeout(next.timer);
-      next.timer = undefined;
-      this.#order.resume(next);
-    }
+    if (next?.state === 'postponed') this.#resume(next);
   }
 
-  #wake(held: Held, shouldRequeue: boolean): void {
-    held.timer = undefined;
+  #wake(held: HeldMessage, shouldRequeue: boolean): void {
     // In an outage the redelivery would count towards the delivery limit without a try.
-    if (shouldRequeue && !this.isPaused) {
-      this.#finish(held, { kind: 'requeue', afterMs: 0 });
-    } else {
-      this.#order.resume(held);
-    }
+    if (shouldRequeue && !this.isPaused) this.#finish(held, { kind: 'requeue', afterMs: 0 });
+    else this.#resume(held);
     this.#advance();
   }
 
-  #listNearLimit(held: Held): Promise<unknown> {
+  #resume(held: HeldMessage): void {
+    held.moveTo('waiting');
+    this.#order.resume(held);
+  }
+
+  #listNearLimit(held: HeldMessage): Promise<unknown> {
     const { message, keeper } = held.received;
     if (held.listed === null) this.#status.nearLimit(message.id);
     return (held.listed ??= keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(message));
   }
 
-  #finish(held: Held, answer: Answer): void {
+  #finish(held: HeldMessage, answer: Answer): void {
     const identity = identityOf(held.received);
     for (const handle of held.handles) handle.answer(answer);
     held.received.keeper?.close();
@@ -402,10 +373,11 @@ export class HeldMessages {
     this.#removeSuspect(held);
     this.#weigh(held, 0);
     if (this.#byId.get(identity) === held) this.#byId.delete(identity);
+    held.moveTo('answered');
     this.#order.delete(held);
   }
 
-  #weigh(held: Held, weight: number): void {
+  #weigh(held: HeldMessage, weight: number): void {
     const { content } = held.received.message;
     this.#weight += weight - held.weight;
     // The message isn't validated yet, so `content` may not be a string.
@@ -419,21 +391,12 @@ function identityOf({ partition, message }: Received): string {
   return partition === undefined ? message.id : `${partition}\0${message.id}`;
 }
 
-/** Whether its partition now belongs to another consumer, which reads it again. */
-function isRevoked({ received, handles }: Held): boolean {
-  return received.partition !== undefined && !handles.some(({ isOpen }) => isOpen);
-}
-
 function isSame(a: Message, b: Message): boolean {
   return a.name === b.name && a.version === b.version && a.content === b.content;
 }
 
 function mustBeListed({ isNearLimit, isLast, isRedelivery }: DeliveryHandle): boolean {
   return isNearLimit || (isLast && isRedelivery);
-}
-
-function isOnLastDelivery({ handles }: Held): boolean {
-  return handles.some(({ isLast }) => isLast);
 }
 
 /**
@@ -473,97 +436,4 @@ function nextTryFor(result: TryResult, mustStay: boolean, open: DeliveryHandle |
     return { kind: 'requeue', afterMs: dueMs };
   }
   return { kind: !mustStay && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
-}
-
-/**
- * Starts a consumer's tries to handle messages in the order in which they became ready, at most `size` at once. Retries
- * get at most half of the slots, so that slow failures don't starve new messages.
- */
-class ConsumerSlots<Item> {
-  readonly #size: number;
-  readonly #start: (item: Item, isRetry: boolean) => void;
-  /** Each ready item with its sequence number, which orders first tries and retries together. */
-  readonly #firstTries = new Map<Item, number>();
-  readonly #retries = new Map<Item, number>();
-  #position = 0;
-  #running = 0;
-  #runningRetries = 0;
-
-  /** Each call of `start` must be followed by a `freeSlot()`. */
-  constructor(size: number, start: (item: Item, isRetry: boolean) => void) {
-    this.#size = size;
-    this.#start = start;
-  }
-
-  get running(): number {
-    return this.#running;
-  }
-
-  get hasReady(): boolean {
-    return this.#firstTries.size + this.#retries.size > 0;
-  }
-
-  /** How many first tries run or wait for a slot. */
-  get firstTries(): number {
-    return this.#firstTries.size + this.#running - this.#runningRetries;
-  }
-
-  enqueue(item: Item, isRetry: boolean): void {
-    (isRetry ? this.#retries : this.#firstTries).set(item, this.#position++);
-  }
-
-  freeSlot(isRetry: boolean): void {
-    this.#running--;
-    if (isRetry) this.#runningRetries--;
-  }
-
-  /** Starts ready items until no slot is free. */
-  fill(): void {
-    while (this.#running < this.#size) {
-      const [first] = this.#firstTries;
-      const [retry] = this.#runningRetries < this.#size / 2 ? this.#retries : [];
-      const isRetry = retry !== undefined && (first === undefined || retry[1] < first[1]);
-      const next = isRetry ? retry : first;
-      if (next === undefined) {
-        return;
-      }
-
-      (isRetry ? this.#retries : this.#firstTries).delete(next[0]);
-      this.#running++;
-      if (isRetry) this.#runningRetries++;
-      this.#start(next[0], isRetry);
-    }
-  }
-}
-
-/**
- * Message callbacks have no timeout and report no progress, so only a long silence distinguishes hung ones from slow
- * ones.
- */
-const stalledAfterMs = 300_000;
-
-/** Reports a consumer whose messages wait for a concurrency slot while no callback finishes. */
-class ConsumerStallWatch {
-  readonly #status: ConsumerStatus;
-  #timer: NodeJS.Timeout | null = null;
-
-  constructor(status: ConsumerStatus) {
-    this.#status = status;
-  }
-
-  setWaiting(isWaiting: boolean): void {
-    if (isWaiting) {
-      this.#timer ??= setTimeout(() => this.#status.stalled(), stalledAfterMs).unref();
-    } else {
-      this.reset();
-    }
-  }
-
-  reset(): void {
-    if (this.#timer !== null) {
-      clearTimeout(this.#timer);
-      this.#timer = null;
-      this.#status.moving();
-    }
-  }
 }

@@ -1,31 +1,19 @@
 import type { Message } from '../../core/messages/message.ts';
 import type { DeliveryHandle } from '../source.ts';
+import type { HeldMessage } from './held-message.ts';
 
-/** A held message, as far as its order is concerned. */
-interface Keyed {
-  readonly received: {
-    readonly message: Message;
-    readonly key: string | null;
-    readonly partition?: string | undefined;
-    readonly isReplay?: boolean;
-  };
-  readonly handles: readonly DeliveryHandle[];
-}
-
-interface KeyOrderParts<Item> {
-  /** Makes the item ready for a try. Follow each try with `postpone()` or `delete()`. */
-  readonly start: (item: Item, isRetry: boolean) => void;
+interface KeyOrderParts {
+  /** Makes the message `batched` or `ready`. Follow each try with `endTurn()` or `delete()`. */
+  readonly start: (held: HeldMessage, isRetry: boolean) => void;
   /** Counts the messages that a consumer has started and not finished. Null: the inbox is unreachable. Never rejects. */
   readonly countStarted: (messages: readonly Message[]) => Promise<number | null>;
   /** Called after `start` may have been called asynchronously. */
   readonly onChange: () => void;
 }
 
-interface Entry<Item> {
-  readonly item: Item;
+interface Entry {
+  readonly held: HeldMessage;
   readonly lineName: string;
-  /** `waiting` is for its key, and `postponed` for its retry. */
-  state: 'waiting' | 'started' | 'postponed';
   /** The sequence number of its last start, or 0. */
   lastTurn: number;
   /** Whether a competing consumer has held it, so that it may be older than the entries before it. */
@@ -36,10 +24,10 @@ interface Entry<Item> {
   isAbandoned: boolean;
 }
 
-interface Line<Item> {
-  readonly entries: Array<Entry<Item>>;
+interface Line {
+  readonly entries: Entry[];
   /** The one entry that has started in its turn. */
-  current: Entry<Item> | null;
+  current: Entry | null;
 }
 
 /**
@@ -54,56 +42,51 @@ interface Line<Item> {
  *
  * A replayed dead letter goes first, once the running try has ended: the waiting messages often fail for lack of it.
  */
-export class KeyOrder<Item extends Keyed> {
-  readonly #parts: KeyOrderParts<Item>;
-  readonly #lines = new Map<string, Line<Item>>();
-  readonly #entries = new Map<Item, Entry<Item>>();
+export class KeyOrder {
+  readonly #parts: KeyOrderParts;
+  readonly #lines = new Map<string, Line>();
+  readonly #entries = new Map<HeldMessage, Entry>();
   /** The lines to check against the inbox, one at a time. */
-  readonly #unchecked = new Set<Line<Item>>();
+  readonly #unchecked = new Set<Line>();
   #isChecking = false;
   #turns = 0;
 
-  constructor(parts: KeyOrderParts<Item>) {
+  constructor(parts: KeyOrderParts) {
     this.#parts = parts;
   }
 
-  add(item: Item): void {
-    const { key, partition } = item.received;
-    if (key === null) return this.#parts.start(item, false);
+  add(held: HeldMessage): void {
+    const { key, partition } = held.received;
+    if (key === null) return this.#parts.start(held, false);
 
     // Equal keys in two partitions have no order. If one waited for the other, two replicas could block each other.
     const lineName = partition === undefined ? key : `${partition}\0${key}`;
     const line = this.#lines.get(lineName) ?? { entries: [], current: null };
-    const entry: Entry<Item> = { item, lineName, state: 'waiting', lastTurn: 0, isDisplaced: false, needsCheck: false, isAbandoned: false }; // prettier-ignore
+    const entry: Entry = { held, lineName, lastTurn: 0, isDisplaced: false, needsCheck: false, isAbandoned: false };
     this.#lines.set(lineName, line);
-    this.#entries.set(item, entry);
+    this.#entries.set(held, entry);
     insert(entry, line.entries);
     this.#advance(line);
   }
 
-  /** Whether the item waits for its key. */
-  isWaiting(item: Item): boolean {
-    return this.#entries.get(item)?.state === 'waiting';
+  /** Call it when the message is `postponed`. It still blocks the messages that are known to be later. */
+  endTurn(held: HeldMessage): void {
+    const entry = this.#entries.get(held);
+    if (entry !== undefined) this.#endTurn(entry);
   }
 
-  /** The item waits for its retry. It still blocks the messages that are known to be later. */
-  postpone(item: Item): void {
-    const entry = this.#entries.get(item);
-    if (entry !== undefined) this.#endTurn(entry, 'postponed');
-  }
-
-  /** The item's retry is due. */
-  resume(item: Item): void {
-    const entry = this.#entries.get(item);
-    if (entry === undefined) this.#parts.start(item, true);
+  /** Call it when the message is `waiting` again, because its retry is due. */
+  resume(held: HeldMessage): void {
+    const entry = this.#entries.get(held);
+    if (entry === undefined) this.#parts.start(held, true);
     else if (entry.isAbandoned) this.#start(entry);
-    else this.#endTurn(entry, 'waiting');
+    else this.#endTurn(entry);
   }
 
-  /** Lets an item that waits for its key start now, and at each retry. Returns false if it doesn't wait. */
-  abandon(item: Item): boolean {
-    const entry = this.#entries.get(item);
-    if (entry?.state !== 'waiting') return false;
+  /** Lets a message that waits for its key start now, and at each retry. Returns false if it doesn't wait. */
+  abandon(held: HeldMessage): boolean {
+    const entry = this.#entries.get(held);
+    if (entry?.held.state !== 'waiting') return false;
 
     entry.isAbandoned = true;
     entry.needsCheck = false;
@@ -111,12 +94,12 @@ export class KeyOrder<Item extends Keyed> {
     return true;
   }
 
-  delete(item: Item): void {
-    const entry = this.#entries.get(item);
+  delete(held: HeldMessage): void {
+    const entry = this.#entries.get(held);
     if (entry === undefined) return;
 
     const line = this.#lineOf(entry);
-    this.#entries.delete(item);
+    this.#entries.delete(held);
     line.entries.splice(line.entries.indexOf(entry), 1);
     if (line.current === entry) line.current = null;
 
@@ -124,15 +107,14 @@ export class KeyOrder<Item extends Keyed> {
     else this.#advance(line);
   }
 
-  #endTurn(entry: Entry<Item>, state: 'waiting' | 'postponed'): void {
+  #endTurn(entry: Entry): void {
     const line = this.#lineOf(entry);
-    entry.state = state;
     if (line.current === entry) line.current = null;
     this.#advance(line);
   }
 
-  #advance(line: Line<Item>): void {
-    if (line.entries[0]?.state === 'postponed' && line.entries.some(({ needsCheck }) => needsCheck)) {
+  #advance(line: Line): void {
+    if (line.entries[0]?.held.state === 'postponed' && line.entries.some(({ needsCheck }) => needsCheck)) {
       this.#unchecked.add(line);
       if (!this.#isChecking) void this.#checkInbox();
     }
@@ -142,11 +124,10 @@ export class KeyOrder<Item extends Keyed> {
     if (line.current !== null) this.#start(line.current);
   }
 
-  #start(entry: Entry<Item>): void {
+  #start(entry: Entry): void {
     const isRetry = entry.lastTurn > 0;
-    entry.state = 'started';
     entry.lastTurn = ++this.#turns;
-    this.#parts.start(entry.item, isRetry);
+    this.#parts.start(entry.held, isRetry);
   }
 
   /**
@@ -157,14 +138,14 @@ export class KeyOrder<Item extends Keyed> {
     this.#isChecking = true;
 
     for (const line of this.#unchecked) {
-      const entries = line.entries.filter(({ item, isAbandoned }) => !isAbandoned && !item.received.isReplay);
-      const started = await this.#parts.countStarted(entries.map(({ item }) => item.received.message));
+      const entries = line.entries.filter(({ held, isAbandoned }) => !isAbandoned && !held.received.isReplay);
+      const started = await this.#parts.countStarted(entries.map(({ held }) => held.received.message));
       this.#unchecked.delete(line);
       // In an outage, the line's next retry repeats the check.
       if (started === null) continue;
 
       for (const entry of entries) {
-        entry.isDisplaced ||= started > 1 && entry.item.handles.some(({ isRedelivery }) => isRedelivery);
+        entry.isDisplaced ||= started > 1 && entry.held.handles.some(({ isRedelivery }) => isRedelivery);
         entry.needsCheck = false;
       }
       this.#advance(line);
@@ -173,23 +154,23 @@ export class KeyOrder<Item extends Keyed> {
     this.#isChecking = false;
   }
 
-  #lineOf({ lineName }: Entry<Item>): Line<Item> {
+  #lineOf({ lineName }: Entry): Line {
     return this.#lines.get(lineName)!;
   }
 }
 
-function insert<Item extends Keyed>(entry: Entry<Item>, entries: Array<Entry<Item>>): void {
-  if (entry.item.received.isReplay) return void entries.unshift(entry);
+function insert(entry: Entry, entries: Entry[]): void {
+  if (entry.held.received.isReplay) return void entries.unshift(entry);
 
-  const handle = entry.item.handles[0]!;
+  const handle = entry.held.handles[0]!;
   const { isRedelivery, position } = handle;
   const later =
     isRedelivery && position !== undefined
-      ? entries.findIndex(({ item }) => item.handles[0]!.position! > position)
+      ? entries.findIndex(({ held }) => held.handles[0]!.position! > position)
       : -1;
 
   if (isRedelivery && position === undefined && entries.length > 0) {
-    entry.isDisplaced = entries.some(({ item }) => item.handles.some(earlier => wasHeldElsewhere(handle, earlier)));
+    entry.isDisplaced = entries.some(({ held }) => held.handles.some(earlier => wasHeldElsewhere(handle, earlier)));
     entry.needsCheck = !entry.isDisplaced;
   }
   entries.splice(later === -1 ? entries.length : later, 0, entry);
@@ -206,11 +187,11 @@ function wasHeldElsewhere({ firstDeliveriesBefore = 0 }: DeliveryHandle, earlier
 }
 
 /** Of the first entry and the displaced ones, the one whose last turn is longest ago, so that none starves. */
-function nextOf<Item>(entries: ReadonlyArray<Entry<Item>>): Entry<Item> | null {
+function nextOf(entries: readonly Entry[]): Entry | null {
   const first = entries[0];
-  if (first === undefined || first.state === 'started') return null;
+  if (first === undefined || first.held.isStarted) return null;
   if (first.lastTurn === 0) return first;
 
-  const ready = entries.filter(entry => entry.state === 'waiting' && (entry === first || entry.isDisplaced));
+  const ready = entries.filter(entry => entry.held.state === 'waiting' && (entry === first || entry.isDisplaced));
   return ready.toSorted((a, b) => a.lastTurn - b.lastTurn)[0] ?? null;
 }
