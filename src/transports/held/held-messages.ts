@@ -170,9 +170,12 @@ export class HeldMessages {
       this.#onIdle = resolve;
       this.#advance();
     });
-    await Promise.all(
-      [...this.#all].map(async held => (held.isOnLastDelivery ? this.#listNearLimit(held) : held.listed)),
-    );
+  }
+
+  /** Lists the messages that the broker may discard when a stop returns them. Call it when no more deliveries arrive. */
+  async listBeforeReturn(): Promise<void> {
+    const nearLimit = [...this.#all].filter(held => held.isOnLastDelivery || held.listed !== null);
+    await Promise.all(nearLimit.map(held => this.#listNearLimit(held)));
   }
 
   /** The unanswered deliveries, in the order in which their messages first arrived. */

@@ -1,0 +1,22 @@
+import { describe, expect, test } from '@jest/globals';
+import type { Sent } from './simulation/setup.ts';
+import { World } from './simulation/world.ts';
+
+describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
+  const expected = { isListed: 1, letters: Number(keepDeadLetters) };
+
+  test('a stop lists a last delivery that was on its way', () =>
+    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
+      await world.time.sleep(1000);
+      world.replicas[0]!.stop();
+      await world.time.sleep(1);
+      const sent = world.send();
+      await world.time.sleep(1000);
+
+      expect(keptOf(world, sent)).toEqual(expected);
+    }));
+});
+
+function keptOf({ database }: World, sent: Sent) {
+  return { isListed: database.receiptOf(sent)?.isListed, letters: database.lettersOf(sent).length };
+}
