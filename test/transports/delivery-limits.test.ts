@@ -15,6 +15,21 @@ describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
 
       expect(keptOf(world, sent)).toEqual(expected);
     }));
+
+  test('a stop lists a waiting last delivery that arrived during an outage', () =>
+    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
+      world.send({ key: 'a', defect: 'snoozing' });
+      const waiting = world.send({ key: 'a' });
+      await world.time.sleep(1000);
+      world.setDatabase('down');
+      await world.deploy();
+      await world.time.sleep(10_000);
+      world.setDatabase('up');
+      await world.time.sleep(60_000);
+      await world.deploy();
+
+      expect(keptOf(world, waiting)).toEqual(expected);
+    }));
 });
 
 function keptOf({ database }: World, sent: Sent) {

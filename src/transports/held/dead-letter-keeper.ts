@@ -31,11 +31,12 @@ export class DeadLetterKeeper {
     this.#asUnreadable = asUnreadable;
   }
 
-  /** Lists and stores a message that is near the broker's delivery limit. `follow()` repeats it after a failure. */
-  async storeAtLimit(): Promise<void> {
+  /** Lists and stores a message that is near the broker's delivery limit. After a failure it returns false, and `follow()` repeats it. */
+  async storeAtLimit(): Promise<boolean> {
     // An unreadable delivery is stored by its first try.
     this.#isAtLimit = this.#letter.unreadable === undefined;
     await this.#settleAtLimit().catch(() => {});
+    return this.#isSettled;
   }
 
   /** Returns what to do after a try. Until the message is stored, that is a retry. */

@@ -175,7 +175,8 @@ export class HeldMessages {
   /** Lists the messages that the broker may discard when a stop returns them. Call it when no more deliveries arrive. */
   async listBeforeReturn(): Promise<void> {
     const nearLimit = [...this.#all].filter(held => held.isOnLastDelivery || held.listed !== null);
-    await Promise.all(nearLimit.map(held => this.#listNearLimit(held)));
+    // A write that failed is otherwise repeated only by the message's next try.
+    await Promise.all(nearLimit.map(async held => (await this.#listNearLimit(held)) || this.#writeListing(held)));
   }
 
   /** The unanswered deliveries, in the order in which their messages first arrived. */
@@ -362,10 +363,13 @@ export class HeldMessages {
     this.#order.resume(held);
   }
 
-  #listNearLimit(held: HeldMessage): Promise<unknown> {
-    const { message, keeper } = held.received;
-    if (held.listed === null) this.#status.nearLimit(message.id);
-    return (held.listed ??= keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(message));
+  #listNearLimit(held: HeldMessage): Promise<boolean> {
+    if (held.listed === null) this.#status.nearLimit(held.received.message.id);
+    return (held.listed ??= this.#writeListing(held));
+  }
+
+  #writeListing({ received }: HeldMessage): Promise<boolean> {
+    return received.keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(received.message);
   }
 
   #finish(held: HeldMessage, answer: Answer): void {
