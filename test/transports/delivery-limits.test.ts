@@ -32,6 +32,16 @@ describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
     }));
 });
 
+test('a stop stores an unreadable last delivery that waits for a slot', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1, concurrency: 1 }).run(async world => {
+    world.send({ setbacks: ['slow'] });
+    const unreadable = world.send({ defect: 'unreadable' });
+    await world.time.sleep(1000);
+    await world.deploy();
+
+    expect(world.database.lettersOf(unreadable)).toMatchObject([{ state: 'unreadable' }]);
+  }));
+
 function keptOf({ database }: World, sent: Sent) {
   return { isListed: database.receiptOf(sent)?.isListed, letters: database.lettersOf(sent).length };
 }

@@ -33,8 +33,7 @@ export class DeadLetterKeeper {
 
   /** Lists and stores a message that is near the broker's delivery limit. After a failure it returns false, and `follow()` repeats it. */
   async storeAtLimit(): Promise<boolean> {
-    // An unreadable delivery is stored by its first try.
-    this.#isAtLimit = this.#letter.unreadable === undefined;
+    this.#isAtLimit = true;
     await this.#settleAtLimit().catch(() => {});
     return this.#isSettled;
   }
@@ -85,7 +84,10 @@ export class DeadLetterKeeper {
 
   async #settleAtLimit(): Promise<void> {
     if (!this.#isAtLimit || this.#isSettled) return;
-    if (!(await this.#parts.inbox.listNearLimit(this.#letter.message))) {
+
+    // Storing an unreadable delivery inserts its receipt, as a dead letter.
+    const { message, unreadable } = this.#letter;
+    if (unreadable === undefined && !(await this.#parts.inbox.listNearLimit(message))) {
       throw new Error('A message near its delivery limit could not be listed.');
     }
 
