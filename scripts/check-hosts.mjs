@@ -203,7 +203,7 @@ await inTemporaryFolder(async folder => {
       error => [{ title: `hosts: ${scenario.name}`, message: `${error.message}\n${error.stdout ?? ''}` }],
     );
     problems.push(...failures.map(({ title, message }) => `${title}: ${message}`));
-    recordResults(1 - failures.length, failures);
+    recordResults(1 - failures.length, failures, [{ title: scenario.name, ms: Date.now() - since }]);
     console.log(`${failures.length ? 'failed' : 'ok'}: ${scenario.name}, ${Math.round((Date.now() - since) / 1000)} s`);
   });
   for (const { value: server } of await Promise.allSettled(servers.values())) await server?.stop();

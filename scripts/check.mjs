@@ -52,16 +52,20 @@ const unknown = [only ?? [], except].flat().find(step => !Object.hasOwn(steps, s
 if (unknown !== undefined) exitWithChoices('A step', Object.keys(steps), unknown);
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-results-'));
-const durations = [];
-// CI passes this file in, with the results of what it ran before.
+// CI passes in the results and the seconds of what it ran before: the installation and `npm test`.
 const results = process.env.TEST_RESULTS ? readResults(process.env.TEST_RESULTS) : [];
+const secondsBefore = JSON.parse(process.env.TEST_SECONDS ?? '{}');
+const durations = Object.entries(secondsBefore).map(([step, seconds]) => durationOf(step, seconds * 1000));
+const slowest = slowestOf('test', results);
 
 await (only === undefined ? runAll() : runStep(only, { stepArgs: args }));
 fs.rmSync(folder, { recursive: true });
 
 const passed = results.reduce((sum, result) => sum + result.passed, 0);
 const failures = results.flatMap(result => result.failures);
-console.log(`\n${[...durations, durationOf('total', 0)].join('\n')}`);
+const totalMs = Object.values(secondsBefore).reduce((sum, seconds) => sum + seconds * 1000, performance.now());
+if (slowest.length > 0) console.log(`\nSlowest files\n${slowest.join('\n')}`);
+console.log(`\nSteps\n${[...durations, durationOf('total', totalMs)].join('\n')}`);
 if (failures.length > 0) console.log(`\n${summaryOf(failures)}`);
 console.log(`\n${passed} passed, ${failures.length} failed`);
 process.exitCode = failures.length === 0 && passed > 0 ? 0 : 1;
@@ -127,13 +131,24 @@ async function runStep(step, { stepArgs = [], isBuffered = false, backgroundUnti
     own.push({ passed: 0, failures: [{ title: step, message: output || `Exit code ${status}` }] });
   }
   results.push(...own);
+  slowest.push(...slowestOf(step, own));
   durations.push(
-    durationOf(step, start) + (backgroundUntil ? '  in the background' : '') + (status === 0 ? '' : '  failed'),
+    durationOf(step, performance.now() - start) +
+      (backgroundUntil ? '  in the background' : '') +
+      (status === 0 ? '' : '  failed'),
   );
 }
 
-function durationOf(step, start) {
-  const seconds = String(Math.round((performance.now() - start) / 1000));
+function slowestOf(step, stepResults) {
+  return stepResults
+    .flatMap(result => result.timings ?? [])
+    .sort((a, b) => b.ms - a.ms)
+    .slice(0, 5)
+    .map(({ title, ms }) => `${durationOf(step, ms)}  ${title}`);
+}
+
+function durationOf(step, ms) {
+  const seconds = String(Math.round(ms / 1000));
   return `${step.padEnd(14)}${seconds.padStart(5)} s`;
 }
 

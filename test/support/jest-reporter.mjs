@@ -11,12 +11,18 @@ export default class {
     const failures = testResults.flatMap(failuresOf);
     if (numTotalTests === 0 && failures.length === 0) failures.push({ title: 'Jest', message: 'No test ran.' });
 
-    recordResults(numPassedTests, failures);
+    const timings = testResults.map(file => ({ title: titleOf(file), ms: file.perfStats.runtime }));
+    recordResults(numPassedTests, failures, timings);
   }
 }
 
-function failuresOf({ displayName, testFilePath, testExecError, failureMessage, testResults }) {
-  const file = [displayName?.name ?? [], path.relative(process.cwd(), testFilePath)].flat().join(' ');
+function titleOf({ displayName, testFilePath }) {
+  return [displayName?.name ?? [], path.relative(process.cwd(), testFilePath)].flat().join(' ');
+}
+
+function failuresOf(result) {
+  const { testExecError, failureMessage, testResults } = result;
+  const file = titleOf(result);
   const ofTests = testResults
     .filter(({ status }) => status === 'failed')
     .map(({ fullName, failureMessages }) => ({ title: `${file}: ${fullName}`, message: failureMessages.join('\n') }));
