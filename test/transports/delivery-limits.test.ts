@@ -5,6 +5,23 @@ import { World } from './simulation/world.ts';
 describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
   const expected = { isListed: 1, letters: Number(keepDeadLetters) };
 
+  test('a message that fails on its only delivery is listed and logged', () =>
+    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
+      const sent = world.send({ setbacks: ['fail'] });
+      await world.time.sleep(5000);
+
+      expect(keptOf(world, sent)).toEqual(expected);
+      expect(world.logged('message_near_delivery_limit')).toMatchObject([{ messageId: sent.id }]);
+    }));
+
+  test('a message that succeeds on its last delivery is no longer listed', () =>
+    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
+      const sent = world.send({ setbacks: ['fail'] });
+      await world.time.sleep(5000);
+
+      expect(keptOf(world, sent)).toEqual({ isListed: 0, letters: 0 });
+    }));
+
   test('a stop lists a last delivery that was on its way', () =>
     new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
       await world.time.sleep(1000);
@@ -40,6 +57,26 @@ test('a stop stores an unreadable last delivery that waits for a slot', () =>
     await world.deploy();
 
     expect(world.database.lettersOf(unreadable)).toMatchObject([{ state: 'unreadable' }]);
+  }));
+
+test('a failed last delivery is not returned until it is stored', () =>
+  new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
+    await world.time.sleep(1000);
+    world.failToStore(2);
+    const sent = world.send({ setbacks: ['fail', 'fail'] });
+    await world.time.sleep(10_000);
+
+    expect(keptOf(world, sent)).toEqual({ isListed: 1, letters: 1 });
+  }));
+
+test('a message near its limit passes a stuck one of its key, also for its retry', () =>
+  new World({ deliveryLimit: 7, holdLimitMs: 20_000 }).run(async world => {
+    world.send({ key: 'a', defect: 'snoozing' });
+    const later = world.send({ key: 'a', setbacks: ['fail'] });
+    await world.time.sleep(30_000);
+
+    expect(world.rules.fateOf(later).hasEffect).toBe(true);
+    expect(world.logged('message_order_abandoned')).toMatchObject([{ messageId: later.id }]);
   }));
 
 function keptOf({ database }: World, sent: Sent) {

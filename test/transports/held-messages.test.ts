@@ -381,8 +381,8 @@ test('a message whose error only looks like an outage does not stop the others',
 });
 
 /** A consumer with a batch handler of the default size, whose tries never end. */
-function createBatching() {
-  const held = create(10, undefined, 50);
+function createBatching(concurrency = 10) {
+  const held = create(concurrency, undefined, 50);
   const handler = { size: 50 };
   const sizes: number[] = [];
   const attempt = ({ length }: readonly unknown[] = [null]) => (sizes.push(length), never());
@@ -487,4 +487,62 @@ test('a started replay is no sign of a competing consumer, which would let a red
   await jest.advanceTimersByTimeAsync(10);
 
   expect(started).toEqual(['paid', 'placed']);
+});
+
+test.each([
+  { concurrency: 1, batchSize: 1, count: 2 },
+  { concurrency: 10, batchSize: 1, count: 20 },
+  { concurrency: 10, batchSize: 50, count: 50 },
+])(
+  'the first fetch asks for $count messages with $concurrency slots and batches of $batchSize',
+  ({ concurrency, batchSize, count }) => {
+    expect(create(concurrency, undefined, batchSize).freeCapacity()).toBe(count);
+  },
+);
+
+test("a replay whose receipt is busy returns to the database, and doesn't block its key", async () => {
+  const held = create(2);
+  const answers: string[] = [];
+  const busy: TryResult = { outcome: 'busy', reply: 'requeue', retryAt: new Date(Date.now() + 3_600_000) };
+  const record = ({ kind }: Answer) => answers.push(kind);
+  deliver(held, { id: 'replayed', key: 'a', isReplay: true }, async () => busy, record);
+  deliver(held, { id: 'live', key: 'a' }, async () => processed, record);
+  await jest.advanceTimersByTimeAsync(0);
+
+  expect(answers).toEqual(['requeue', 'ack']);
+});
+
+test("other messages' results don't make a waiting suspect poll", async () => {
+  const held = create(4);
+  let polls = 0;
+  deliver(held, { id: 'suspect' }, async () => (polls++, { outcome: 'behind_suspect', reply: 'requeue' }));
+  for (let index = 0; index < 20; index++) {
+    deliver(held, { id: `m-${index}` }, async () => processed);
+    await jest.advanceTimersByTimeAsync(1);
+  }
+
+  expect(polls).toBe(1);
+});
+
+test('the only member of a batch keeps its turn', async () => {
+  const { sizes, add } = createBatching(1);
+
+  add(1, { group: 'first' });
+  add(2, { group: 'second' });
+  await jest.advanceTimersByTimeAsync(10);
+
+  expect(sizes).toEqual([1]);
+});
+
+test('a key waits while its first message runs out of turn', async () => {
+  const held = create(4);
+  const started: string[] = [];
+  deliver(held, { id: 'first', key: 'a' }, () => after(10).then(() => processed));
+  const order = { firstDeliveriesBefore: 0 };
+  deliver(held, { id: 'near-limit', key: 'a', isNearLimit: true, order }, never);
+  const returned = { id: 'returned', key: 'a', isRedelivery: true, order: { firstDeliveriesBefore: 1 } };
+  deliver(held, returned, () => (started.push('returned'), never()));
+  await jest.advanceTimersByTimeAsync(1000);
+
+  expect(started).toEqual([]);
 });

@@ -39,12 +39,7 @@ async function real() {
 
 async function model(): ReturnType<typeof real> {
   emptyTables();
-  const connections = new Connections(
-    { sleep: async () => {} },
-    new Random(0),
-    () => 'up',
-    () => {},
-  );
+  const connections = new Connections({ reach: () => 'up', async sleep() {}, onStatement() {} }, new Random(0));
   let effects = 0;
 
   return {

@@ -37,7 +37,6 @@ export abstract class Broker<L extends Link = Link> {
       queue: 'orders',
       address: 'orders',
       logger: process.log,
-      accepts: ({ headers }) => headers.filtered === undefined,
       idOf: placeOf,
       keyOf,
       bodyOf: ({ value }) => value!,
@@ -139,7 +138,7 @@ export abstract class Link implements Deliveries {
   }
 }
 
-export function rawRecordOf({ id, label, key, defect }: Sent, partition: number, offset: number) {
+export function rawRecordOf({ id, label, key }: Sent, partition: number, offset: number) {
   return {
     topic: 'orders',
     partition,
@@ -147,6 +146,5 @@ export function rawRecordOf({ id, label, key, defect }: Sent, partition: number,
     timestamp: 0,
     key: key === null ? null : Buffer.from(key),
     value: Buffer.from(JSON.stringify({ id, name: 'order.changed', version: '1', content: label })),
-    headers: defect === 'filtered' ? [{ filtered: Buffer.from('1') }] : [],
   };
 }

@@ -9,10 +9,9 @@ import { jobEntities } from '../../../src/entities/index.ts';
 import { createOrm, dropOrm } from '../../support/orm.ts';
 import type { Random } from '../../support/property.ts';
 import { consumerName, type Sent } from './setup.ts';
-import type { VirtualTime } from './virtual-time.ts';
 
 const orm = await createOrm('sqlite', jobEntities, { createSchema: false });
-const tables = tablesOf(orm.em);
+export const tables = tablesOf(orm.em);
 const sqlite = createRequire(import.meta.url)('better-sqlite3')(':memory:');
 sqlite.exec(`
   ${await orm.schema.getCreateSchemaSQL()};
@@ -31,8 +30,6 @@ export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
 
   return statement.reader ? statement.all(values) : (statement.run(values), []);
 }
-
-const run = runnerOf(async statement => query(statement));
 
 export function emptyTables(): void {
   sqlite.exec(`delete from ${tables.inbox.sql}; delete from ${tables.content.sql}; delete from refused`);
@@ -87,25 +84,24 @@ export class Database {
 /** How a statement fares: it fails at once while the database is `down`, and waits while it is `silent`. */
 export type Reach = 'up' | 'down' | 'silent';
 
+interface Network {
+  reach(): Reach;
+  /** Resolves after a latency of at least `ms`. */
+  sleep(ms: number): Promise<void>;
+  /** Called before each statement, which fails if it throws. */
+  onStatement(text: string): void;
+}
+
 /** A process's connections to the database. Like those to a server, they have latency, and can lose a reply. */
 export class Connections implements Pick<Session, 'tables' | 'read' | 'write' | 'atomically'> {
   readonly tables = tables;
-  readonly #time: Pick<VirtualTime, 'sleep'>;
+  readonly #network: Network;
   readonly #random: Random;
-  readonly #reach: () => Reach;
-  readonly #run: Run;
+  readonly #run = runnerOf(async statement => (this.#network.onStatement(statement.sql), query(statement)));
 
-  /** @param onStatement called before each statement, which fails if it throws */
-  constructor(
-    time: Pick<VirtualTime, 'sleep'>,
-    random: Random,
-    reach: () => Reach,
-    onStatement: (text: string) => void,
-  ) {
-    this.#time = time;
+  constructor(network: Network, random: Random) {
+    this.#network = network;
     this.#random = random;
-    this.#reach = reach;
-    this.#run = runnerOf(statement => (onStatement(statement.sql), run(statement)));
   }
 
   readonly read: Run = command => this.#roundTrip(() => this.#run(command));
@@ -134,8 +130,8 @@ export class Connections implements Pick<Session, 'tables' | 'read' | 'write' | 
   }
 
   async #transmit(ms: number): Promise<void> {
-    await this.#time.sleep(ms);
-    while (this.#reach() === 'silent') await this.#time.sleep(this.#random.integer(1000, 3000));
-    if (this.#reach() === 'down') throw new Error('The database is down.');
+    await this.#network.sleep(ms);
+    while (this.#network.reach() === 'silent') await this.#network.sleep(this.#random.integer(1000, 3000));
+    if (this.#network.reach() === 'down') throw new Error('The database is down.');
   }
 }

@@ -4,6 +4,7 @@ import type { Message } from '../../../src/core/messages/message.ts';
 import { messageBatchHandler, PermanentError, SnoozeError } from '../../../src/index.ts';
 import { Consumer, resolveConsumerOptions } from '../../../src/transports/consumer.ts';
 import { keyOf, readRecord, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
+import type { Consumed } from '../../../src/unit-of-work/unit.ts';
 import { Log } from '../../executor/support/log.ts';
 import { Connections, type Reach } from './database.ts';
 import type { Process } from './rules.ts';
@@ -35,13 +36,14 @@ export class Replica implements Process {
     this.log = new ObservedLog(fields => this.#onLog(fields));
     this.#world = world;
 
-    const connections = new Connections(
-      time,
-      random,
-      () => this.#reach(reach()),
-      text => world.onStatement(text),
-    );
-    const unitOfWork = unitOfWorkOn(connections, setup, this.log);
+    const network = {
+      reach: () => this.#reach(reach()),
+      sleep: (ms: number) => time.sleep(ms + world.addedLatencyMs),
+      onStatement: (text: string) => this.#onStatement(text),
+    };
+    const unitOfWork = unitOfWorkOn(new Connections(network, random), setup, this.log);
+    const { consume } = unitOfWork;
+    unitOfWork.consume = (message, ...rest) => this.#observeTry(message, consume(message, ...rest));
     this.#problems.attachTo(unitOfWork);
 
     const defaults = { read: (record: KafkaRecord) => this.#read(record), key: keyOf };
@@ -51,7 +53,8 @@ export class Replica implements Process {
       size === 1
         ? (unit: Transaction, message: Message) => this.#handle(unit, [message])
         : messageBatchHandler<never>({ size, groupBy }, (unit, messages) => this.#handle(unit, messages));
-    this.#consumer = new Consumer(broker.sourceFor(this), { unitOfWork }, options, handler);
+    const accepts = (record: KafkaRecord) => world.defectOf(world.sentOf(readRecord(record))) !== 'filtered';
+    this.#consumer = new Consumer({ ...broker.sourceFor(this), accepts }, { unitOfWork }, options, handler);
     time.after(0, () => void this.#consumer.start().catch(() => this.#exit("can't start")), this);
   }
 
@@ -129,6 +132,15 @@ export class Replica implements Process {
     return this.hasEnded ? 'down' : ofMachine;
   }
 
+  #onStatement(text: string): void {
+    try {
+      this.#world.onStatement(text);
+    } catch (error) {
+      this.#lostDatabaseAt = this.#world.time.now;
+      throw error;
+    }
+  }
+
   #onLog({ event, messageId }: LogFields): void {
     const { rules, messages } = this.#world;
     rules.note(this, `logs ${event}${typeof messageId === 'string' ? ` <${messageId}>` : ''}`);
@@ -146,12 +158,23 @@ export class Replica implements Process {
     return defect === 'unstorable' ? Object.assign(message, { reply() {} }) : message;
   }
 
+  #isReplay(message: Message): boolean {
+    const sent = this.#world.sentOf(message);
+    // Only the replay of an unreadable record calls `read`.
+    const isReadAgain = sent.defect === 'unreadable' && this.#world.rules.fateOf(sent).replayedWith !== null;
+    return isReadAgain || !this.#resultsOfRead.has(message);
+  }
+
+  async #observeTry(message: Message, trying: Promise<Consumed>): Promise<Consumed> {
+    const consumed = await trying;
+    if (!this.#isReplay(message)) this.#world.rules.tried(this, this.#world.sentOf(message));
+    return consumed;
+  }
+
   async #handle(transaction: Transaction, messages: readonly Message[]): Promise<void> {
     const { time, random, rules } = this.#world;
     const members = messages.map(message => this.#world.sentOf(message));
-    // Only the replay of an unreadable record calls `read`.
-    const isReadAgain = members[0]!.defect === 'unreadable' && rules.fateOf(members[0]!).replayedWith !== null;
-    const isReplay = isReadAgain || !this.#resultsOfRead.has(messages[0]!);
+    const isReplay = this.#isReplay(messages[0]!);
     const callback = { process: this, members, isReplay, signal: transaction.signal };
     rules.started(callback);
     try {
@@ -177,7 +200,7 @@ export class Replica implements Process {
     if (mishap === 'rejected' || mishap === 'unstorable') throw new PermanentError('The handler refused it.');
     if (mishap === 'crash') this.crash();
     if (mishap === 'slow') await time.sleep(slowMs);
-    while (mishap === 'hanging' && !this.#world.isFixed && !this.hasEnded) await time.sleep(5000);
+    while (mishap === 'hanging' && this.#world.defectOf(sent) === mishap && !this.hasEnded) await time.sleep(5000);
   }
 }
 

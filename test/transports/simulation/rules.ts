@@ -23,6 +23,7 @@ export interface Callback {
 /** What has happened to a message so far. */
 class Fate {
   hasEffect = false;
+  readonly answers: Array<Answer['kind']> = [];
   /** At the queue's delivery limit. */
   isDropped = false;
   /** By the operator. */
@@ -31,8 +32,8 @@ class Fate {
   isUnordered = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
   replayedWith: readonly Sent[] | null = null;
-  /** Each process's deliveries of it, and how many callbacks it has started since the last one was revoked. */
-  readonly holders = new Map<Process, { handles: DeliveryHandle[]; lateStarts: number }>();
+  /** Each process's deliveries of it, and how many of its tries have ended since the last one was revoked. */
+  readonly holders = new Map<Process, { handles: DeliveryHandle[]; lateTries: number }>();
 }
 
 /** Checks the manual's promises at each delivery, callback, commit and answer, and keeps the history of the run. */
@@ -93,7 +94,7 @@ export class Rules {
   delivered(process: Process, sent: Sent, handle: DeliveryHandle, { maxHeld, size }: FetchWindow): void {
     this.note(process, `receives ${sent.label}${handle.isNearLimit || handle.isLast ? ' near its limit' : ''}`);
     const { holders } = this.fateOf(sent);
-    holders.set(process, { handles: [...(holders.get(process)?.handles ?? []), handle], lateStarts: 0 });
+    holders.set(process, { handles: [...(holders.get(process)?.handles ?? []), handle], lateTries: 0 });
 
     const all = this.#deliveries.get(process) ?? [];
     const held = all.push(handle) > maxHeld ? all.filter(({ isOpen }) => isOpen) : all;
@@ -117,13 +118,23 @@ export class Rules {
     for (const sent of members) {
       this.#checkOrder(sent, isReplay);
       for (const other of running) this.#checkOverlap(sent, callback, other);
-      if (!isReplay) this.#checkNotRevoked(sent, process);
+      if (!isReplay) this.#checkListing(sent, process);
     }
     this.#callbacks.set(callback, this.#database.receiptOf(members[0]!)?.token);
   }
 
   ended(callback: Callback): void {
     this.#callbacks.delete(callback);
+  }
+
+  /** A record that was ready or running when its partition was revoked still finishes that one try. */
+  tried(process: Process, sent: Sent): void {
+    const holder = this.fateOf(sent).holders.get(process)!;
+    if (this.#setup.broker !== 'partitioned' || holder.handles.some(({ isOpen }) => isOpen)) return;
+
+    // Storing its dead letter belongs to the try, and an outage repeats both.
+    if (!process.hasLostDatabase) holder.lateTries++;
+    this.check(holder.lateTries <= 1, 'a record is not retried after its partition was revoked', sent.label);
   }
 
   committed({ process, members }: Callback): void {
@@ -136,11 +147,14 @@ export class Rules {
 
   answered(process: Process, sent: Sent, { kind }: Answer): void {
     this.note(process, `answers ${sent.label}: ${kind}`);
+    this.fateOf(sent).answers.push(kind);
     if (kind === 'ack') {
       this.check(this.#isDone(sent), 'a message is acknowledged only after its commit', sent.label);
     } else if (kind === 'reject') {
       this.check(this.#isFinished(sent), 'a message is dead-lettered and stored before it is rejected', sent.label);
       this.check(process.log.of('message_rejected').length > 0, 'a rejection is logged', sent.label);
+      const isLostToReplay = this.#setup.keepDeadLetters && !this.#isStored(sent) && !this.#isDone(sent);
+      if (isLostToReplay) this.#checkLogged(process, 'dead_letter_not_kept', sent);
     }
   }
 
@@ -168,7 +182,7 @@ export class Rules {
   #checkOrder(sent: Sent, isReplay: boolean): void {
     const { replayedWith, isUnordered } = this.fateOf(sent);
     if (sent.key === null || sent.defect === 'unreadable' || isUnordered || !this.#promisesOrder) return;
-    if (isReplay) return this.#checkReplayOrder(sent, replayedWith!);
+    if (isReplay) return this.#checkReplayOrder(sent, replayedWith ?? []);
 
     const line = this.#lines.get(sent.key)!;
     for (const earlier of line.has(sent) ? line : []) {
@@ -210,14 +224,25 @@ export class Rules {
     return !isOneProcess && !a.isReplay && (!this.#promisesOrder || fates.some(({ isDropped }) => isDropped));
   }
 
-  /** A record that was ready or running when its partition was revoked still gets its try in a batch, and one alone. */
-  #checkNotRevoked(sent: Sent, process: Process): void {
-    if (this.#setup.broker !== 'partitioned') return;
+  /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */
+  #checkListing(sent: Sent, process: Process): void {
+    const { holders, replayedWith } = this.fateOf(sent);
+    const isListed = this.#database.receiptOf(sent)?.isListed === 1;
+    const all = [...holders.values()].flatMap(({ handles }) => handles);
+    const mayBeListed = all.some(({ isNearLimit, isLast }) => isNearLimit || isLast);
+    this.check(mayBeListed || !isListed, 'a message is listed only near its delivery limit', sent.label);
 
-    const holder = this.fateOf(sent).holders.get(process)!;
-    if (!holder.handles.some(({ isOpen }) => isOpen)) holder.lateStarts++;
-    const allowed = this.#setup.batchSize === 1 ? 1 : 2;
-    this.check(holder.lateStarts <= allowed, 'a record is not retried after its partition was revoked', sent.label);
+    const { isNearLimit, isLast, isRedelivery } = holders.get(process)!.handles[0]!;
+    if (!(isNearLimit || (isLast && isRedelivery)) || replayedWith !== null || process.hasLostDatabase) return;
+
+    const isKept = this.#isDone(sent) || (isListed && (!this.#mustBeStored(sent) || this.#isStored(sent)));
+    this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
+    this.#checkLogged(process, 'message_near_delivery_limit', sent);
+  }
+
+  #checkLogged({ log }: Process, event: string, { id, label }: Sent): void {
+    const isLogged = log.of(event).some(({ messageId }) => messageId === id);
+    this.check(isLogged, `\`${event}\` is logged`, label);
   }
 
   #isDone(sent: Sent): boolean {

@@ -2,16 +2,23 @@ import { Random } from '../../support/property.ts';
 import { brokerKinds, type Defect, type Sent, type Setback, type Setup } from './setup.ts';
 import { World } from './world.ts';
 
-/** Runs the scenario of a seed: random events, a recovery from them, and then a fix with a replay. */
+const allSetbacks: readonly Setback[] = ['fail', 'fail', 'snooze', 'snooze', 'slow', 'crash'];
+
+/** Runs the scenario of a seed: random events, a recovery from them, a fix with a replay, and sometimes a lasting problem. */
 export async function runSeed(seed: number, onEnd: (history: readonly string[]) => void = () => {}): Promise<void> {
   const random = new Random(seed);
-  const world = new World(setupFor(seed, random), random);
+  // A flood takes as long as ten other seeds, and must reach one consumer.
+  const isFlooded = seed % 200 >= 197;
+  const forFlood = isFlooded && { replicas: 1, isExclusive: false, deliveryLimit: Infinity };
+  const world = new World({ ...setupFor(seed, random), ...forFlood }, random);
   try {
     await world.run(async () => {
       await causeTrouble(world);
       await recover(world);
-      if (random.chance(0.01)) await flood(world);
       await fixAndReplay(world);
+      if (isFlooded) await causeProblem(world, flood);
+      else if (random.chance(0.2)) await causeProblem(world, random.oneOf(problems));
+      await checkEnd(world);
     });
   } catch (error) {
     const command = `npm test -- --suite simulation --seed ${seed}`;
@@ -45,7 +52,7 @@ async function causeTrouble(world: World): Promise<void> {
   const { random, time, broker, rules } = world;
   const someOf = <T>(all: readonly T[]) => [random.oneOf(all), ...all.filter(() => random.chance(0.4))];
   const keys = someOf([null, 'a', 'b', 'c', 'd']);
-  const setbacks = someOf<Setback>(['fail', 'fail', 'snooze', 'snooze', 'slow', 'crash']);
+  const setbacks = someOf(allSetbacks);
   const defects = someOf<Defect>([
     'rejected',
     'rejected',
@@ -81,6 +88,7 @@ async function causeTrouble(world: World): Promise<void> {
       outages.push(time.sleep(aWhile()).then(() => world.setBroker('up')));
     },
     () => world.breakConnection(aReplica()),
+    () => world.failToStore(random.integer(1, 3)),
     () => broker.rebalance(),
     () => aReplica().crash(),
     () => aReplica().stop(),
@@ -98,20 +106,23 @@ async function causeTrouble(world: World): Promise<void> {
     },
   ]);
 
+  const fixAt = random.integer(1, 30);
   sendSome();
   for (let left = random.integer(4, 16); left > 0; left--) {
     await time.sleep(random.integer(0, random.oneOf([30, 400, 6000])));
     (random.chance(0.3) ? sendSome : random.oneOf(events))();
+    // Otherwise, every replay among these events would only be rejected again.
+    if (left === fixAt) world.fix();
   }
   await Promise.all(outages);
 }
 
 /** With the broker and the database back, only the messages' defects may hold up work, and only that of their keys. */
 async function recover(world: World): Promise<void> {
-  const { setup, broker, random } = world;
+  const { setup, broker } = world;
   const isBlocked = ({ defect }: Sent) =>
     defect === 'unstorable' && setup.broker === 'partitioned' && setup.keepDeadLetters;
-  const isStuck = (sent: Sent) => sent.defect === 'snoozing' || sent.defect === 'refused' || isBlocked(sent);
+  const isStuck = (sent: Sent) => ['snoozing', 'refused'].includes(world.defectOf(sent)!) || isBlocked(sent);
   const sharesLine = (a: Sent, b: Sent) =>
     a === b || (a.key !== null && a.key === b.key) || (setup.broker === 'delaying' && setup.isExclusive);
   const healthy = () =>
@@ -121,37 +132,54 @@ async function recover(world: World): Promise<void> {
   await untilCleared(world, ['consumer_blocked']);
 
   const first = broker.unfinished().filter((sent, _, all) => all.find(other => sharesLine(sent, other)) === sent);
-  if (first.some(isBlocked)) await untilReported(world, 'consumer_blocked');
+  if (first.some(sent => isBlocked(sent) && world.defectOf(sent) !== null))
+    await untilReported(world, 'consumer_blocked');
+}
 
-  // A replica that crashes can't start without its broker.
-  if (random.chance(0.1) && !world.messages.some(({ setbacks }) => setbacks.includes('crash'))) {
+/** Each causes one problem for as long as it takes a replica to report it. */
+const problems: ReadonlyArray<(world: World) => Promise<void>> = [
+  async function loseBroker(world) {
     world.setBroker('down');
     await untilReported(world, 'consumer_disconnected');
     world.setBroker('up');
-  } else if (random.chance(0.1) && broker.unfinished().length === 0) {
-    world.setDatabase('down');
+  },
+  async function loseDatabase(world) {
+    // Only a partition's source looks for a silent database before the hold limit.
+    world.setDatabase(world.setup.broker === 'partitioned' ? world.random.oneOf(['down', 'silent']) : 'down');
     world.send();
     await untilReported(world, 'consumer_paused');
     world.setDatabase('up');
-  }
-  await untilCleared(world, ['consumer_blocked']);
-}
+  },
+  async function fillSlots(world) {
+    const { replicas, concurrency, broker, isExclusive } = world.setup;
+    if (concurrency > 2 || (broker === 'delaying' && isExclusive)) return;
+
+    for (let count = 0; count <= 2 * replicas * concurrency; count++) world.send({ defect: 'hanging' });
+    await untilReported(world, 'consumer_stalled');
+  },
+];
 
 /** More messages wait for one key than a consumer may hold. */
 async function flood(world: World): Promise<void> {
-  const { replicas, isExclusive, deliveryLimit, broker } = world.setup;
-  if (deliveryLimit !== Infinity || (broker !== 'partitioned' && (replicas > 1 || isExclusive))) return;
-
   world.send({ key: 'z', defect: 'snoozing' });
   for (let count = 0; count < 1100; count++) world.send({ key: 'z' });
-  // At `max_ack_pending`, it is the source that reports the limit.
-  if (broker !== 'delaying') await untilReported(world, 'consumer_full');
+  await untilReported(world, 'consumer_full');
   await world.time.sleep(5000);
+}
+
+async function causeProblem(world: World, cause: (world: World) => Promise<void>): Promise<void> {
+  await cause(world);
+  world.fix();
+  await world.until('work resumes when a problem has ended', () => world.broker.unfinished());
+  await untilCleared(world, []);
 }
 
 async function fixAndReplay(world: World): Promise<void> {
   const { broker, database, rules, random } = world;
   world.fix();
+  for (const sent of world.messages) {
+    if (database.lettersOf(sent).length > 0 && random.chance(0.3)) sent.setbacks.push(random.oneOf(allSetbacks));
+  }
   // Only a new process reads a held delivery again.
   if (world.messages.some(({ defect }) => defect === 'unstorable') || random.chance(0.2)) await world.deploy();
 
@@ -164,9 +192,13 @@ async function fixAndReplay(world: World): Promise<void> {
     world.replay(stored);
     return [...broker.unfinished(), ...stored];
   });
+  await untilCleared(world, []);
+}
+
+async function checkEnd(world: World): Promise<void> {
+  const { broker, rules } = world;
   for (const sent of world.messages) rules.checkNotLost(sent);
 
-  await untilCleared(world, []);
   await world.until('an idle consumer fetches a whole window', () =>
     world.replicas.flatMap(replica => {
       const intake = broker.linkOf(replica)?.intake;

@@ -68,6 +68,7 @@ export interface Sent {
   /** Each call of the handler takes the first. */
   readonly setbacks: Setback[];
   readonly defect: Defect | null;
+  readonly defectAfterFix?: Defect;
 }
 
 export const consumerName = 'billing';

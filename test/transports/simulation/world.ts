@@ -1,7 +1,8 @@
 import type { Message } from '../../../src/core/messages/message.ts';
+import type { LogEntry } from '../../executor/support/log.ts';
 import { Random } from '../../support/property.ts';
 import type { Broker } from './broker.ts';
-import { Database, emptyTables, type Reach } from './database.ts';
+import { Database, emptyTables, tables, type Reach } from './database.ts';
 import { PartitionedBroker } from './partitioned-broker.ts';
 import { QueueBroker } from './queue-broker.ts';
 import { Replica } from './replica.ts';
@@ -21,14 +22,15 @@ export class World {
   readonly broker: Broker;
   /** The current process on each machine. One that has ended is replaced soon. */
   readonly replicas: Replica[] = [];
-  /** Whether the messages' defects are fixed. */
-  isFixed = false;
   hasBeenSilent = false;
+  addedLatencyMs = 0;
   /** Called before each statement of a replica, which fails if it throws. */
   onStatement: (text: string) => void = () => {};
   readonly #sent = new Map<string, Sent>();
   readonly #reach: Reach[] = [];
   readonly #processes: Replica[] = [];
+  /** The messages that were sent before the last fix. */
+  #fixed = new Set<Sent>();
   #isClosing = false;
 
   constructor(setup: Partial<Setup> = {}, random = new Random(0)) {
@@ -50,7 +52,8 @@ export class World {
       emptyTables();
       for (let machine = 0; machine < this.setup.replicas; machine++) this.#start(machine);
       await script(this);
-      this.#isClosing = this.isFixed = true;
+      this.#isClosing = true;
+      this.fix();
       await this.deploy();
     };
 
@@ -67,6 +70,11 @@ export class World {
     }
   }
 
+  /** What any process has logged under this event. */
+  logged(event: string): LogEntry[] {
+    return this.#processes.flatMap(({ log }) => log.of(event));
+  }
+
   send(traits: Partial<Sent> = {}): Sent {
     const id = `m${this.#sent.size}`;
     const sent: Sent = { label: `<${id}>`, id, key: null, tenant: 'acme', setbacks: [], defect: null, ...traits };
@@ -81,13 +89,13 @@ export class World {
     return this.#sent.get(content)!;
   }
 
-  defectOf({ defect }: Sent): Defect | null {
-    return this.isFixed ? null : defect;
+  defectOf(sent: Sent): Defect | null {
+    return this.#fixed.has(sent) && sent.defect !== 'filtered' ? (sent.defectAfterFix ?? null) : sent.defect;
   }
 
   fix(): void {
     this.rules.note(null, 'the application is fixed');
-    this.isFixed = true;
+    this.#fixed = new Set(this.messages);
     this.database.acceptAll();
   }
 
@@ -95,6 +103,14 @@ export class World {
     this.rules.note(null, `the database is ${reach} for ${replicas.map(({ name }) => name[0]).join(' ')}`);
     this.hasBeenSilent ||= reach === 'silent';
     for (const replica of replicas) this.#reach[this.replicas.indexOf(replica)] = reach;
+  }
+
+  /** Makes the next writes of a dead letter's content fail, although the inbox works. */
+  failToStore(times: number): void {
+    this.rules.note(null, `the next ${times} writes of a dead letter fail`);
+    this.onStatement = text => {
+      if (text.includes(`into ${tables.content.sql}`) && times-- > 0) throw new Error('The disk is full.');
+    };
   }
 
   setBroker(state: 'up' | 'down'): void {
