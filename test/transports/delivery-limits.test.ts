@@ -28,22 +28,25 @@ describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
       world.replicas[0]!.stop();
       await world.time.sleep(1);
       const sent = world.send();
-      await world.time.sleep(1000);
+      await world.time.sleep(5000);
 
       expect(keptOf(world, sent)).toEqual(expected);
     }));
 
-  test('a stop lists a waiting last delivery that arrived during an outage', () =>
+  test('a stop repeats a listing that has just failed', () =>
     new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
-      world.send({ key: 'a', defect: 'snoozing' });
-      const waiting = world.send({ key: 'a' });
-      await world.time.sleep(1000);
-      world.setDatabase('down');
-      await world.deploy();
-      await world.time.sleep(10_000);
+      const waiting = await redeliverInOutage(world);
       world.setDatabase('up');
-      await world.time.sleep(60_000);
       await world.deploy();
+
+      expect(keptOf(world, waiting)).toEqual(expected);
+    }));
+
+  test('a waiting last delivery that arrived during an outage is listed after it', () =>
+    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
+      const waiting = await redeliverInOutage(world);
+      world.setDatabase('up');
+      await world.time.sleep(5000);
 
       expect(keptOf(world, waiting)).toEqual(expected);
     }));
@@ -78,6 +81,17 @@ test('a message near its limit passes a stuck one of its key, also for its retry
     expect(world.rules.fateOf(later).hasEffect).toBe(true);
     expect(world.logged('message_order_abandoned')).toMatchObject([{ messageId: later.id }]);
   }));
+
+/** Returns a message that waits for its key on its second delivery, while the database is down. */
+async function redeliverInOutage(world: World): Promise<Sent> {
+  world.send({ key: 'a', defect: 'snoozing' });
+  const waiting = world.send({ key: 'a' });
+  await world.time.sleep(1000);
+  world.setDatabase('down');
+  await world.deploy();
+  await world.time.sleep(10_000);
+  return waiting;
+}
 
 function keptOf({ database }: World, sent: Sent) {
   return { isListed: database.receiptOf(sent)?.isListed, letters: database.lettersOf(sent).length };

@@ -31,7 +31,7 @@ export class DeadLetterKeeper {
     this.#asUnreadable = asUnreadable;
   }
 
-  /** Lists and stores a message that is near the broker's delivery limit. After a failure it returns false, and `follow()` repeats it. */
+  /** Lists and stores a message that is near the broker's delivery limit. Returns false if it must be repeated. */
   async storeAtLimit(): Promise<boolean> {
     this.#isAtLimit = true;
     await this.#settleAtLimit().catch(() => {});

@@ -39,8 +39,9 @@ export class HeldMessage {
   handles: DeliveryHandle[];
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight = 0;
-  /** Set when the broker may discard the message. Resolves with whether the first write has listed it in `jobs.inbox`. */
-  listed: Promise<boolean> | null = null;
+  /** Set when the broker may discard the message. Resolves when the first write that lists it in `jobs.inbox` has ended. */
+  listing: Promise<void> | null = null;
+  isListed = false;
   /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
   wasUnavailable = false;
   /** The backoff between tries that don't run its callback. */

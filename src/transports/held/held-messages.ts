@@ -9,6 +9,7 @@ import type { ConsumerStatus } from './consumer-status.ts';
 import { HeldMessage, type Received } from './held-message.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
+import { LimitListings } from './limit-listings.ts';
 
 interface HeldMessagesParts {
   readonly concurrency: number;
@@ -30,7 +31,7 @@ const busyReplayMs = 3000;
 export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
-  readonly #inbox: HeldMessagesParts['inbox'];
+  readonly #listings: LimitListings;
   readonly #window: FetchWindow;
   readonly #slots: ConsumerSlots<HeldMessage | Batch<HeldMessage>>;
   readonly #batches: BatchCollector<HeldMessage>;
@@ -56,7 +57,7 @@ export class HeldMessages {
   constructor({ concurrency, window, status, inbox }: HeldMessagesParts) {
     this.#concurrency = concurrency;
     this.#status = status;
-    this.#inbox = inbox;
+    this.#listings = new LimitListings(inbox, status);
     this.#window = window;
     this.#slots = new ConsumerSlots(concurrency, (item, isRetry) => {
       void ('members' in item ? this.#runBatch(item) : this.#run(item, isRetry));
@@ -153,7 +154,7 @@ export class HeldMessages {
     }
     this.#meanChars = this.#chars / this.#weight;
 
-    if (mustBeListed(handle)) void this.#listNearLimit(held);
+    if (mustBeListed(handle)) void this.#listings.list(held);
     if (handle.isNearLimit && !this.#isStopping && this.#order.abandon(held)) {
       this.#status.orderAbandoned(received.message.id);
     }
@@ -164,6 +165,7 @@ export class HeldMessages {
   async stop(): Promise<void> {
     this.#outage.stop();
     this.#batches.stop();
+    this.#listings.stop();
     this.#stall.reset();
     this.#all.forEach(held => held.cancelRetry());
     await new Promise<void>(resolve => {
@@ -172,11 +174,9 @@ export class HeldMessages {
     });
   }
 
-  /** Lists the messages that the broker may discard when a stop returns them. Call it when no more deliveries arrive. */
-  async listBeforeReturn(): Promise<void> {
-    const nearLimit = [...this.#all].filter(held => held.isOnLastDelivery || held.listed !== null);
-    // A write that failed is otherwise repeated only by the message's next try.
-    await Promise.all(nearLimit.map(async held => (await this.#listNearLimit(held)) || this.#writeListing(held)));
+  /** Lists the messages that the broker may discard when a stop returns them. Call it after `Deliveries.end()`. */
+  listBeforeReturn(): Promise<void> {
+    return this.#listings.listFinally([...this.#all].filter(held => held.isOnLastDelivery || held.listing !== null));
   }
 
   /** The unanswered deliveries, in the order in which their messages first arrived. */
@@ -253,7 +253,7 @@ export class HeldMessages {
 
     for (const held of members) held.moveTo('running');
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
-    for (const { listed } of members) if (listed !== null) await listed;
+    for (const { listing } of members) if (listing !== null) await listing;
     const received = members.map(held => held.received);
     const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
 
@@ -272,9 +272,9 @@ export class HeldMessages {
     const { keeper, key } = held.received;
     held.moveTo('running');
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
-    if (held.listed !== null) await held.listed.then(() => keeper?.storeAtLimit());
+    if (held.listing !== null) await held.listing.then(() => keeper?.storeAtLimit());
     const tried = await held.received.attempt();
-    if (tried.outcome === 'failed' && key === null && held.isOnLastDelivery) await this.#listNearLimit(held);
+    if (tried.outcome === 'failed' && key === null && held.isOnLastDelivery) await this.#listings.list(held);
     const result = keeper === undefined ? tried : await keeper.follow(tried);
 
     this.#freeSlot(isRetry, batch);
@@ -361,15 +361,6 @@ export class HeldMessages {
   #resume(held: HeldMessage): void {
     held.moveTo('waiting');
     this.#order.resume(held);
-  }
-
-  #listNearLimit(held: HeldMessage): Promise<boolean> {
-    if (held.listed === null) this.#status.nearLimit(held.received.message.id);
-    return (held.listed ??= this.#writeListing(held));
-  }
-
-  #writeListing({ received }: HeldMessage): Promise<boolean> {
-    return received.keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(received.message);
   }
 
   #finish(held: HeldMessage, answer: Answer): void {
