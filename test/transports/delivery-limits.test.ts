@@ -62,6 +62,18 @@ test('a stop stores an unreadable last delivery that waits for a slot', () =>
     expect(world.database.lettersOf(unreadable)).toMatchObject([{ state: 'unreadable' }]);
   }));
 
+test('a last delivery that snoozes stays in the process, also without its connection', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    const sent = world.send({ defect: 'snoozing' });
+    await world.time.sleep(1000);
+    world.breakConnection(world.replicas[0]!);
+    await world.time.sleep(60_000);
+    world.fix();
+    await world.time.sleep(60_000);
+
+    expect(world.rules.fateOf(sent).hasEffect).toBe(true);
+  }));
+
 test('a failed last delivery is not returned until it is stored', () =>
   new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
     await world.time.sleep(1000);

@@ -330,7 +330,9 @@ export class HeldMessages {
     // Its retry may be hours away, and here it would block the live messages of its key.
     if (isReplay && result.outcome === 'busy') return this.#finish(held, { kind: 'requeue', afterMs: busyReplayMs });
 
-    const mustStay = partition !== undefined || (key !== null && !isReplay);
+    // The broker won't repeat a last delivery, even one that was lost with its connection.
+    const isOnlyChance = held.isOnLastDelivery && result.outcome !== 'failed';
+    const mustStay = partition !== undefined || (key !== null && !isReplay) || isOnlyChance;
     const { kind, afterMs } = nextTryFor(result, mustStay, open, held.polls);
 
     if (kind === 'requeue') return this.#finish(held, { kind, afterMs });
@@ -414,7 +416,7 @@ const shortestPollMs = 250;
 /**
  * Decides how to retry a message.
  *
- * @param mustStay a requeue would lose its position among the messages of its key, or its broker is a log
+ * @param mustStay a requeue would lose the message or its position among those of its key, or its broker is a log
  */
 function nextTryFor(result: TryResult, mustStay: boolean, open: DeliveryHandle | undefined, polls: Backoff): NextTry {
   // Timers can fire a little early.
@@ -430,7 +432,7 @@ function nextTryFor(result: TryResult, mustStay: boolean, open: DeliveryHandle |
 
   polls.reset();
   const isFailure = result.outcome === 'failed';
-  if (!mustStay && open?.canDelay && (isFailure || !open.isLast)) {
+  if (!mustStay && open?.canDelay) {
     return { kind: 'requeue', afterMs: dueMs };
   }
   return { kind: !mustStay && isFailure ? 'wait_and_requeue' : 'wait', afterMs: Math.min(dueMs, longestWaitMs) };
