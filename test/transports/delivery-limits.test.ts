@@ -74,6 +74,19 @@ test('a last delivery that snoozes stays in the process, also without its connec
     expect(world.rules.fateOf(sent).hasEffect).toBe(true);
   }));
 
+test.each(['down', 'silent'] as const)(
+  "a stop names the last deliveries that it can't list while the database is %s",
+  reach =>
+    new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
+      await redeliverInOutage(world);
+      world.setDatabase(reach);
+      await world.deploy();
+      world.setDatabase('up');
+
+      expect(world.logged('stop_incomplete').at(-1)).toMatchObject({ level: 'error', messageIds: ['m0', 'm1'] });
+    }),
+);
+
 test('a failed last delivery is not returned until it is stored', () =>
   new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
     await world.time.sleep(1000);

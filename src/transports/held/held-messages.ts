@@ -179,6 +179,11 @@ export class HeldMessages {
     return this.#listings.listFinally([...this.#all].filter(held => held.isOnLastDelivery || held.listing !== null));
   }
 
+  /** The ids of the messages that the broker won't redeliver, and that aren't known to be listed. */
+  unlisted(): string[] {
+    return [...this.#all].flatMap(held => (held.isOnLastDelivery && !held.isListed ? held.received.message.id : []));
+  }
+
   /** The unanswered deliveries, in the order in which their messages first arrived. */
   unanswered(): DeliveryHandle[] {
     return [...this.#all].flatMap(({ handles }) => handles.filter(({ isOpen }) => isOpen));
