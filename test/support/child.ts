@@ -2,6 +2,7 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { patienceMs } from './until.ts';
+import { v8Flags } from './v8-flags.ts';
 
 export interface ChildExit {
   readonly code: number | null;
@@ -91,6 +92,7 @@ function nodeFlags(): string[] {
 
   return [
     '--disable-warning=ExperimentalWarning',
+    ...v8Flags,
     ...hooks.flatMap(hook => ['--import', pathToFileURL(path.join(root, 'test/support', hook)).href]),
   ];
 }

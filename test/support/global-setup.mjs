@@ -4,12 +4,14 @@ import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { bundleForChildren } from './child.ts';
 import { mysqlFlavors, startMysql, urlVariables } from './mysql.ts';
 import { startPostgres } from './postgres.ts';
+import { v8Flags } from './v8-flags.ts';
 
 export default async function globalSetup({ collectCoverage } = {}) {
   if (collectCoverage) process.env.NODE_DISABLE_COMPILE_CACHE = '1'; // cached bytecode has no counters
   if (process.env.TEST_COMPAT) installMikroOrm(process.env.TEST_COMPAT.replace('mikro-orm-', ''));
   writeAssets();
   bundleForChildren();
+  process.execArgv.push(...v8Flags); // the workers inherit them
 
   globalThis.__MYSQL__ = await startMysqlServers(process.env);
 
