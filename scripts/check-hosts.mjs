@@ -18,6 +18,7 @@ import { releases } from '../test/released/releases.ts';
 import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
+import { v8Flags } from '../test/support/v8-flags.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
 /** The PATH without `node_modules/.bin`, so that `node` is the system's version. */
@@ -104,7 +105,7 @@ const scenarios = [
   },
   ...[10, 11, 12].map(version => ({
     name: `tarball with Nest ${version}`,
-    isVariant: version === 12, // the examples use it too
+    isVariant: version !== 10, // the examples use the newest
     application: 'nest',
     servers: { AMQP_URL: startRabbitmq },
     install: `cp ${version}/* . && ${addTarballStrictly}`,
@@ -114,6 +115,7 @@ const scenarios = [
   // The lowest version of each supported minor. The driver of 7.0.0 names MikroORM 6 as its peer by mistake.
   ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
     name: `tarball with the oldest MikroORM, ${version}`,
+    isVariant: version === '7.1.0',
     application: 'oldest',
     install: `${addTarball} @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
     runs: ['npm test'],
@@ -215,7 +217,9 @@ await inTemporaryFolder(async folder => {
     fs.rmSync(folderOf(scenario), { recursive: true, force: true });
     fs.cpSync(path.join(root, 'test/hosts', application), folderOf(scenario), { recursive: true });
 
-    const typeChecks = types.map(project => `"${process.execPath}" "${root}/scripts/check-host-types.mjs" ${project}`);
+    const typeChecks = types.map(
+      project => `"${process.execPath}" ${v8Flags.join(' ')} "${root}/scripts/check-host-types.mjs" ${project}`,
+    );
     for (const command of [install, ...typeChecks]) await shell(scenario, command, { timeout });
   }
 

@@ -24,7 +24,7 @@ const steps = {
   test: suite('quick'),
   rest: suite('rest'),
   v6: suite('v6'),
-  oldest: suite('oldest'),
+  oldest: suite('oldest'), // runs only if it is named
   mysql: suite('mysql'),
   'install-kafka': [...node, 'scripts/install-kafka.ts'],
   kafka: suite('kafka'),
@@ -84,7 +84,7 @@ async function runAll() {
   await runStep('test');
   await runStep('rest');
   await background.get('typecheck-v6'); // it installs MikroORM 6
-  for (const step of ['v6', 'oldest', 'mysql']) await runStep(step);
+  for (const step of ['v6', 'mysql']) await runStep(step);
   await background.get('install-kafka');
   await runStep('kafka');
   await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
@@ -108,6 +108,10 @@ async function runStep(step, { stepArgs = [], isBuffered = false, backgroundUnti
       REQUIRE_SERVERS: '1',
       DRIVERS: undefined,
       TEST_RESULTS: file,
+      // The suites and examples start hundreds of processes that load the same modules.
+      ...(!backgroundLanes.flat().includes(step) && {
+        NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/compiled'),
+      }),
       TEST_IN_BACKGROUND: backgroundUntil && '1',
     },
     stdio: isBuffered ? [backgroundUntil ? 'pipe' : 'ignore', 'pipe', 'pipe'] : 'inherit',

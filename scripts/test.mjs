@@ -1,5 +1,5 @@
 // Runs a test suite: by default that of `TEST_SUITE`, or else the quick one. Other arguments go to the suite's runner.
-//   npm test [-- [--suite quick|rest|v6|v6-all|oldest|mysql|mysql-all|kafka|large|browser|matrix|programs|simulation|servers] <its arguments>…]
+//   npm test [-- [--suite <name>] <its arguments>…]    test/README.md lists the suites
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { suites as jestSuites } from '../test/suites.mjs';
@@ -15,7 +15,6 @@ const suites = {
   ...Object.fromEntries(Object.keys(jestSuites).map(name => [name, inJest])),
   oldest: inJestWithEachMajor,
   mysql: inJestWithEachMajor,
-  kafka: inJestWithEachMajor,
   browser: args => {
     const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
       `--test-reporter=${name}`,

@@ -1,499 +1,268 @@
-// Which tests run when, as options of jest. `npm test` is for every change, so it has to end within minutes;
-// `npm test -- --suite rest` runs what it leaves out, and `npm run check` both.
+// Which files each Jest suite runs, and on which databases. A file's folder and name decide, and the lists hold the exceptions.
+// See README.md for the rules, and `filesAt` for the patterns.
+import { containing, filesAt, testFiles, without } from './support/test-files.mjs';
 
-/** What waits more than it computes, or proves what rarely breaks. */
-const rest = [
-  'test/adapter/continuations/continuations.test.ts',
-  'test/adapter/continuations/large-graphs.test.ts',
-  'test/adapter/continuations/plans.test.ts',
-  'test/adapter/optimistic-locks.test.ts',
-  'test/adapter/staging/concurrent-rollbacks.test.ts',
-  'test/adapter/staging/crashes.test.ts',
-  'test/adapter/staging/submit-waits.test.ts',
-  'test/adapter/store/', // the conformance tests cover the stores in `npm test`
-  'test/adapter/transaction-boundary.test.ts',
-  'test/architecture/jest-command.test.ts',
-  'test/bench/',
-  'test/brokers/',
-  'test/cli/',
-  'test/combinations/',
-  'test/conformance/comments.test.ts',
-  'test/conformance/random-sequences.test.ts',
-  'test/conformance/sqlite-file.test.ts',
-  'test/control/overview.test.ts',
-  'test/control/paging.test.ts',
-  'test/control/wait.test.ts',
-  'test/control/watch.test.ts',
-  'test/core/schedule-clock-changes.test.ts',
-  'test/dashboard/',
-  'test/dedupe/old-snapshots.test.ts',
-  'test/dedupe/races.test.ts',
-  'test/dedupe/random-races.test.ts',
-  'test/dedupe/sweep.test.ts',
-  'test/docs/samples.test.ts',
-  'test/entities/schema.test.ts',
-  'test/examples/',
-  'test/executor/crash-isolation.test.ts',
-  'test/executor/emptied-tables.test.ts',
-  'test/executor/expiry.test.ts',
-  'test/executor/failures.test.ts',
-  'test/executor/hung-handlers.test.ts',
-  'test/executor/lease-survival.test.ts',
-  'test/executor/lease.test.ts',
-  'test/executor/limit-keys.test.ts',
-  'test/executor/once.test.ts',
-  'test/executor/problems.test.ts',
-  'test/executor/signals.test.ts',
-  'test/executor/stop-budgets.test.ts',
-  'test/hostile/',
-  'test/invalid-arguments.test.ts',
-  'test/job-batches/',
-  'test/limits/hidden-jobs.test.ts',
-  'test/limits/random-sequences.test.ts',
-  'test/matrix/sample.test.ts',
-  'test/migrations/live-upgrade.test.ts',
-  'test/migrations/shipped.test.ts',
-  'test/migrations/upgrade.test.ts',
-  'test/minified.test.ts',
-  'test/nestjs/dashboard-authentication.test.ts',
-  'test/nestjs/dead-letters.test.ts',
-  'test/nestjs/progress.test.ts',
-  'test/outages/',
-  'test/plans/',
-  'test/poolers/',
-  'test/processes/', // kills processes, and waits for leases to end
-  'test/recurring/declared.test.ts',
-  'test/relay/faults.test.ts',
-  'test/relay/stop.test.ts',
-  'test/released/api.test.ts',
-  'test/released/data.test.ts',
-  'test/released/samples.test.ts',
-  'test/released/stored-dead-letters.test.ts',
-  'test/released/workflows.test.ts',
-  'test/steps/control.test.ts',
-  'test/steps/failures.test.ts',
-  'test/steps/final-failures.test.ts',
-  'test/steps/isolated/refusals.test.ts',
-  'test/steps/lost-checkpoints.test.ts',
-  'test/steps/random-entities.test.ts',
-  'test/steps/random-handlers.test.ts',
-  'test/steps/random-sequences.test.ts',
-  'test/steps/random-workflows.test.ts',
-  'test/steps/shared/entities.test.ts',
-  'test/steps/soft-deletes.test.ts',
-  'test/steps/store-contract.test.ts',
-  'test/testing/replay.test.ts',
-  'test/testing/rolled-back.test.ts',
-  'test/unit-of-work/batches.test.ts',
-  'test/unit-of-work/bursts.test.ts',
-  'test/unit-of-work/crash.test.ts',
-  'test/unit-of-work/loaded-in-request.test.ts',
-  'test/unit-of-work/random-batches.test.ts',
-  'test/unit-of-work/request-context.test.ts',
-  'test/unit-of-work/services.test.ts',
-  'test/unit-of-work/shared-statements.test.ts',
-  'test/unit-of-work/subscribers.test.ts',
-  // These have tests on one database only.
-  'test/adapter/lost-connections.test.ts',
-  'test/adapter/staging/notify-with-commit.test.ts',
-  'test/adapter/tables/tenants.test.ts',
-  'test/adapter/time-limited.test.ts',
-  'test/entities/tenants.test.ts',
-  'test/unit-of-work/lost-connection.test.ts',
+const ofQuickOrRest = without(testFiles, filesAt('(kafka|large|mysql|servers)/'));
+
+/** What waits more than it computes, or proves what rarely breaks. `npm test` has to end within minutes, so `rest` runs these. */
+const slow = [
+  ...ofQuickOrRest.filter(file => file.endsWith('.slow.test.ts')),
+  ...filesAt(
+    '(bench|brokers|cli|combinations|dashboard|examples|hostile|job-batches|outages|plans|poolers|processes)/',
+    'adapter/store/', // the conformance tests cover the stores in `npm test`
+    // These have tests on PostgreSQL only.
+    'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
+    'entities/tenants',
+    'unit-of-work/lost-connection',
+  ),
 ];
+const quick = without(ofQuickOrRest, slow);
 
-/** `npm test` runs these on SQLite, and `npm test -- --suite rest` on PostgreSQL. */
-const onOneDatabase = [
-  'test/executor/',
-  'test/opentelemetry/',
-  'test/control/',
-  'test/recurring/',
-  'test/adapter/',
-  'test/dedupe/',
-  'test/limits/',
-  'test/steps/',
-  'test/conformance/mikro-orm.test.ts',
-];
+/** Unless they are slow, `quick` runs these on SQLite, and `rest` on PostgreSQL. */
+const split = filesAt(
+  '(adapter|control|dedupe|executor|limits|opentelemetry|recurring|steps)/',
+  'conformance/mikro-orm',
+);
 
-/** Slow files of `rest` that prove the same rules on each database, and whose SQL the conformance tests cover. */
-const onPostgresql = [
-  'test/brokers/dead-letters.',
-  'test/brokers/three-services.',
-  'test/conformance/comments.',
-  'test/examples/domain-events.',
-  'test/examples/task-outbox.',
-  'test/executor/crash-isolation.',
-  'test/executor/problems.',
-  'test/hostile/thrown.',
-  'test/job-batches/kills.',
-  'test/processes/poison.',
-  'test/processes/relays.',
-  'test/processes/traces.',
-];
+/** The files of `split` that use no database, so that there is nothing to repeat. */
+const withoutDatabase = filesAt(
+  'adapter/notifications',
+  'control/(control|watch-timers)',
+  'executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries)',
+  'steps/(definition|races)',
+);
 
-/** The files in `onOneDatabase` that use no database, so that `rest` has nothing to repeat. */
-const withoutDatabase = [
-  'test/adapter/notifications.test.ts',
-  'test/control/control.test.ts',
-  'test/control/watch-timers.test.ts',
-  'test/executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries).test.ts',
-  'test/steps/(definition|races).test.ts',
-];
+/** The check runs these on one database: they prove the same rules on the other, and other files cover their SQL there. */
+const onlyOn = {
+  sqlite: filesAt(
+    'cli/dead-letters',
+    'dashboard/(cut-secrets|payloads)',
+    'examples/(encryption|worker-threads)',
+    'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
+    'opentelemetry/(messages|prometheus|spans)',
+    'steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
+    'steps/(isolated/refusals|random-entities|random-handlers|random-workflows|shared/entities)',
+    'testing/replay',
+  ),
+  postgresql: filesAt(
+    'brokers/(dead-letters|replays|three-services)',
+    'combinations/',
+    'conformance/comments',
+    'examples/(domain-events|outbox-handler|task-outbox)',
+    'executor/(crash-isolation|problems)',
+    'hostile/thrown',
+    'job-batches/kills',
+    'processes/(once|poison|recurring|relays|steps|traces|workflows|wrong-clocks)',
+    'unit-of-work/crash',
+  ),
+};
 
-/** What runs on MikroORM at all: `npm test -- --suite v6-all`. */
-const ofMikroOrm = [
-  'test/adapter/',
-  'test/brokers/{dead-letters,replays}.test.ts',
-  'test/cli/configuration.test.ts',
-  'test/cli/doctor.test.ts',
-  'test/cli/read-commands.test.ts',
-  'test/combinations/',
-  'test/conformance/mikro-orm.test.ts',
-  'test/control/',
-  'test/dedupe/',
-  'test/limits/',
-  'test/entities/',
-  'test/examples/domain-events.test.ts',
-  'test/executor/',
-  'test/hostile/',
-  'test/job-batches/',
-  'test/migrations/',
-  'test/opentelemetry/',
-  'test/outages/',
-  'test/processes/',
-  'test/recurring/',
-  'test/relay/',
-  'test/steps/',
-  'test/testing/',
-  'test/unit-of-work/',
-];
+/** What runs on MikroORM at all. */
+const ofMikroOrm = without(
+  filesAt(
+    '(adapter|combinations|control|dedupe|entities|executor|hostile|job-batches|limits|migrations)/',
+    '(opentelemetry|outages|processes|recurring|relay|steps|testing|unit-of-work)/',
+    'brokers/(dead-letters|replays)',
+    'cli/(configuration|doctor|read-commands)',
+    'conformance/mikro-orm',
+    'examples/domain-events',
+  ),
+  filesAt('outages/lost-cancel'), // it tests a cancel connection that only MikroORM 7 opens
+);
 
-/**
- * Where the majors differ: connections, transactions, the binding of values, entities and migrations. `npm test -- --suite v6` runs
- * these. A file that reads `mikroOrmMajor` belongs here.
- */
+/** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
 const ofMajor = [
-  'test/adapter/!(notifications).test.ts',
-  'test/adapter/staging/',
-  'test/adapter/store/{deadlocks,limited-claims,partial-writes,refused-updates,sqlite-file}.test.ts',
-  'test/adapter/store/{statements,step-deletion,stored-rows,texts}.test.ts',
-  'test/adapter/tables/',
-  'test/brokers/replays.test.ts',
-  'test/cli/{configuration,doctor,read-commands}.test.ts',
-  'test/conformance/mikro-orm.test.ts',
-  'test/control/{bulk,inbox,reads,text-search}.test.ts',
-  'test/control/inbox-privileges.test.ts',
-  'test/control/run-again.test.ts',
-  'test/control/subjects.test.ts',
-  'test/control/watch.test.ts',
-  'test/dedupe/{old-snapshots,rules,transactions}.test.ts',
-  'test/entities/',
-  'test/examples/domain-events.test.ts',
-  'test/executor/{aborted-transactions,expiry,hung-handlers,logs,starting,transactional}.test.ts',
-  'test/hostile/payloads.test.ts',
-  'test/job-batches/{failures,tenants}.test.ts',
-  'test/limits/{concurrency,stored-keys}.test.ts',
-  'test/migrations/!(live-upgrade).test.ts',
-  'test/outages/{connection-budget,crashed-server,executor,full-disk,one-connection,pool-backlog,rotated-password}.test.ts',
-  'test/outages/tcp-keepalive.test.ts',
-  'test/processes/{closing,listener,notifications,open-transactions,steps-connections,transactional}.test.ts',
-  'test/recurring/in-transaction.test.ts',
-  'test/relay/{outbox-store,sending}.test.ts',
-  'test/steps/{control-in-transaction,random-entities,random-handlers,replay,store-contract,transactions}.test.ts',
-  'test/steps/{on-cancel,repeated-signals}.test.ts',
-  'test/steps/isolated/',
-  'test/steps/shared/{entities,overwrites,parallel-warnings,rollbacks-and-pages}.test.ts',
-  'test/steps/{branch-tenants,once-changes,random-workflows,soft-deletes}.test.ts',
-  'test/testing/{drain,rolled-back}.test.ts',
-  'test/unit-of-work/!(crash|random-batches).test.ts',
+  ...containing(ofMikroOrm, /\bmikroOrmMajor\b/),
+  ...without(filesAt('adapter/[^/]+'), withoutDatabase),
+  ...filesAt(
+    'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',
+    'adapter/store/(sqlite-file|statements|stored-rows|texts)',
+    'adapter/tables/',
+    'conformance/mikro-orm',
+    'entities/',
+    'executor/transactional',
+    'migrations/host-created',
+    'relay/outbox-store',
+    'steps/transactions',
+    'unit-of-work/consume',
+  ),
 ];
 
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
-const aboveTheDriver = [
-  'test/brokers/replays.',
-  'test/adapter/rolled-back-changes.',
-  'test/adapter/staging/invalid-submissions.',
-  'test/adapter/staging/same-request.',
-  'test/adapter/staging/similar-jobs.',
-  'test/adapter/staging/staged-events.',
-  'test/adapter/transaction-boundary.',
-  'test/control/inbox.',
-  'test/dedupe/rules.',
-  'test/examples/domain-events.',
-  'test/limits/concurrency.',
-  'test/steps/branch-tenants.',
-  'test/steps/isolated/refusals.',
-  'test/steps/once-changes.',
-  'test/steps/random-entities.',
-  'test/steps/random-handlers.',
-  'test/steps/random-workflows.',
-  'test/steps/replay.',
-  'test/steps/shared/entities.',
-  'test/steps/shared/parallel-warnings.',
-  'test/steps/soft-deletes.',
-  'test/testing/drain.',
-  'test/unit-of-work/failing-messages.',
-  'test/unit-of-work/message-consumer.',
-  'test/unit-of-work/message-handlers.',
-];
+const aboveTheDriver = filesAt(
+  'adapter/(rolled-back-changes|transaction-boundary)',
+  'steps/(branch-tenants|deployments|random-handlers|shared/entities)',
+);
 
-/** The transaction, handler and step tests that `npm test -- --suite oldest` runs with MikroORM 6.6.0 and 7.0.0. */
-const oldest = [
-  'test/steps/isolated/',
-  'test/adapter/optimistic-locks.test.ts',
-  'test/adapter/{handler-context,nested-rollback,patches,transaction-boundary,transaction-patterns}.test.ts',
-  'test/adapter/staging/{accepted-transactions,concurrent-rollbacks,parallel-savepoints,stage-and-flush}.test.ts',
-  'test/adapter/staging/{notify-with-commit,staged-events,unhandled-rejections,with-the-transaction}.test.ts',
-  'test/executor/{aborted-transactions,transactional}.test.ts',
-  'test/steps/{branch-tenants,replay,transactions}.test.ts',
-  'test/steps/shared/{entities,rollbacks-and-pages}.test.ts',
-  'test/unit-of-work/{batches,request-context,savepoints,subscribers}.test.ts',
-];
+/** The transaction, handler and step tests that run with MikroORM 6.6.0 and 7.0.0. */
+const oldest = filesAt(
+  'adapter/(handler-context|nested-rollback|optimistic-locks|patches|transaction-boundary|transaction-patterns)',
+  'adapter/staging/(accepted-transactions|concurrent-rollbacks|parallel-savepoints|stage-and-flush)',
+  'adapter/staging/(notify-with-commit|staged-events|unhandled-rejections|with-the-transaction)',
+  'executor/(aborted-transactions|transactional)',
+  'steps/(branch-tenants|replay|shared/entities|shared/rollbacks-and-pages|transactions)',
+  'steps/isolated/',
+  'unit-of-work/(batches|request-context|savepoints|subscribers)',
+);
 
-/** What `npm test -- --suite mysql` runs with each major of MikroORM, and on which server. */
+/** By MikroORM's major. The two servers share a dialect, so most files run on one of them. */
 const onMysql = {
   7: {
-    mysql: [
-      'test/conformance/mikro-orm.test.ts',
-      'test/mysql/',
-      'test/job-batches/failures.test.ts',
-      'test/combinations/',
-      'test/adapter/driver-scenario.test.ts',
-      'test/adapter/staging/parallel-savepoints.test.ts',
-      'test/adapter/staging/stage-and-flush.test.ts',
-      'test/control/inbox-privileges.test.ts',
-      'test/control/paging.test.ts',
-      'test/control/watch.test.ts',
-      'test/adapter/tenant-hooks.test.ts',
-      'test/control/run-again.test.ts',
-      'test/control/subjects.test.ts',
-      'test/dashboard/search.test.ts',
-      'test/dedupe/races.test.ts',
-      'test/limits/concurrency.test.ts',
-      'test/executor/expiry.test.ts',
-      'test/executor/logs.test.ts',
-      'test/limits/rate.test.ts',
-      'test/migrations/optional-table.test.ts',
-      'test/migrations/upgrade.test.ts',
-      'test/outages/tcp-keepalive.test.ts',
-      'test/relay/faults.test.ts',
-      'test/released/data.test.ts',
-      'test/steps/{lost-checkpoints,on-cancel,repeated-signals}.test.ts',
-      'test/unit-of-work/batches.test.ts',
-      'test/unit-of-work/outbox.test.ts',
-      'test/unit-of-work/savepoints.test.ts',
-      'test/unit-of-work/subscribers.test.ts',
-      'test/adapter/nested-rollback.test.ts',
-      'test/adapter/transaction-patterns.test.ts',
-    ],
+    mysql: filesAt(
+      'mysql/',
+      'adapter/(driver-scenario|nested-rollback|tenant-hooks|transaction-patterns)',
+      'adapter/staging/(parallel-savepoints|stage-and-flush)',
+      'conformance/mikro-orm',
+      'control/(inbox-privileges|paging|run-again|subjects|watch)',
+      'dashboard/search',
+      'dedupe/races',
+      'executor/(expiry|logs)',
+      'job-batches/failures',
+      'limits/(concurrency|rate)',
+      'migrations/(optional-table|upgrade)',
+      'outages/tcp-keepalive',
+      'relay/faults',
+      'released/data',
+      'steps/(lost-checkpoints|on-cancel)',
+      'unit-of-work/(batches|outbox|savepoints|subscribers)',
+    ),
     mariadb: [
-      'test/mysql/',
-      'test/adapter/comments.test.ts',
-      'test/adapter/driver-scenario.test.ts',
-      'test/adapter/query-log.test.ts',
-      'test/adapter/store/queue-claims.test.ts',
-      'test/cli/dead-letters.test.ts',
-      'test/cli/doctor.test.ts',
-      'test/cli/read-commands.test.ts',
-      'test/control/inbox.test.ts',
-      'test/dashboard/message-search.test.ts',
-      'test/brokers/replays.test.ts',
-      'test/examples/domain-events.test.ts',
-      'test/control/watch.test.ts',
-      'test/limits/ordered.test.ts',
-      'test/limits/turns.test.ts',
-      'test/outages/pool-backlog.test.ts',
-      'test/outages/rotated-password.test.ts',
-      'test/outages/tcp-keepalive.test.ts',
-      'test/processes/closing.test.ts',
-      'test/relay/outbox-store.test.ts',
-      'test/released/data.test.ts',
-      'test/steps/{blocked-members,repeated-signals,store-contract}.test.ts',
-      'test/steps/isolated/commits.test.ts',
-      'test/unit-of-work/consume.test.ts',
-      'test/unit-of-work/request-context.test.ts',
-      'test/adapter/tables/searched-schema.test.ts',
+      ...containing(filesAt('mysql/'), /mariadb|'mysql'/i),
+      ...filesAt(
+        // Its session setup, snapshots, error codes and planner differ.
+        'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
+        'adapter/(comments|driver-scenario|query-log|store/queue-claims|tables/searched-schema)',
+        'brokers/replays',
+        'cli/(dead-letters|doctor|read-commands)',
+        'control/inbox',
+        'dashboard/message-search',
+        'examples/domain-events',
+        'limits/(ordered|turns)',
+        'outages/(pool-backlog|rotated-password|tcp-keepalive)',
+        'processes/closing',
+        'relay/outbox-store',
+        'released/data',
+        'steps/(blocked-members|isolated/commits|repeated-signals|store-contract)',
+        'unit-of-work/(consume|request-context)',
+      ),
     ],
   },
   6: {
-    mysql: [
-      'test/adapter/driver-scenario.test.ts',
-      'test/adapter/optimistic-locks.test.ts',
-      'test/mysql/aborted-transactions.test.ts',
-      'test/mysql/migration.test.ts',
-      'test/outages/tcp-keepalive.test.ts',
-      'test/entities/values.test.ts',
-    ],
+    mysql: filesAt(
+      'mysql/aborted-transactions',
+      'adapter/(driver-scenario|optimistic-locks)',
+      'entities/values',
+      'outages/tcp-keepalive',
+    ),
     // With MikroORM 6, MariaDB has a client package of its own.
-    mariadb: [
-      'test/conformance/mikro-orm.test.ts',
-      'test/mysql/aborted-transactions.test.ts',
-      'test/adapter/comments.test.ts',
-      'test/adapter/driver-scenario.test.ts',
-      'test/adapter/optimistic-locks.test.ts',
-      'test/adapter/staging/stage-and-flush.test.ts',
-      'test/outages/rotated-password.test.ts',
-      'test/outages/tcp-keepalive.test.ts',
-      'test/control/run-again.test.ts',
-      'test/control/subjects.test.ts',
-      'test/dashboard/search.test.ts',
-      'test/executor/expiry.test.ts',
-      'test/executor/logs.test.ts',
-      'test/mysql/cli.test.ts',
-      'test/control/watch.test.ts',
-      'test/adapter/tenant-hooks.test.ts',
-      'test/mysql/connections.test.ts',
-      'test/unit-of-work/batches.test.ts',
-      'test/unit-of-work/services.test.ts',
-      'test/unit-of-work/subscribers.test.ts',
-      'test/adapter/nested-rollback.test.ts',
-      'test/adapter/transaction-patterns.test.ts',
-      'test/entities/values.test.ts',
-    ],
+    mariadb: filesAt(
+      'mysql/(aborted-transactions|cli|connections)',
+      'adapter/(comments|driver-scenario|transaction-patterns)',
+      'conformance/mikro-orm',
+      'entities/values',
+      'outages/(rotated-password|tcp-keepalive)',
+      'unit-of-work/services',
+    ),
   },
 };
 
-/** The one file of the `kafka` suite that also runs on MySQL and MariaDB, and with MikroORM 6. */
-const kafkaOnAllDatabases = 'test/kafka/databases.test.ts';
+/** The check runs these on MySQL, and `mysql-v6` repeats them. */
+const repeatedOnMysql = {
+  mysql: filesAt('mysql/migration'),
+  mariadb: filesAt(
+    'adapter/(nested-rollback|optimistic-locks|staging/stage-and-flush|tenant-hooks)',
+    'control/(run-again|subjects|watch)',
+    'dashboard/search',
+    'executor/(expiry|logs)',
+    'unit-of-work/(batches|subscribers)',
+  ),
+};
 
-/** The Kafka files that only the `servers` suite runs, as regular expressions. */
-const kafkaInServers = ['test/kafka/(cluster|security|.*\\.slow)\\.test\\.ts'];
+/** The `servers` suite runs the others. */
+const kafka = without(filesAt('kafka/'), filesAt('kafka/(cluster|security|.*\\.slow)'));
 
 /** These run in Jest's sandbox, with modules of their own. The others share MikroORM and `src`; see `test/support/runner.mjs`. */
-export const isolated = [
+export const isolated = filesAt(
   // These fake timers.
-  'test/adapter/transaction-boundary.',
-  'test/control/watch-timers.',
-  'test/core/waiting.',
-  'test/dashboard/handle-request.',
-  'test/executor/idle.',
-  'test/executor/lease-survival.',
-  'test/executor/stalled-run.',
-  'test/executor/stop-retries.',
-  'test/mysql/bullmq-port.',
-  'test/steps/attempts.',
-  'test/steps/failures.',
-  'test/transports/held-messages.',
-  'test/unit-of-work/bursts.',
+  'adapter/transaction-boundary',
+  'control/watch-timers',
+  'core/waiting',
+  'dashboard/handle-request',
+  'executor/(idle|lease-survival|stalled-run|stop-retries)',
+  'mysql/bullmq-port',
+  'steps/(attempts|failures)',
+  'transports/held-messages',
+  'unit-of-work/bursts',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
-  'test/adapter/tables/loaded-in-request.',
-  'test/unit-of-work/loaded-in-request.',
-  'test/entities/',
+  '.*/loaded-in-request',
+  'entities/',
   // These change what a process has once: prototypes, telemetry providers, loggers, signal listeners, or the jobs under suspicion.
-  'test/adapter/patches.',
-  'test/brokers/batches.',
-  'test/brokers/nats.',
-  'test/brokers/rabbitmq.',
-  'test/brokers/routing.',
-  'test/executor/crash-isolation.',
-  'test/executor/hung-handlers.',
-  'test/executor/signals.',
-  'test/kafka/features.',
-  'test/nestjs/',
-  'test/opentelemetry/',
-  'test/plans/',
-];
+  'adapter/patches',
+  'brokers/(batches|nats|nats.samples|rabbitmq|routing)',
+  'executor/(crash-isolation|hung-handlers|signals)',
+  'kafka/features',
+  '(nestjs|opentelemetry|plans)/',
+);
 
 export const everything = {
   testMatch: ['<rootDir>/test/**/*.test.ts'],
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
 };
 
-/** `npm test` runs `oldest`, `mysql` and `kafka` once for each major. */
+/** `npm test` runs `oldest` and `mysql` once for each major. */
 const major = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 /** For suites whose files wait more than they compute. */
 const maxWorkers = 3;
+const allDrivers = 'sqlite,postgresql,mysql,mariadb';
 
 /**
- * The values of `TEST_SUITE`. `files` has the Jest options that select files and their databases, `drivers` is the default of `DRIVERS`,
- * and `mikroOrm` names an installation in `test/compat`. The other fields are Jest options.
+ * The values of `TEST_SUITE`. `files` has the files of each database, and `repeated` those that leave the memory store to another suite.
+ * `drivers` is the default of `DRIVERS`, and `mikroOrm` names an installation in `test/compat`. The other fields are Jest options.
  */
 export const suites = {
-  quick: {
-    files: {
-      testPathIgnorePatterns: ignoring([...rest, 'test/kafka/', 'test/large/', 'test/mysql/', 'test/servers/']),
-      testEnvironmentOptions: { databases: 'sqlite', of: onOneDatabase },
-    },
-  },
+  quick: { files: { sqlite: quick, postgresql: without(quick, split) } },
   rest: {
     maxWorkers,
     files: {
-      testMatch: [...rest, ...onOneDatabase].map(matcherOf),
-      testPathIgnorePatterns: ignoring(withoutDatabase),
-      testEnvironmentOptions: {
-        databases: 'postgresql',
-        of: onOneDatabase,
-        repeated: onOneDatabase,
-        except: rest,
-        also: onPostgresql,
-      },
+      sqlite: without(slow, onlyOn.postgresql),
+      postgresql: without([...slow, ...split], withoutDatabase, onlyOn.sqlite),
     },
+    repeated: quick,
   },
+  'both-databases': { maxWorkers, files: on('sqlite,postgresql', Object.values(onlyOn).flat()) },
   v6: {
     mikroOrm: '6',
     maxWorkers,
-    files: {
-      testMatch: ofMajor.map(matcherOf),
-      testEnvironmentOptions: { databases: 'sqlite', of: aboveTheDriver, repeated: onOneDatabase },
-    },
+    files: { sqlite: without(ofMajor, filesAt('conformance/')), postgresql: without(ofMajor, aboveTheDriver) },
+    repeated: split,
   },
-  'v6-all': {
-    mikroOrm: '6',
-    maxWorkers,
-    files: {
-      testMatch: ofMikroOrm.map(matcherOf),
-      // It tests a cancel connection that only MikroORM 7 opens.
-      testPathIgnorePatterns: ignoring(['test/outages/lost-cancel.test.ts']),
-    },
-  },
+  'v6-all': { mikroOrm: '6', maxWorkers, files: on('sqlite,postgresql', ofMikroOrm) },
   oldest: {
     mikroOrm: major === 6 ? '6.6.0' : '7.0.0',
     files: {
-      testMatch: oldest.map(matcherOf),
-      testEnvironmentOptions: {
-        databases: 'sqlite',
-        of: ['test/adapter/handler-context', 'test/steps/shared/entities', 'test/steps/replay'],
-        repeated: onOneDatabase,
-      },
+      sqlite: oldest,
+      postgresql: without(oldest, filesAt('adapter/handler-context', 'steps/(replay|shared/entities)')),
     },
+    repeated: split,
   },
   mysql: {
     ...(major === 6 && { mikroOrm: '6', maxWorkers }),
     drivers: 'mysql,mariadb',
-    files: {
-      testMatch: Object.values(onMysql[major]).flat().map(matcherOf),
-      testEnvironmentOptions: { servers: onMysql[major], repeated: onOneDatabase },
-    },
+    files: onMysql[major],
+    repeated: split,
   },
-  kafka: {
-    ...(major === 6 && { mikroOrm: '6' }),
-    maxWorkers: 4, // its files wait for Kafka's timeouts
-    drivers: 'sqlite,postgresql,mysql,mariadb',
-    files: {
-      testMatch: [matcherOf(major === 6 ? kafkaOnAllDatabases : 'test/kafka/')],
-      testPathIgnorePatterns: ignoring(kafkaInServers),
-      testEnvironmentOptions: {
-        servers: {
-          sqlite: ['test/kafka/'],
-          postgresql: ['test/kafka/'],
-          mysql: [kafkaOnAllDatabases],
-          mariadb: [kafkaOnAllDatabases],
-        },
-      },
-    },
-  },
-  large: {
-    drivers: 'sqlite,postgresql,mysql,mariadb',
-    files: { testMatch: ['test/large/', 'test/plans/{dead-letters,messages,subjects}.test.ts'].map(matcherOf) },
-  },
+  'mysql-v6': { mikroOrm: '6', maxWorkers, drivers: 'mysql,mariadb', files: repeatedOnMysql, repeated: split },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
-  'mysql-all': { drivers: 'sqlite,postgresql,mysql,mariadb', testNamePattern: 'mysql|mariadb' },
+  'mysql-all': { drivers: allDrivers, testNamePattern: 'mysql|mariadb' },
+  kafka: {
+    maxWorkers: 4, // its files wait for Kafka's timeouts
+    drivers: allDrivers,
+    files: { ...on('sqlite,postgresql', kafka), ...on('mysql,mariadb', filesAt('kafka/databases')) },
+  },
+  'kafka-v6': { mikroOrm: '6', drivers: allDrivers, files: on(allDrivers, filesAt('kafka/databases')) },
+  large: { drivers: allDrivers, files: on(allDrivers, filesAt('large/', 'plans/(dead-letters|messages|subjects)')) },
 };
 
-function ignoring(places) {
-  return [...everything.testPathIgnorePatterns, ...places.map(place => `<rootDir>/${place}`)];
-}
-
-function matcherOf(place) {
-  return `<rootDir>/${place}${place.endsWith('/') ? '**/*.test.ts' : ''}`;
+function on(drivers, files) {
+  return Object.fromEntries(drivers.split(',').map(driver => [driver, files]));
 }

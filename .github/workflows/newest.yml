@@ -12,7 +12,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: node:22-bookworm
       options: --init --shm-size 1g
@@ -30,5 +30,7 @@ jobs:
       - run: node scripts/upgrade-mikro-orm.mjs
       - run: .ci/run
       # The check leaves these out to save time.
+      - run: npm test -- --suite v6-all
+      - run: npm test -- --suite mysql-v6
       - run: npm run check -- hosts
       - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster

@@ -74,7 +74,7 @@ describe('the next occurrence', () => {
   });
 });
 
-// Occurrences around clock changes are tested in schedule-clock-changes.test.ts.
+// Occurrences around clock changes are tested in schedule-clock-changes.slow.test.ts.
 test.each(['America/New_York', 'Europe/London', 'Asia/Kolkata'])('a thousand daily occurrences in %s fall on consecutive days', zone => {
   const schedule = new Schedule('30 12 * * *', zone);
   let last = schedule.next(micros('2009-01-01T00:00Z'))!;

@@ -16,7 +16,7 @@ export interface Role {
   /** Whether the rolling restart of three replicas applies to it. */
   readonly hasReplicas?: boolean;
   readonly name: string;
-  /** False if `sample.test.ts` names its cells instead. @default true */
+  /** False if `sample.slow.test.ts` names its cells instead. @default true */
   readonly isSampled?: boolean;
   /** The application's entities in the worker process. */
   readonly entities?: readonly EntitySchema[];

@@ -15,7 +15,11 @@ interface Run {
 }
 
 const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/plans/plans.test.ts'];
-const ofPostgresql = [...ofStore, 'test/migrations/(shipped|host-created).test.ts', 'test/cli/doctor-vacuum.test.ts'];
+const ofPostgresql = [
+  ...ofStore,
+  'test/migrations/(shipped.slow|host-created).test.ts',
+  'test/cli/doctor-vacuum.test.ts',
+];
 const ofMysql = [...ofStore, 'test/mysql/migration.test.ts'];
 const conda = (spec: string) => () => condaPrograms(spec.replace('=', '-'), spec);
 
@@ -51,7 +55,7 @@ const runs: Record<string, Run> = {
   'kafka-3.9': {
     driver: 'sqlite,postgresql',
     tests: ['--suite', 'kafka'],
-    env: { KAFKA_VERSION: '3.9.1', MIKRO_ORM_MAJOR: '7' },
+    env: { KAFKA_VERSION: '3.9.1' },
   },
   'kafka-hosts': { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },

@@ -1,6 +1,7 @@
 import { TestEnvironment } from 'jest-environment-node';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { flushCompileCache } from 'node:module';
+import path from 'node:path';
 import vm from 'node:vm';
 import { root } from '../../scripts/run.mjs';
 import { isolated } from '../suites.mjs';
@@ -26,10 +27,8 @@ for (const method of ['run', 'enterWith']) {
 }
 
 /**
- * Jest's Node environment, made faster. Files under the paths in `of`, but not in `except`, run on `databases` only.
- * So do those in `also`.
- * A file under the paths of some of the `servers` runs on those, if `DRIVERS` has any of them.
- * Another suite runs the files in `repeated`, but not in `except`, on the memory store too; see `describeInMemory`.
+ * Jest's Node environment, made faster. A file runs on the databases for which its suite lists it, unless `DRIVERS` has none of them.
+ * Another suite runs the files in `repeated` on the memory store; see `describeInMemory`.
  */
 export default class extends TestEnvironment {
   #callersFolder = process.cwd();
@@ -47,26 +46,15 @@ export default class extends TestEnvironment {
       vm.createContext = createContext;
     }
 
-    const {
-      databases,
-      of = [],
-      except = [],
-      also = [],
-      servers = {},
-      repeated = [],
-    } = projectConfig.testEnvironmentOptions;
-    const isIn = places => places.some(place => context.testPath.startsWith(`${projectConfig.rootDir}/${place}`));
-    this.isIsolated = isIn(isolated);
-    this.#needsMysql = isIn(['test/mysql/']);
-    if ((isIn(of) && !isIn(except)) || isIn(also)) {
-      this.global.process.env.DRIVERS ??= databases;
-    }
-
-    if (isIn(repeated) && !isIn(except)) {
+    const { files = {}, repeated = [] } = projectConfig.testEnvironmentOptions;
+    const file = path.relative(path.join(projectConfig.rootDir, 'test'), context.testPath);
+    this.isIsolated = isolated.includes(file);
+    this.#needsMysql = file.startsWith('mysql/');
+    if (repeated.includes(file)) {
       this.global.process.env.TEST_IS_REPEATED = '1';
     }
 
-    const chosen = process.env.DRIVERS?.split(',').filter(driver => isIn(servers[driver] ?? [])) ?? [];
+    const chosen = (process.env.DRIVERS?.split(',') ?? Object.keys(files)).filter(each => files[each]?.includes(file));
     if (chosen.length > 0) {
       this.global.process.env.DRIVERS = chosen.join();
     }
