@@ -28,6 +28,7 @@ const silentAfterMs = 10_000;
 /**
  * Finds what keeps a group member from its work, each time the client emits its statistics: a lost group, a stalled
  * partition, an unreadable topic or an unreachable inbox. librdkafka retries forever, and throws for none of these.
+ * A failed commit is only logged, so each check also repeats the commits.
  */
 export class MemberHealth {
   readonly #parts: MemberHealthParts;

@@ -84,6 +84,7 @@ export abstract class Link implements Deliveries {
   protected abstract leave(): void;
 
   async requeueAndClose(_handles: readonly DeliveryHandle[]): Promise<void> {
+    await this.parts.time.sleep(this.parts.random.oneOf([1, 1, 2000]));
     await this.close();
   }
 

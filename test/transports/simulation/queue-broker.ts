@@ -160,7 +160,7 @@ class DelayingLink extends QueueLink {
   #hasEnded = false;
 
   async end(): Promise<void> {
-    await this.parts.time.sleep(10);
+    await this.parts.time.sleep(this.parts.random.oneOf([10, 250, 2000]));
     this.#hasEnded = true;
   }
 

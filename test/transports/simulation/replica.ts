@@ -9,12 +9,12 @@ import { Log } from '../../executor/support/log.ts';
 import { Connections, type Reach } from './database.ts';
 import type { Process } from './rules.ts';
 import { consumerName, type Defect, type Sent, type Setback } from './setup.ts';
-import { unitOfWorkOn, type Transaction } from './unit-of-work.ts';
+import { tokens, unitOfWorkOn, type Transaction } from './unit-of-work.ts';
 import type { World } from './world.ts';
 
 const slowMs = 25_000;
-/** `RunningConsumer.stop()` promises 30 s after the last callback. Returning the claims of replays takes up to 3 s. */
-const stopLimitMs = 35_000;
+/** `RunningConsumer.stop()` promises 30 s after the last callback. Returning claims and closing the connection follow. */
+const stopLimitMs = 40_000;
 
 /** An application's process: the library's `Consumer`, with a handler that acts out each message's setbacks and defect. */
 export class Replica implements Process {
@@ -108,7 +108,7 @@ export class Replica implements Process {
   async #watchStop(): Promise<void> {
     const { time, rules } = this.#world;
     while (!this.hasEnded) {
-      const limitMs = this.hasLostDatabase ? stopLimitMs : 5000;
+      const limitMs = this.hasLostDatabase ? stopLimitMs : 8000;
       rules.check(this.#isInCallback() || time.now - this.#lastCallbackAt <= limitMs, '`stop()` ends', this.name);
       if (this.#isInCallback()) this.#lastCallbackAt = time.now;
       await time.sleep(1000);
@@ -123,6 +123,7 @@ export class Replica implements Process {
     if (this.hasEnded) return;
 
     this.#world.rules.note(this, how);
+    this.#world.rules.exited(this, how === 'crashes');
     this.hasEnded = true;
     this.#world.restart(this);
   }
@@ -142,11 +143,9 @@ export class Replica implements Process {
   }
 
   #onLog({ event, messageId }: LogFields): void {
-    const { rules, messages } = this.#world;
+    const { rules } = this.#world;
     rules.note(this, `logs ${event}${typeof messageId === 'string' ? ` <${messageId}>` : ''}`);
-    if (event !== 'message_order_abandoned') return;
-
-    for (const sent of messages) if (sent.id === messageId) rules.fateOf(sent).isUnordered = true;
+    if (event === 'message_order_abandoned') rules.orderAbandoned(this, messageId);
   }
 
   #read(record: KafkaRecord): Message {
@@ -175,7 +174,8 @@ export class Replica implements Process {
     const { time, random, rules } = this.#world;
     const members = messages.map(message => this.#world.sentOf(message));
     const isReplay = this.#isReplay(messages[0]!);
-    const callback = { process: this, members, isReplay, signal: transaction.signal };
+    const { signal } = transaction;
+    const callback = { process: this, members, isReplay, signal, token: tokens.get(signal)! };
     rules.started(callback);
     try {
       await time.sleep(random.oneOf([1, 20, 300]));

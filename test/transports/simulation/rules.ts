@@ -9,7 +9,7 @@ export interface Process {
   readonly name: string;
   readonly log: Log;
   readonly hasEnded: boolean;
-  /** Whether a statement has failed or hung in the last 35 s, which covers the longest backoff and a stop. */
+  /** Whether a statement has failed or hung in the last 40 s, which covers the longest backoff and a stop. */
   readonly hasLostDatabase: boolean;
 }
 
@@ -18,6 +18,7 @@ export interface Callback {
   readonly members: readonly Sent[];
   readonly isReplay: boolean;
   readonly signal: AbortSignal;
+  readonly token: string;
 }
 
 /** What has happened to a message so far. */
@@ -28,12 +29,12 @@ class Fate {
   isDropped = false;
   /** By the operator. */
   isDiscarded = false;
-  /** Whether a consumer has logged `message_order_abandoned`. */
+  /** Whether a consumer has logged `message_order_abandoned` near its delivery limit. */
   isUnordered = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
   replayedWith: readonly Sent[] | null = null;
   /** Each process's deliveries of it, and how many of its tries have ended since the last one was revoked. */
-  readonly holders = new Map<Process, { handles: DeliveryHandle[]; lateTries: number }>();
+  readonly holders = new Map<Process, { handles: DeliveryHandle[]; deliveredAt: number; lateTries: number }>();
 }
 
 /** Checks the manual's promises at each delivery, callback, commit and answer, and keeps the history of the run. */
@@ -50,8 +51,7 @@ export class Rules {
   readonly #fates = new Map<Sent, Fate>();
   /** The messages of each key that aren't known to be finished, in order of sending. */
   readonly #lines = new Map<string | null, Set<Sent>>();
-  /** Each with the fencing token of its lease. */
-  readonly #callbacks = new Map<Callback, unknown>();
+  readonly #callbacks = new Set<Callback>();
   readonly #deliveries = new Map<Process, DeliveryHandle[]>();
 
   constructor(setup: Setup, time: VirtualTime, database: Database) {
@@ -81,7 +81,7 @@ export class Rules {
 
   /** A callback can't commit after its lease was lost or its batch was split, so it no longer counts. */
   running(): Callback[] {
-    return [...this.#callbacks.keys()].filter(({ process, signal }) => !process.hasEnded && !signal.aborted);
+    return [...this.#callbacks].filter(({ process, signal }) => !process.hasEnded && !signal.aborted);
   }
 
   sent(sent: Sent): void {
@@ -94,7 +94,11 @@ export class Rules {
   delivered(process: Process, sent: Sent, handle: DeliveryHandle, { maxHeld, size }: FetchWindow): void {
     this.note(process, `receives ${sent.label}${handle.isNearLimit || handle.isLast ? ' near its limit' : ''}`);
     const { holders } = this.fateOf(sent);
-    holders.set(process, { handles: [...(holders.get(process)?.handles ?? []), handle], lateTries: 0 });
+    holders.set(process, {
+      handles: [...(holders.get(process)?.handles ?? []), handle],
+      deliveredAt: this.#time.now,
+      lateTries: 0,
+    });
 
     const all = this.#deliveries.get(process) ?? [];
     const held = all.push(handle) > maxHeld ? all.filter(({ isOpen }) => isOpen) : all;
@@ -115,12 +119,12 @@ export class Rules {
     this.check(members.length <= batchSize && isOneTenant, 'a batch keeps to `size` and `groupBy`', labels);
     this.check(new Set(keys).size === keys.length, 'a batch has at most one message of each key', labels);
 
-    for (const sent of members) {
+    for (const sent of this.#isFenced(callback) ? [] : members) {
       this.#checkOrder(sent, isReplay);
       for (const other of running) this.#checkOverlap(sent, callback, other);
       if (!isReplay) this.#checkListing(sent, process);
     }
-    this.#callbacks.set(callback, this.#database.receiptOf(members[0]!)?.token);
+    this.#callbacks.add(callback);
   }
 
   ended(callback: Callback): void {
@@ -162,21 +166,48 @@ export class Rules {
     this.check(this.#isFinished(sent), 'no offset passes an unfinished record', sent.label);
   }
 
-  /** A consumer can't list a message without the database or a receipt of its own, or if its last delivery is cut off. */
+  /** A consumer that has returned the delivery itself must have listed it. Otherwise it has until its process ends. */
   dropped(holder: Process, sent: Sent, isCutOff: boolean): void {
     this.note(null, `${sent.label} is dropped at the delivery limit`);
-    const fate = this.fateOf(sent);
-    fate.isDropped = true;
-    const lacksReceipt = sent.defect === 'refused' || sent.defect === 'conflicting';
-    if (isCutOff || holder.hasLostDatabase || lacksReceipt || this.#isFinished(sent)) return;
+    this.fateOf(sent).isDropped = true;
+    if (isCutOff || holder.hasLostDatabase) return;
 
-    const isKept = this.#mustBeStored(sent) ? this.#isStored(sent) : this.#database.receiptOf(sent)?.isListed === 1;
-    this.check(isKept, 'a message is listed and stored before the queue drops it', sent.label);
+    this.check(this.#isKept(sent), 'a message is listed and stored before the queue drops it', sent.label);
+  }
+
+  /** A crash can lose a last delivery that the consumer had no time or database to list, or any with `max_deliver: 1`. */
+  exited(process: Process, hasCrashed: boolean): void {
+    for (const [sent, { holders }] of this.#fates) {
+      const holder = holders.get(process);
+      if (!holder?.handles.some(({ isLast }) => isLast) || this.#isKept(sent)) continue;
+
+      const isRecent = this.#time.now - holder.deliveredAt < 1000;
+      const isReported = process.log.of('stop_incomplete').some(entry => 'messageIds' in entry);
+      const isExcused = hasCrashed
+        ? process.hasLostDatabase || isRecent || this.#setup.deliveryLimit === 1
+        : process.hasLostDatabase && isReported;
+      this.check(isExcused, 'a last delivery is listed and stored before its process ends', sent.label);
+    }
+  }
+
+  orderAbandoned(process: Process, messageId: unknown): void {
+    for (const [{ id }, fate] of this.#fates) {
+      const handles = id === messageId ? fate.holders.get(process)?.handles : undefined;
+      fate.isUnordered ||= handles?.some(({ isNearLimit }) => isNearLimit) ?? false;
+    }
   }
 
   /** Call it when the broker has no more messages. */
   checkNotLost(sent: Sent): void {
     this.check(this.#isFinished(sent) || this.fateOf(sent).isDropped, 'no message is lost', sent.label);
+  }
+
+  /**
+   * Whether a callback has lost its lease without knowing it yet, and so can't commit. That follows a late reply of the
+   * database, or an operator's replay or discard of a running message near its delivery limit.
+   */
+  #isFenced({ members, token }: Callback): boolean {
+    return members.some(sent => this.#database.receiptOf(sent)?.token !== token);
   }
 
   #checkOrder(sent: Sent, isReplay: boolean): void {
@@ -206,9 +237,7 @@ export class Rules {
 
   #checkOverlap(sent: Sent, starting: Callback, running: Callback): void {
     const other = running.members.find(each => each === sent || (each.key !== null && each.key === sent.key));
-    if (other === undefined) return;
-    // An operator who replays or discards a message near its delivery limit fences its running callback.
-    if (this.#database.receiptOf(other)?.token !== this.#callbacks.get(running)) return;
+    if (other === undefined || this.#isFenced(running)) return;
 
     const isAllowed = other !== sent && this.#mayOverlap([sent, other], starting, running);
     this.check(isAllowed, 'no callback of a key overlaps another', `${sent.label} beside ${other.label}`);
@@ -221,7 +250,9 @@ export class Rules {
     if (fates.some(({ isUnordered }) => isUnordered)) return true;
     if (a.isReplay !== b.isReplay) return !isOneProcess || this.#setup.broker === 'partitioned';
 
-    return !isOneProcess && !a.isReplay && (!this.#promisesOrder || fates.some(({ isDropped }) => isDropped));
+    // The key has moved on from a dropped message, and from a rejected one that a fixed `read` gets again.
+    const isPassed = fates.some(({ isDropped }) => isDropped) || pair.some(({ defect }) => defect === 'unreadable');
+    return !isOneProcess && !a.isReplay && (!this.#promisesOrder || isPassed);
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */
@@ -260,6 +291,13 @@ export class Rules {
       this.fateOf(sent).replayedWith !== null ||
       this.#database.receiptOf(sent)?.state === 'dead_lettered';
     return isDead && (!this.#mustBeStored(sent) || this.#isStored(sent));
+  }
+
+  /** Whether an operator can find the message. One without a receipt of its own can't be listed. */
+  #isKept(sent: Sent): boolean {
+    if (sent.defect === 'refused' || sent.defect === 'conflicting' || this.#isFinished(sent)) return true;
+
+    return this.#mustBeStored(sent) ? this.#isStored(sent) : this.#database.receiptOf(sent)?.isListed === 1;
   }
 
   #mustBeStored({ defect }: Sent): boolean {

@@ -92,6 +92,7 @@ async function causeTrouble(world: World): Promise<void> {
     () => broker.rebalance(),
     () => aReplica().crash(),
     () => aReplica().stop(),
+    () => (aReplica().stop(), sendSome()),
     () => world.replay(),
     () => world.replay(someOf(world.messages).slice(1)),
     () => world.discard(aMessage()),
@@ -215,7 +216,7 @@ function untilReported(world: World, code: string): Promise<void> {
 function untilCleared(world: World, lasting: readonly string[]): Promise<void> {
   return world.until('a problem clears when its cause has ended', () =>
     world.replicas.flatMap(replica =>
-      replica.isStopping || !world.broker.linkOf(replica)
+      replica.isStopping || world.broker.linkOf(replica)?.isBroken !== false
         ? `${replica.name}'s lost connection`
         : replica.problems.filter(code => !lasting.includes(code)).map(code => `${replica.name}'s ${code}`),
     ),

@@ -19,6 +19,9 @@ export interface Transaction {
   onCommit?: () => void;
 }
 
+/** The fencing token of each transaction, by its signal. */
+export const tokens = new WeakMap<AbortSignal, string>();
+
 type Work = (transaction: Transaction) => Promise<void>;
 
 /**
@@ -50,6 +53,11 @@ export function unitOfWorkOn(
       withinLimit(timeLimit, completion, transact(connections, work, signal, completion)),
   } as never;
   const single = new MessageConsumer<never>(dependencies, transactions, options);
+  const process = single.process.bind(single);
+  single.process = (receipt, call, onFailure) => {
+    tokens.set(call.controller.signal, receipt.token);
+    return process(receipt, call, onFailure);
+  };
   const batches = new BatchConsumer<never>(dependencies, transactions, single, options);
 
   return {
