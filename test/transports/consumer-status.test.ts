@@ -62,3 +62,10 @@ test('of many short pauses, only the first and its end are logged', () => {
 
   expect(log.entries.map(({ event }) => event)).toEqual(['message_not_handled', 'consumer_resumed']);
 });
+
+test('each message that could not be listed is named once', () => {
+  const { status, log } = create();
+  for (const ids of [[], ['a'], ['a', 'b'], ['b']]) status.notListed(ids);
+
+  expect(log.of('stop_incomplete').map(({ messageIds }) => messageIds)).toEqual([['a'], ['b']]);
+});

@@ -33,6 +33,28 @@ describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
       expect(keptOf(world, sent)).toEqual(expected);
     }));
 
+  test('a stop lists the waiting last deliveries while a handler still runs', () =>
+    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
+      world.send({ key: 'a', defect: 'hanging' });
+      const waiting = world.send({ key: 'a' });
+      await world.time.sleep(1000);
+      world.replicas[0]!.stop();
+      await world.time.sleep(1000);
+
+      expect(keptOf(world, waiting)).toEqual(expected);
+    }));
+
+  test('a failed last delivery is not returned while its listing fails', () =>
+    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
+      world.onStatement = text => {
+        if (text.includes('receipt.finished_at') && world.time.now < 1500) throw new Error('The disk is full.');
+      };
+      const sent = world.send({ setbacks: ['fail', 'fail'] });
+      await world.time.sleep(10_000);
+
+      expect(keptOf(world, sent)).toEqual(expected);
+    }));
+
   test('a stop repeats a listing that has just failed', () =>
     new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
       const waiting = await redeliverInOutage(world);
@@ -46,7 +68,7 @@ describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
     new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
       const waiting = await redeliverInOutage(world);
       world.setDatabase('up');
-      await world.time.sleep(5000);
+      await world.time.sleep(11_000);
 
       expect(keptOf(world, waiting)).toEqual(expected);
     }));

@@ -41,7 +41,7 @@ function create(
     concurrency,
     window,
     status,
-    inbox: { probe, listNearLimit: async () => true, countStarted },
+    inbox: { probe, canList: () => true, listNearLimit: async () => true, countStarted },
   });
 }
 

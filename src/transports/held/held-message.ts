@@ -4,6 +4,7 @@ import type { TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { DeliveryHandle } from '../source.ts';
 import type { BatchMembership } from './batch-collector.ts';
 import type { DeadLetterKeeper } from './dead-letter-keeper.ts';
+import type { LimitListing } from './limit-listing.ts';
 
 /**
  * The states of a held message. Only its first try can be `batched`.
@@ -39,9 +40,8 @@ export class HeldMessage {
   handles: DeliveryHandle[];
   /** Its share of `maxHeld`: duplicates are answered together, but each one is a delivery in memory. */
   weight = 0;
-  /** Set when the broker may discard the message. Resolves when the first write that lists it in `jobs.inbox` has ended. */
-  listing: Promise<void> | null = null;
-  isListed = false;
+  /** Set when the broker may discard the message. */
+  listing: LimitListing | null = null;
   /** Whether its last try couldn't reach the inbox (the database table that records handled messages). */
   wasUnavailable = false;
   /** The backoff between tries that don't run its callback. */

@@ -9,13 +9,13 @@ import type { ConsumerStatus } from './consumer-status.ts';
 import { HeldMessage, type Received } from './held-message.ts';
 import { InboxOutage } from './inbox-outage.ts';
 import { KeyOrder } from './key-order.ts';
-import { LimitListings } from './limit-listings.ts';
+import { LimitListing } from './limit-listing.ts';
 
 interface HeldMessagesParts {
   readonly concurrency: number;
   readonly window: FetchWindow;
   readonly status: ConsumerStatus;
-  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'listNearLimit' | 'countStarted'>;
+  readonly inbox: Pick<BrokerInbox<never>, 'probe' | 'canList' | 'listNearLimit' | 'countStarted'>;
 }
 
 const maxHeldChars = 64 * 2 ** 20;
@@ -31,7 +31,7 @@ const busyReplayMs = 3000;
 export class HeldMessages {
   readonly #concurrency: number;
   readonly #status: ConsumerStatus;
-  readonly #listings: LimitListings;
+  readonly #inbox: HeldMessagesParts['inbox'];
   readonly #window: FetchWindow;
   readonly #slots: ConsumerSlots<HeldMessage | Batch<HeldMessage>>;
   readonly #batches: BatchCollector<HeldMessage>;
@@ -57,7 +57,7 @@ export class HeldMessages {
   constructor({ concurrency, window, status, inbox }: HeldMessagesParts) {
     this.#concurrency = concurrency;
     this.#status = status;
-    this.#listings = new LimitListings(inbox, status);
+    this.#inbox = inbox;
     this.#window = window;
     this.#slots = new ConsumerSlots(concurrency, (item, isRetry) => {
       void ('members' in item ? this.#runBatch(item) : this.#run(item, isRetry));
@@ -154,7 +154,8 @@ export class HeldMessages {
     }
     this.#meanChars = this.#chars / this.#weight;
 
-    if (mustBeListed(handle)) void this.#listings.list(held);
+    if (mustBeListed(handle)) this.#listNearLimit(held);
+    this.#listIfStopping(held);
     if (handle.isNearLimit && !this.#isStopping && this.#order.abandon(held)) {
       this.#status.orderAbandoned(received.message.id);
     }
@@ -165,23 +166,26 @@ export class HeldMessages {
   async stop(): Promise<void> {
     this.#outage.stop();
     this.#batches.stop();
-    this.#listings.stop();
     this.#stall.reset();
-    this.#all.forEach(held => held.cancelRetry());
-    await new Promise<void>(resolve => {
-      this.#onIdle = resolve;
-      this.#advance();
-    });
+    const idle = new Promise<void>(resolve => (this.#onIdle = resolve));
+    for (const held of this.#all) {
+      held.cancelRetry();
+      this.#listIfStopping(held);
+    }
+    this.#advance();
+    await idle;
   }
 
-  /** Lists the messages that the broker may discard when a stop returns them. Call it after `Deliveries.end()`. */
-  listBeforeReturn(): Promise<void> {
-    return this.#listings.listFinally([...this.#all].filter(held => held.isOnLastDelivery || held.listing !== null));
+  /** Waits for the listings of the messages that a stop returns. Call it after `stop()` and `Deliveries.end()`. */
+  async completeListings(): Promise<void> {
+    await Promise.all([...this.#all].flatMap(({ listing }) => listing?.complete() ?? []));
   }
 
   /** The ids of the messages that the broker won't redeliver, and that aren't known to be listed. */
   unlisted(): string[] {
-    return [...this.#all].flatMap(held => (held.isOnLastDelivery && !held.isListed ? held.received.message.id : []));
+    const lost = [...this.#all].filter(held => held.isOnLastDelivery && !held.listing?.isListed);
+    // A message without an id is malformed, and its try would only have rejected it.
+    return lost.map(({ received }) => received.message.id).filter(id => typeof id === 'string');
   }
 
   /** The unanswered deliveries, in the order in which their messages first arrived. */
@@ -258,7 +262,7 @@ export class HeldMessages {
 
     for (const held of members) held.moveTo('running');
     // A member can be redelivered near its limit while it waits here, and must then be listed before its try.
-    for (const { listing } of members) if (listing !== null) await listing;
+    for (const { listing } of members) if (listing !== null) await listing.complete();
     const received = members.map(held => held.received);
     const results = await (members.length > 1 ? first.received.batch!.attempt(received) : Promise.resolve([]));
 
@@ -268,6 +272,7 @@ export class HeldMessages {
       // Only a single try stores a dead letter.
       if (result === undefined || (result.reply === 'reject' && held.received.keeper)) this.#enqueueAlone(held);
       else this.#follow(held, result);
+      this.#listIfStopping(held);
     }
     this.#advance();
   }
@@ -277,13 +282,14 @@ export class HeldMessages {
     const { keeper, key } = held.received;
     held.moveTo('running');
     // If the try crashes the process, the broker may discard the message, so first list it in `jobs.inbox`.
-    if (held.listing !== null) await held.listing.then(() => keeper?.storeAtLimit());
+    if (held.listing !== null) await held.listing.complete();
     const tried = await held.received.attempt();
-    if (tried.outcome === 'failed' && key === null && held.isOnLastDelivery) await this.#listings.list(held);
+    if (tried.outcome === 'failed' && key === null && held.isOnLastDelivery) await this.#listNearLimit(held).complete();
     const result = keeper === undefined ? tried : await keeper.follow(tried);
 
     this.#freeSlot(isRetry, batch);
     this.#follow(held, result);
+    this.#listIfStopping(held);
     this.#advance();
   }
 
@@ -335,9 +341,7 @@ export class HeldMessages {
     // Its retry may be hours away, and here it would block the live messages of its key.
     if (isReplay && result.outcome === 'busy') return this.#finish(held, { kind: 'requeue', afterMs: busyReplayMs });
 
-    // The broker won't repeat a last delivery, even one that was lost with its connection.
-    const isOnlyChance = held.isOnLastDelivery && result.outcome !== 'failed';
-    const mustStay = partition !== undefined || (key !== null && !isReplay) || isOnlyChance;
+    const mustStay = partition !== undefined || (key !== null && !isReplay) || this.#wouldBeLost(held, result);
     const { kind, afterMs } = nextTryFor(result, mustStay, open, held.polls);
 
     if (kind === 'requeue') return this.#finish(held, { kind, afterMs });
@@ -349,6 +353,14 @@ export class HeldMessages {
     const ms = held === firstSuspect ? shortestPollMs : afterMs;
     held.scheduleRetry(ms, () => this.#wake(held, kind === 'wait_and_requeue'));
     this.#order.endTurn(held);
+  }
+
+  /**
+   * The broker won't repeat a last delivery, even one that was lost with its connection. Its limit may be meant to end
+   * the retries of a failing message, so such a message stays only until it is listed.
+   */
+  #wouldBeLost({ isOnLastDelivery, listing, received }: HeldMessage, { outcome }: TryResult): boolean {
+    return isOnLastDelivery && (outcome !== 'failed' || (!listing?.isListed && this.#inbox.canList(received.message)));
   }
 
   #removeSuspect(held: HeldMessage): void {
@@ -368,6 +380,22 @@ export class HeldMessages {
   #resume(held: HeldMessage): void {
     held.moveTo('waiting');
     this.#order.resume(held);
+  }
+
+  /** A stop returns what doesn't run. The process may exit before the other tries end, so this doesn't wait for them. */
+  #listIfStopping(held: HeldMessage): void {
+    const isReturned = this.#isStopping && held.state !== 'running' && held.state !== 'answered';
+    if (isReturned && held.isOnLastDelivery) this.#listNearLimit(held);
+  }
+
+  #listNearLimit(held: HeldMessage): LimitListing {
+    const { message, keeper } = held.received;
+    if (held.listing === null) this.#status.nearLimit(message.id);
+
+    return (held.listing ??= new LimitListing(
+      () => keeper?.storeAtLimit() ?? this.#inbox.listNearLimit(message),
+      () => held.state !== 'answered' && !this.#isStopping,
+    ));
   }
 
   #finish(held: HeldMessage, answer: Answer): void {
