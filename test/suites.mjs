@@ -191,7 +191,7 @@ export const isolated = filesAt(
   'executor/(idle|lease-survival|stalled-run|stop-retries)',
   'mysql/bullmq-port',
   'steps/(attempts|failures)',
-  'transports/held-messages',
+  'transports/(dead-letters|delivery-limits|held-messages|retries|simulation)',
   'unit-of-work/bursts',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
   '.*/loaded-in-request',

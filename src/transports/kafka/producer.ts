@@ -189,8 +189,9 @@ export class Producer implements Connection {
       this.#unreported.set(opaque, delivery);
     } catch (error) {
       delivery.report = error as KafkaError;
-      if (delivery.report.code === errorCodes.ERR__FATAL)
+      if (delivery.report.code === errorCodes.ERR__FATAL) {
         this.#fail(new Error(this.explain('The Kafka producer has failed.')));
+      }
     }
 
     return delivery;

@@ -133,8 +133,9 @@ async function recover(world: World): Promise<void> {
   await untilCleared(world, ['consumer_blocked']);
 
   const first = broker.unfinished().filter((sent, _, all) => all.find(other => sharesLine(sent, other)) === sent);
-  if (first.some(sent => isBlocked(sent) && world.defectOf(sent) !== null))
+  if (first.some(sent => isBlocked(sent) && world.defectOf(sent) !== null)) {
     await untilReported(world, 'consumer_blocked');
+  }
 }
 
 /** Each causes one problem for as long as it takes a replica to report it. */
