@@ -357,7 +357,7 @@ export class HeldMessages {
 
   /**
    * The broker won't repeat a last delivery, even one that was lost with its connection. Its limit may be meant to end
-   * the retries of a failing message, so such a message stays only until it is listed.
+   * the retries of a failing message, so such a message stays for another try only if its listing has failed.
    */
   #wouldBeLost({ isOnLastDelivery, listing, received }: HeldMessage, { outcome }: TryResult): boolean {
     return isOnLastDelivery && (outcome !== 'failed' || (!listing?.isListed && this.#inbox.canList(received.message)));
