@@ -115,7 +115,6 @@ const scenarios = [
   // The lowest version of each supported minor. The driver of 7.0.0 names MikroORM 6 as its peer by mistake.
   ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
     name: `tarball with the oldest MikroORM, ${version}`,
-    isVariant: version === '7.1.0',
     application: 'oldest',
     install: `${addTarball} @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
     runs: ['npm test'],

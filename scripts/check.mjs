@@ -24,7 +24,6 @@ const steps = {
   test: suite('quick'),
   rest: suite('rest'),
   v6: suite('v6'),
-  oldest: suite('oldest'), // runs only if it is named
   mysql: suite('mysql'),
   'install-kafka': [...node, 'scripts/install-kafka.ts'],
   kafka: suite('kafka'),

@@ -78,10 +78,13 @@ const ofMajor = [
     'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',
     'adapter/store/(sqlite-file|statements|stored-rows|texts)',
     'adapter/tables/',
+    'brokers/replays',
     'conformance/mikro-orm',
+    'dedupe/rules',
     'entities/',
     'executor/transactional',
     'migrations/host-created',
+    'outages/pool-backlog',
     'relay/outbox-store',
     'steps/transactions',
     'unit-of-work/consume',
@@ -91,6 +94,8 @@ const ofMajor = [
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
 const aboveTheDriver = filesAt(
   'adapter/(rolled-back-changes|transaction-boundary)',
+  'brokers/replays',
+  'dedupe/rules',
   'steps/(branch-tenants|deployments|random-handlers|shared/entities)',
 );
 
@@ -129,8 +134,9 @@ const onMysql = {
     mariadb: [
       ...containing(filesAt('mysql/'), /mariadb|'mysql'/i),
       ...filesAt(
-        // Its session setup, snapshots, error codes and planner differ.
+        // Its session setup, snapshots, error codes, size limit and planner differ.
         'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
+        'mysql/(messages|skip-scans)',
         'adapter/(comments|driver-scenario|query-log|store/queue-claims|tables/searched-schema)',
         'brokers/replays',
         'cli/(dead-letters|doctor|read-commands)',
@@ -157,7 +163,7 @@ const onMysql = {
     // With MikroORM 6, MariaDB has a client package of its own.
     mariadb: filesAt(
       'mysql/(aborted-transactions|cli|connections)',
-      'adapter/(comments|driver-scenario|transaction-patterns)',
+      'adapter/(comments|driver-scenario|optimistic-locks|transaction-patterns)',
       'conformance/mikro-orm',
       'entities/values',
       'outages/(rotated-password|tcp-keepalive)',
@@ -170,7 +176,7 @@ const onMysql = {
 const repeatedOnMysql = {
   mysql: filesAt('mysql/migration'),
   mariadb: filesAt(
-    'adapter/(nested-rollback|optimistic-locks|staging/stage-and-flush|tenant-hooks)',
+    'adapter/(nested-rollback|staging/stage-and-flush|tenant-hooks)',
     'control/(run-again|subjects|watch)',
     'dashboard/search',
     'executor/(expiry|logs)',
@@ -233,7 +239,7 @@ export const suites = {
   v6: {
     mikroOrm: '6',
     maxWorkers,
-    files: { sqlite: without(ofMajor, filesAt('conformance/')), postgresql: without(ofMajor, aboveTheDriver) },
+    files: { sqlite: ofMajor, postgresql: without(ofMajor, aboveTheDriver) },
     repeated: split,
   },
   'v6-all': { mikroOrm: '6', maxWorkers, files: on('sqlite,postgresql', ofMikroOrm) },

@@ -12,7 +12,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     container:
       image: node:22-bookworm
       options: --init --shm-size 1g
@@ -31,6 +31,7 @@ jobs:
       - run: .ci/run
       # The check leaves these out to save time.
       - run: npm test -- --suite v6-all
+      - run: npm test -- --suite oldest
       - run: npm test -- --suite mysql-v6
       - run: npm run check -- hosts
       - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster
