@@ -25,12 +25,16 @@ export interface Callback {
 class Fate {
   hasEffect = false;
   readonly answers: Array<Answer['kind']> = [];
+  /** When each process has first received it. */
+  readonly arrivals: number[] = [];
   /** At the queue's delivery limit. */
   isDropped = false;
   /** By the operator. */
   isDiscarded = false;
   /** Whether a consumer has logged `message_order_abandoned` near its delivery limit. */
   isUnordered = false;
+  /** Whether the operator has requested its replay again just as a consumer claimed it, which resets that claim. */
+  hasLostClaim = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
   replayedWith: readonly Sent[] | null = null;
   /** Each process's deliveries of it, and how many of its tries have ended since the last one was revoked. */
@@ -93,7 +97,8 @@ export class Rules {
 
   delivered(process: Process, sent: Sent, handle: DeliveryHandle, { maxHeld, size }: FetchWindow): void {
     this.note(process, `receives ${sent.label}${handle.isNearLimit || handle.isLast ? ' near its limit' : ''}`);
-    const { holders } = this.fateOf(sent);
+    const { holders, arrivals } = this.fateOf(sent);
+    if (!holders.has(process)) arrivals.push(this.#time.now);
     holders.set(process, {
       handles: [...(holders.get(process)?.handles ?? []), handle],
       deliveredAt: this.#time.now,
@@ -138,7 +143,9 @@ export class Rules {
 
     // Storing its dead letter belongs to the try, and an outage repeats both.
     if (!process.hasLostDatabase) holder.lateTries++;
-    this.check(holder.lateTries <= 1, 'a record is not retried after its partition was revoked', sent.label);
+    // A duplicate without a key can be a record of another partition.
+    const records = sent.key === null ? Math.min(holder.handles.length, this.#setup.partitions) : 1;
+    this.check(holder.lateTries <= records, 'a record is not retried after its partition was revoked', sent.label);
   }
 
   committed({ process, members }: Callback): void {
@@ -230,9 +237,16 @@ export class Rules {
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
         this.#database.lettersOf(earlier).every(({ state }) => state !== 'stored') &&
-        !this.#isDone(earlier);
+        !this.#isDone(earlier) &&
+        !this.#hasArrivedBefore(sent, earlier);
       this.check(!isPending, 'the replays of a key keep their order', `${sent.label} before ${earlier.label}`);
     }
+  }
+
+  /** Without positions, each dead letter is ordered by its arrival in the process that stores it. */
+  #hasArrivedBefore(sent: Sent, earlier: Sent): boolean {
+    const [own, other] = [this.fateOf(sent).arrivals, this.fateOf(earlier).arrivals];
+    return this.#setup.broker === 'redelivering' && this.#setup.replicas > 1 && own[0]! < other.at(-1)!;
   }
 
   #checkOverlap(sent: Sent, starting: Callback, running: Callback): void {
@@ -249,10 +263,11 @@ export class Rules {
     const isOneProcess = a.process === b.process;
     if (fates.some(({ isUnordered }) => isUnordered)) return true;
     if (a.isReplay !== b.isReplay) return !isOneProcess || this.#setup.broker === 'partitioned';
+    if (a.isReplay) return !isOneProcess && fates.some(({ hasLostClaim }) => hasLostClaim);
 
     // The key has moved on from a dropped message, and from a rejected one that a fixed `read` gets again.
     const isPassed = fates.some(({ isDropped }) => isDropped) || pair.some(({ defect }) => defect === 'unreadable');
-    return !isOneProcess && !a.isReplay && (!this.#promisesOrder || isPassed);
+    return !isOneProcess && (!this.#promisesOrder || isPassed);
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */
