@@ -31,7 +31,7 @@ class Fate {
   isDropped = false;
   /** By the operator. */
   isDiscarded = false;
-  /** Whether a consumer has logged `message_order_abandoned` near its delivery limit. */
+  /** Whether a consumer has logged `message_order_abandoned` for its key, near the delivery limit, since it was sent. */
   isUnordered = false;
   /** Whether the operator has requested its replay again just as a consumer claimed it, which resets that claim. */
   hasLostClaim = false;
@@ -197,10 +197,13 @@ export class Rules {
     }
   }
 
+  /** A second unfinished receipt of a key looks like a competing consumer, so its other redeliveries take turns too. */
   orderAbandoned(process: Process, messageId: unknown): void {
-    for (const [{ id }, fate] of this.#fates) {
-      const handles = id === messageId ? fate.holders.get(process)?.handles : undefined;
-      fate.isUnordered ||= handles?.some(({ isNearLimit }) => isNearLimit) ?? false;
+    const handlesOf = (sent: Sent) => this.fateOf(sent).holders.get(process)?.handles ?? [];
+    const all = [...this.#fates.keys()];
+
+    for (const sent of all.filter(each => each.id === messageId && handlesOf(each).some(one => one.isNearLimit))) {
+      for (const other of all) if (other.key === sent.key) this.fateOf(other).isUnordered = true;
     }
   }
 
