@@ -6,6 +6,7 @@
 import { parseArgs } from 'node:util';
 import { buildOf } from './builds.mjs';
 import { cellNamed } from './cells.mjs';
+import { inBatches } from './cells/pipeline.mjs';
 import { pairedDrain } from './cells/steps.mjs';
 import { ours } from './cells/variants.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
@@ -16,6 +17,7 @@ import { runPaired } from './rig/run-cell.mjs';
 const shared = ['pipeline', 'drain', 'sqlite', 'latency', 'stage', 'submit', 'bulk'];
 const cells = {
   ...Object.fromEntries(shared.map(name => [name, cellNamed(name)])),
+  batches: { ...cellNamed('pipeline'), variants: [{ ...inBatches('ours', 50), name: 'ours' }] },
   transactional: { variants: [ours], seconds: 60, ...pairedDrain(300, { writes: 'atomically' }) },
 };
 
