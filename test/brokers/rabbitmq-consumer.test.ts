@@ -13,6 +13,7 @@ import { spawnNode } from '../support/child.ts';
 import { describeWith, testIf } from '../support/describe-with.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
+import { LoadBalancer } from './support/load-balancer.ts';
 import { ordersConsumerTags, RabbitmqServer } from './support/rabbitmq-server.ts';
 
 const programs = RabbitmqServer.find();
@@ -471,5 +472,40 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await once(proxy.close(), 'close');
 
     expect(log.troubles).toEqual(['consumer_disconnected']);
+  });
+
+  describe('whose server falls silent at the subscription', () => {
+    const consumerTag = 'mikro-orm-jobs';
+    let proxy: LoadBalancer;
+    const start = (timeout: number) => {
+      const url = `amqp://127.0.0.1:${proxy.port}`;
+      const connecting = resolveRabbitmqOptions({ url, socket: { timeout }, logger: log });
+      return rabbitmqConsumer(connecting, jobs, { queue }, async () => {}).start();
+    };
+
+    beforeEach(async () => {
+      await declare('classic');
+      proxy = await LoadBalancer.start([server.url]);
+    });
+    afterEach(() => proxy.stop());
+
+    test('fails to start after `socket.timeout`', async () => {
+      proxy.silentFrom = consumerTag;
+
+      await expect(start(1000)).rejects.toMatchObject({ code: 'ETIMEDOUT' });
+      await until(() => proxy.open === 0);
+    });
+
+    test('closes the socket of a reconnect when it stops', async () => {
+      const consumer = await start(600_000);
+      proxy.silentFrom = consumerTag;
+      proxy.cut();
+      await until(() => proxy.isSilent);
+
+      await consumer.stop();
+
+      await until(() => proxy.open === 0);
+      expect(log.troubles).toEqual(['consumer_disconnected']);
+    });
   });
 });

@@ -6,8 +6,8 @@ import type { Connection } from '../lazy-connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
 
 /** A channel on a connection of its own. */
-interface OpenChannel<C extends Channel> extends Connection {
-  readonly channel: C;
+export interface OpenChannel extends Connection {
+  readonly channel: Channel;
 }
 
 type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
@@ -15,14 +15,21 @@ type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
 const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;
 
-/** Aborting the signal rejects a connect in progress. It has no effect once the channel is open. */
-export function openConsuming(options: Connecting, signal?: AbortSignal): Promise<OpenChannel<Channel>> {
+/**
+ * Opens a channel and runs `subscribe` as part of the connect, because a server can fall silent at any request. Aborting
+ * the signal rejects a connect in progress, and has no effect afterwards.
+ */
+export function openConsuming<T>(
+  options: Connecting,
+  signal: AbortSignal,
+  subscribe: (open: OpenChannel) => Promise<T>,
+): Promise<T> {
   return openConnection(options, signal, async (client, connection) => {
     const channel = await client.createChannel();
     // A channel that the server closes emits its error. One that ends with the connection has the connection's reason.
     const failed = new Promise<Error>(resolve => channel.on('error', resolve));
 
-    return { ...connection, channel, closed: Promise.race([failed, connection.closed]) };
+    return subscribe({ ...connection, channel, closed: Promise.race([failed, connection.closed]) });
   });
 }
 

@@ -7,6 +7,8 @@ export class LoadBalancer {
   accepted = 0;
   /** While set, nothing is forwarded in either direction, and connections stay open. */
   isSilent = false;
+  /** Sets `isSilent` when it is about to forward this text. */
+  silentFrom: string | null = null;
   readonly #ports: readonly number[];
   readonly #clients = new Set<net.Socket>();
   readonly #server = net.createServer({ noDelay: true }, client => void this.#accept(client));
@@ -70,7 +72,10 @@ export class LoadBalancer {
   }
 
   #forward(from: net.Socket, to: net.Socket): void {
-    from.on('data', data => void (this.isSilent || to.write(data)));
+    from.on('data', (data: Buffer) => {
+      this.isSilent ||= this.silentFrom !== null && data.includes(this.silentFrom);
+      if (!this.isSilent) to.write(data);
+    });
     from.on('close', () => to.end());
   }
 }
