@@ -1,3 +1,5 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { jetstreamManager, type ConsumerConfig, type JetStreamManager } from '@nats-io/jetstream';
 import { connect, nanos, type NatsConnection } from '@nats-io/transport-node';
@@ -11,7 +13,9 @@ import { aMessage, ids } from '../relay/world.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { LoadBalancer } from './support/load-balancer.ts';
 import { NatsServer } from './support/nats-server.ts';
+import { unreachableHost } from './support/unreachable-host.ts';
 
 const programs = NatsServer.find();
 
@@ -324,5 +328,50 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
 
     expect(handled).toEqual(expected);
     expect((await durable()).delivered.consumer_seq).toBe(maxAgeMs > 0 ? 1 : 2);
+  });
+
+  test('a stop ends the connects to silent servers, of the consumer and of the publisher', async () => {
+    await addDurable();
+    const proxies = await Promise.all([1, 2, 3].map(() => LoadBalancer.start([server.url])));
+    const open = () => proxies.reduce((sum, each) => sum + each.open, 0);
+    const servers = proxies.map(({ port }) => `127.0.0.1:${port}`);
+    broker = nats({ connection: { servers, timeout: 600_000 }, logger: log });
+
+    try {
+      const consumer = await consume();
+      for (const each of proxies) {
+        each.isSilent = true;
+        each.cut();
+      }
+      await log.until('consumer_disconnected');
+      const published = publish(['a']).catch((error: Error) => error.message);
+      await eventually(() => open() === 2);
+
+      await Promise.all([consumer.stop(), broker.close()]);
+
+      expect(await published).toContain('The connection was closed');
+      await eventually(() => open() === 0);
+    } finally {
+      await Promise.all(proxies.map(each => each.stop()));
+    }
+  });
+
+  test('leaves no socket connecting to a server that it has given up for the next one', async () => {
+    await addDurable();
+    const host = await unreachableHost();
+    const sockets: Socket[] = [];
+    const collect = (message: unknown) => sockets.push((message as { readonly socket: Socket }).socket);
+    const servers = [`127.0.0.1:${host.port}`, server.url];
+    broker = nats({ connection: { servers, noRandomize: true, timeout: 1000 }, logger: log });
+    subscribe('net.client.socket', collect);
+
+    try {
+      await consume();
+
+      expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false]);
+    } finally {
+      unsubscribe('net.client.socket', collect);
+      await host.stop();
+    }
   });
 });

@@ -25,14 +25,15 @@ const socketChannel = 'net.client.socket';
 const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;
 
-export async function openJetStream({ connection }: NatsOptions): Promise<OpenJetStream> {
+/** Aborting the signal rejects a connect in progress, and has no effect afterwards. */
+export async function openJetStream({ connection }: NatsOptions, signal: AbortSignal): Promise<OpenJetStream> {
   // Imported lazily, so that a missing package gets an error that names the fix.
   const { connect, createInbox, headers } = await clientOf(
     '@nats-io/transport-node',
     () => import('@nats-io/transport-node'),
   );
   const { jetstream } = await clientOf('@nats-io/jetstream', () => import('@nats-io/jetstream'));
-  const client = await closingOnFailure(() =>
+  const client = await closingUnusedSockets(signal, () =>
     connect({
       ...connection,
       timeout: connection.timeout ?? connectTimeoutMs,
@@ -74,24 +75,36 @@ function withoutCredentials(error: unknown): unknown {
 }
 
 /**
- * Destroys the sockets that `connect` opened, if it fails. When a server accepts the connection and stays silent, the
- * client times out but leaves its socket open, and offers no handle to it. Each retry would leak one, and keep the
- * process alive.
+ * Destroys the sockets that `connect` opens and doesn't use, which would keep the process alive. The client tries each
+ * server for the whole `timeout`, can't be cancelled, may leave the socket of a silent server open, and offers no handle
+ * to it.
  */
-async function closingOnFailure<T>(connect: () => Promise<T>): Promise<T> {
+async function closingUnusedSockets<T>(signal: AbortSignal, connect: () => Promise<T>): Promise<T> {
+  signal.throwIfAborted();
   const connecting = new AsyncLocalStorage<true>();
   const sockets: Socket[] = [];
+  const destroyAll = () => sockets.forEach(socket => socket.destroy());
   const collect = (message: unknown) => {
-    if (connecting.getStore()) sockets.push((message as { readonly socket: Socket }).socket);
+    if (!connecting.getStore()) return;
+
+    sockets.push((message as { readonly socket: Socket }).socket);
+    // Node announces a socket before it connects it, which would undo an earlier `destroy()`.
+    if (signal.aborted) queueMicrotask(destroyAll);
   };
   subscribe(socketChannel, collect);
+  signal.addEventListener('abort', destroyAll);
 
   try {
-    return await connecting.run(true, connect);
+    const client = await connecting.run(true, connect);
+    // The servers are tried in turn, so those before the one that answered were given up.
+    const answered = sockets.findIndex(socket => !socket.destroyed && socket.bytesRead > 0);
+    sockets.slice(0, Math.max(answered, 0)).forEach(socket => socket.destroy());
+    return client;
   } catch (error) {
-    sockets.forEach(socket => socket.destroy());
+    destroyAll();
     throw error;
   } finally {
+    signal.removeEventListener('abort', destroyAll);
     unsubscribe(socketChannel, collect);
     connecting.disable();
   }
