@@ -1,10 +1,12 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { LoadBalancer } from './support/load-balancer.ts';
 import { brokerAt, sourceAt } from './support/topic-clients.ts';
 import { topicServers, type TopicServer } from './support/topics.ts';
 
@@ -174,6 +176,22 @@ for (const broker of topicServers) {
 
         return child;
       }
+    });
+
+    test('a process whose broker is silent exits by itself once its relay and consumer have stopped', async () => {
+      const proxy = await LoadBalancer.start([server.url]);
+      const url = Object.assign(new URL(server.url), { port: proxy.port }).href;
+      const child = spawnNode('test/brokers/programs/relaying-consumer.ts', [dbNameOf(orm), url, queue]);
+      cleanups.push(
+        () => proxy.stop(),
+        () => child.kill(),
+      );
+      await child.line('running');
+      proxy.isSilent = true;
+
+      expect(await settlesWithin(child.kill('SIGTERM'), 30_000)).toBe(true);
+      expect(await child.exited).toEqual({ code: 0, signal: null });
+      expect(await namesIn('processed')).toEqual(['relayed']);
     });
   });
 }
