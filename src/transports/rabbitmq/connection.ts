@@ -16,8 +16,8 @@ const connectTimeoutMs = 10_000;
 const closeTimeoutMs = 3000;
 
 /**
- * Opens a channel and runs `subscribe` as part of the connect, because a server can fall silent at any request. Aborting
- * the signal rejects a connect in progress, and has no effect afterwards.
+ * Opens a channel and runs `subscribe` as part of the connect, because a server can fall silent at any request.
+ * Aborting the signal rejects a connect in progress, and has no effect afterwards.
  */
 export function openConsuming<T>(
   options: Connecting,
