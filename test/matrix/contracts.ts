@@ -202,6 +202,14 @@ export interface Incoming {
   readonly id: string;
   readonly key: string | null;
   readonly document: string;
+  /** Only Kafka has partitions. @default the producer's choice */
+  readonly partition?: number;
+}
+
+/** Overrides what a role would choose for a message. */
+export interface Placement extends Pick<Incoming, 'key' | 'partition'> {
+  /** How many bytes are added to its content. Only for consumers. @default 0 */
+  readonly padding?: number;
 }
 
 /** The other dimension of the columns. */

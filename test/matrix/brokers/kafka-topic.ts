@@ -40,7 +40,7 @@ export class KafkaTopic implements Queue {
 
     await this.#peer.send(
       this.name,
-      messages.map(({ key, document }) => ({ key, value: document })),
+      messages.map(({ key, document, partition }) => ({ key, value: document, partition })),
     );
   }
 

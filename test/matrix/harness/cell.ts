@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import type { Database, DatabaseInstance, Flaw, ItemState, Receiver, Restore, Role } from '../contracts.ts';
+import type { Database, DatabaseInstance, Flaw, ItemState, Placement, Receiver, Restore, Role } from '../contracts.ts';
 import * as library from '../worker/library.ts';
 import type { LogLine, Start } from '../worker/protocol.ts';
 import { libraryAt } from './libraries.ts';
@@ -39,6 +39,8 @@ export class Cell {
   readonly workers: Worker[] = [];
   /** Every item that was added, with its flaw. */
   readonly items = new Map<string, Flaw | null>();
+  /** The messages whose key and partition the fault has chosen. */
+  readonly placements = new Map<string, Placement>();
   /** Starts whose commits a failover has lost. History can't know of them. */
   readonly forgottenStarts = new Set<Start>();
   /** In milliseconds since the epoch. */
@@ -97,10 +99,11 @@ export class Cell {
   }
 
   /** Adds items, and returns their ids. Those of flawed items begin with `bad-`. */
-  async add(count: number, flaw: Flaw | null = null): Promise<string[]> {
+  async add(count: number, flaw: Flaw | null = null, placement?: Placement): Promise<string[]> {
     const prefix = flaw === null || flaw === 'slow' ? 'good' : 'bad';
     const ids = Array.from({ length: count }, (_, index) => `${prefix}-${this.items.size + index}`);
     ids.forEach(id => this.items.set(id, flaw));
+    if (placement) ids.forEach(id => this.placements.set(id, placement));
     await this.role.add(this, ids, flaw);
 
     return ids;

@@ -109,7 +109,7 @@ function exemptionOn(broker: QueueBroker, database: Database, fault: Fault): str
 
   if (database.name !== 'postgresql') return broker === nats ? null : "the broker doesn't matter; it runs with NATS";
 
-  const mayRequeue = /^broker|throw|kill|hang|many leases|^SIG/.test(fault.name);
+  const mayRequeue = /^broker|^a backlog|throw|kill|hang|many leases|^SIG/.test(fault.name);
   return broker !== rabbitmqClassic || mayRequeue
     ? null
     : "the queue's type doesn't matter; it runs with a quorum queue";
@@ -138,6 +138,7 @@ export function publish(cell: Cell, ids: readonly string[], key = (id: string) =
     id,
     key: key(id),
     document: JSON.stringify(messageOf(cell, id)),
+    partition: cell.placements.get(id)?.partition,
   });
 
   return (cell.receiver as Queue).publish(ids.map(incoming));
@@ -146,7 +147,7 @@ export function publish(cell: Cell, ids: readonly string[], key = (id: string) =
 export function messageOf(cell: Cell, id: string): Message {
   const flaw = cell.items.get(id)!;
   const seconds = flaw === 'slow' ? slowSeconds : flaw === null ? 2 + (numberOf(id) % 3) : 0.5;
-  const padding = flaw === 'oversized' ? 'x'.repeat(999_000) : '';
+  const padding = 'x'.repeat(flaw === 'oversized' ? 999_000 : (cell.placements.get(id)?.padding ?? 0));
   // A callback holds SQLite's write lock, so there it takes no time.
   const content: Content = { flaw, seconds: cell.database.hasSingleWriter ? 0 : seconds, padding };
 
@@ -154,6 +155,7 @@ export function messageOf(cell: Cell, id: string): Message {
 }
 
 export function keyOf(cell: Cell, id: string): string | null {
+  if (cell.placements.has(id)) return cell.placements.get(id)!.key;
   if (numberOf(id) % 4 !== 0) return null;
 
   return cell.items.get(id) === null ? `key-${numberOf(id) % 3}` : id;

@@ -107,7 +107,7 @@ function exemptionOn(broker: Broker, database: Database, fault: Fault): string |
     return "the database doesn't matter; it runs on PostgreSQL";
   }
 
-  const reachesTransport = /^broker|^a batch|rejected|oversized|SIGKILL|SIGTERM|^0\.2\.0/.test(fault.name);
+  const reachesTransport = /^broker|^a batch|^a backlog|rejected|oversized|SIGKILL|SIGTERM|^0\.2\.0/.test(fault.name);
   const isRun = broker === nats || (reachesTransport && database.name === 'postgresql');
   return isRun ? null : "the transport doesn't matter; it runs with NATS";
 }
@@ -135,7 +135,7 @@ async function add(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promi
   const destination = flaw !== null && lastingFlaws.includes(flaw) ? flaw : cell.receiver!.name;
   const content = 'x'.repeat(flaw === 'oversized' ? (cell.role.broker!.maxBytes ?? 1024 ** 2) : 1);
   await cell.jobs.unitOfWork.execute(async ({ outbox }) => {
-    ids.forEach(id => outbox.add({ id, name: 'work', version: '1', content }, { destination, key: keyOf(id) }));
+    ids.forEach(id => outbox.add({ id, name: 'work', version: '1', content }, { destination, key: keyOf(cell, id) }));
   });
 
   if (flaw === 'edited') {
@@ -143,7 +143,9 @@ async function add(cell: Cell, ids: readonly string[], flaw: Flaw | null): Promi
   }
 }
 
-function keyOf(id: string): string | null {
+function keyOf(cell: Cell, id: string): string | null {
+  if (cell.placements.has(id)) return cell.placements.get(id)!.key;
+
   return id.startsWith('good-') && numberOf(id) % 101 === 100 ? `key-${numberOf(id) % 2}` : null;
 }
 
@@ -162,7 +164,7 @@ async function audit(cell: Cell): Promise<string[]> {
 
   return [
     ...(await cell.itemsIn('done')).filter(id => !distinct.has(id)).map(id => `${id} is sent, but never arrived`),
-    ...overtakers(received, keyOf).map(id => `${id} overtook an earlier message of its key`),
+    ...overtakers(received, id => keyOf(cell, id)).map(id => `${id} overtook an earlier message of its key`),
     ...(duplicates > 2 * capacity ? [`${duplicates} duplicates are more than two batches`] : []),
   ];
 }
