@@ -38,7 +38,7 @@ describe("Kafka's options", () => {
     ['sasl', { password: secret }, 'sasl.password'],
     ['clientId', 'shop', 'client.id'],
     ['groupId', 'billing', '`group`'],
-    ['fromBeginning', true, 'auto.offset.reset'],
+    ['fromBeginning', true, '--reset-offsets --to-latest'],
     ['topic', 'orders', '`topics`'],
     ['partition', 0, '`key`'],
     ['client', { sasl: { password: secret } }, 'connection'],

@@ -67,7 +67,7 @@ const foreign: ReadonlyArray<readonly [options: string, advice: string]> = [
   ['clientId', "Use `connection: { 'client.id': … }`."],
   ['client kafkaJS options', "Use librdkafka's properties, as in `kafka({ connection: { 'bootstrap.servers': 'host:9092' } })`, and `consume(jobs, { group, topics }, handler)`."],
   ['groupId', "Use the option `group` of `consume()`. NestJS appends '-server' to its `groupId` by default: keep that suffix, or the group reads its topics again."],
-  ['fromBeginning subscribe', "A new group reads from the beginning. To start at the end, pass `config: { 'auto.offset.reset': 'latest' }` to `consume()`."],
+  ['fromBeginning subscribe', "Remove it: a new group reads from the beginning. To start at the end, set the group's offsets before its first start, with `kafka-consumer-groups.sh --reset-offsets --to-latest`."],
   ['topic', "Use the option `topics` of `consume()`. The relay sends to a message's `destination`, or else its name."],
   ['partition createPartitioner', "A message's `key` selects its partition, as in KafkaJS 2 and Java."],
   ['eachMessage eachBatch run', 'Pass the handler as the third argument of `consume()`.'],
