@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import kafkajs from 'kafkajs';
 import { messageBatchHandler, PermanentError } from '../../src/index.ts';
 import type { KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -6,6 +7,9 @@ import { eventually } from '../processes/support/wait.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { documentRecord } from './support/kafka-peer.ts';
 import { byKey, idsOf, notYet, useKafka, type Service } from './support/service.ts';
+
+// Kafka 3.9 has the protocol of KIP-848 only as a preview.
+const protocols = process.env.KAFKA_VERSION?.startsWith('3.') ? ['classic'] : ['classic', 'consumer'];
 
 describeWithKafka('Kafka consumers', () => {
   const setting = useKafka();
@@ -241,6 +245,47 @@ describeWithKafka('Kafka consumers', () => {
     });
   });
 
+  describe('turns', () => {
+    test.each([
+      ['small, compressed records', 30_000, 10, kafkajs.CompressionTypes.GZIP],
+      ['large records', 150, 200_000, kafkajs.CompressionTypes.None],
+    ])(
+      'with backlogs of %s, every partition is read, without a gap or a repeat',
+      async (_, each, bytes, compression) => {
+        const [service, quiet] = [await setting.service(3), await setting.service()];
+        const batch = Math.ceil(10_000 / bytes);
+        for (let first = 0; first < 3 * each; first += batch) {
+          const record = { value: Buffer.alloc(bytes), partition: Math.floor(first / each) };
+          await setting.peer.send(service.name, Array(batch).fill(record), { compression });
+        }
+        const offsets: number[][] = [[], [], []];
+        let isHurried = false;
+        // The handled records set the pace, so that each backlog alone would last 15 s.
+        const filter = ({ topic, partition, offset }: KafkaRecord) =>
+          topic === quiet.name || (offsets[partition]!.push(offset) % (each / 150) === 0 && !isHurried);
+        const read = ({ topic, partition, offset }: KafkaRecord) => {
+          return { id: `${topic}/${partition}/${offset}`, name: 'event', version: '1', content: '{}' };
+        };
+        await service.consume(
+          async ({ em }, { id }) => {
+            await (id.startsWith(`${quiet.name}/`) ? service.book(em, [id]) : em.execute('select pg_sleep(0.1)'));
+          },
+          { topics: [service.name, quiet.name], filter, read, concurrency: 1 },
+        );
+        await eventually(() => offsets.flat().length > 0);
+        await quiet.sendRecords([{ value: Buffer.alloc(bytes) }]);
+
+        await service.untilEffects(1);
+        await eventually(() => offsets.every(({ length }) => length > 0));
+        expect(Math.max(...offsets.map(({ length }) => length))).toBeLessThan(each);
+        isHurried = true;
+        await service.untilNoLag();
+        expect(offsets).toEqual(Array(3).fill([...Array(each).keys()]));
+        expect(service.log.troubles).toEqual([]);
+      },
+    );
+  });
+
   describe('topics', () => {
     test('a missing topic fails the start', async () => {
       const service = await setting.service();
@@ -264,12 +309,35 @@ describeWithKafka('Kafka consumers', () => {
       await service.start(undefined, { topics });
     });
 
-    test('a pattern subscribes to the topics that match', async () => {
-      const service = await setting.service();
-      await service.send(['k/0']);
-      await service.start(undefined, { topics: [`^${service.name}$`] });
+    test.each(protocols)(
+      "a pattern has JavaScript's classes, and one that gets no topic is named (%s)",
+      async protocol => {
+        const service = await setting.service();
+        const [matched, prefixed] = [`${service.name}.v2`, `${service.name}.other`];
+        for (const topic of [matched, prefixed]) {
+          await setting.peer.createTopic(topic);
+          await setting.peer.send(topic, [documentRecord(topic, null)]);
+        }
+        const [prefix, typo] = [`^${service.name}.oth`, `^${service.name}.vd+$`];
+        const topics = [String.raw`^(?:${service.name})[\w.]{2}\d+$`, prefix, typo];
+        await service.start(undefined, { topics, config: { 'group.protocol': protocol } });
+        const warnings = () =>
+          service.log.of('broker_warning').flatMap(({ error }) => /"(\^.*?)"/.exec(String(error))?.[1] ?? []);
 
-      expect(await service.untilEffects(1)).toEqual(['k/0']);
+        await eventually(() => warnings().includes(typo));
+        expect(warnings()).toEqual(protocol === 'classic' ? [typo] : [prefix, typo]);
+        const expected = protocol === 'classic' ? [prefixed, matched] : [matched];
+        expect((await service.untilEffects(expected.length)).toSorted()).toEqual(expected);
+      },
+    );
+
+    test('a pattern that librdkafka refuses is named', async () => {
+      const service = await setting.service();
+
+      await expect(service.start(undefined, { topics: ['^(?!internal)'] })).rejects.toMatchObject({
+        code: 'INVALID_OPTION',
+        message: expect.stringContaining('^(?!internal)'),
+      });
     });
 
     test('a topic that is created again under a running consumer is read from its beginning', async () => {

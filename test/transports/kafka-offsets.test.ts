@@ -1,5 +1,5 @@
-import { expect, test } from '@jest/globals';
-import { Assignments } from '../../src/transports/kafka/assignments.ts';
+import { describe, expect, test } from '@jest/globals';
+import { Assignments, TopicHistory } from '../../src/transports/kafka/assignments.ts';
 import type { Offset } from '../../src/transports/kafka/client.ts';
 import { parseCommit, PartitionProgress } from '../../src/transports/kafka/partition-progress.ts';
 import { Topics } from '../../src/transports/kafka/topics.ts';
@@ -69,9 +69,9 @@ class Owner {
         },
       },
       clusterId: 'cluster',
-      firstTopicIds: new Map(),
+      history: new TopicHistory(),
     });
-    const topics = new Topics([{ name: 'orders', topicId: { base64: `id${state.topicId}` }, partitions: [] }]);
+    const topics = new Topics([{ name: 'orders', topicId: { base64: `id${state.topicId}` } }]);
     const start = this.assignments.assign(partition, state.commit, topics);
     this.#position = Math.max(start.offset ?? state.commit.offset ?? 0, 0);
   }
@@ -226,4 +226,53 @@ test("a mirror's commit keeps its offset, and neither skips records nor rewinds"
   owner.fetch(10);
 
   expect(owner.open.map(({ record }) => record)).toEqual(['0/5', '0/6', '0/7']);
+});
+
+describe('without topic ids', () => {
+  const zeroUuid = 'AAAAAAAAAAAAAAAAAAAAAA';
+  const topicsWith = (base64: string) => new Topics([{ name: 'orders', topicId: { base64 } }]);
+  const commitWith = (id: string) => ({ ...partition, offset: 5, metadata: `mikro-orm-jobs:1:cluster:${id}:5` });
+
+  function newAssignments() {
+    const reports: string[] = [];
+    const topicRecreated = (_: string, __: number, outcome: string) => void reports.push(outcome);
+    const intake = { take() {}, dropRevoked() {}, warn() {}, topicRecreated };
+    const history = new TopicHistory();
+
+    return {
+      reports,
+      assignments: new Assignments({ client: { commit() {} }, intake, clusterId: 'cluster', history }),
+    };
+  }
+
+  test.each([
+    ['a commit of 1.4.0, after an upgrade', zeroUuid, 'id'],
+    ['a commit without an id, after an upgrade', '', 'id'],
+    ['a commit with an id, from a broker that is not upgraded yet', 'id', zeroUuid],
+  ])('%s rewinds nothing', (_, committedId, currentId) => {
+    const { assignments, reports } = newAssignments();
+
+    expect(assignments.assign(partition, commitWith(committedId), topicsWith(currentId))).toEqual(partition);
+    expect(reports).toEqual([]);
+  });
+
+  test('an id that appears under a running consumer is not a new topic, but a later change is', () => {
+    const { assignments } = newAssignments();
+    assignments.assign(partition, partition, topicsWith(zeroUuid));
+    const found = ['id', zeroUuid, 'other'].map(id => assignments.findRecreated(topicsWith(id)));
+
+    expect(found).toEqual([undefined, undefined, 'orders']);
+  });
+
+  test.each([
+    ['a first commit', [undefined, 5, 9], []],
+    ['a topic that stays deleted', [5, undefined, undefined], []],
+    ['a commit that disappears and returns', [5, undefined, 5, 9], ['suspected']],
+  ])('the reports for %s', (_, offsets, expected) => {
+    const { assignments, reports } = newAssignments();
+    assignments.assign(partition, partition, topicsWith(zeroUuid));
+    for (const offset of offsets) assignments.checkCommits([{ ...partition, ...(offset && { offset }) }]);
+
+    expect(reports).toEqual(expected);
+  });
 });

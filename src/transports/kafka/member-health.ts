@@ -1,6 +1,11 @@
+import { promisify } from 'node:util';
 import type { Intake } from '../source.ts';
 import type { Assignments } from './assignments.ts';
-import { watchConnections, watchLog, type AdminClient, type ConsumerClient } from './client.ts';
+import { requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
+import type { AdminClient, ConsumerClient } from './client.ts';
+import type { Committer } from './committer.ts';
+import type { Fetcher } from './fetcher.ts';
+import { isPattern, patternWarnings } from './patterns.ts';
 import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
 import { StallWatch, type Statistics } from './statistics.ts';
@@ -11,8 +16,12 @@ interface MemberHealthParts {
   readonly admin: AdminClient;
   readonly intake: Intake<KafkaRecord>;
   readonly assignments: Assignments;
-  /** The subscription's topics, without its patterns. */
-  readonly namedTopics: readonly string[];
+  readonly committer: Committer;
+  readonly fetcher: Fetcher;
+  /** The subscription's names and patterns. */
+  readonly topics: readonly string[];
+  /** Whether the group uses the protocol of KIP-848, whose patterns the broker matches. */
+  readonly isConsumerProtocol: boolean;
   /** Aborted when the member begins to leave its group. */
   readonly closing: AbortSignal;
   /** Ends the membership, so that the consumer joins again. */
@@ -24,6 +33,8 @@ const missesOfGroup = 3;
 const missesOfTopics = 2;
 const missesOfInbox = 5;
 const silentAfterMs = 10_000;
+/** A list of all topics can be large. */
+const checkPatternsEveryMs = 300_000;
 
 /**
  * Finds what keeps a group member from its work, each time the client emits its statistics: a lost group, a stalled
@@ -34,9 +45,14 @@ export class MemberHealth {
   readonly #parts: MemberHealthParts;
   readonly #recentWarnings = new RecentWarnings();
   readonly #stallWatch = new StallWatch();
+  readonly #warnedPatterns = new Set<string>();
+  #patternsCheckedAt = -Infinity;
+  #statisticsAt = -Infinity;
   #topicCheck: Promise<void> | null = null;
   #topicProblem: string | null = null;
   #stall: string | null = null;
+  #groupProblem: string | null = null;
+  #isDisconnected = false;
   /** The last warning and the first failed connection since the member was last seen in its group. */
   #lastWarning = '';
   #connectionFailure: string | null = null;
@@ -49,6 +65,7 @@ export class MemberHealth {
     const { client } = parts;
     watchLog(client, text => this.warn(text));
     watchConnections(client, text => (this.#connectionFailure ??= text));
+    watchFatalError(client, parts.fail);
     client.on('event.stats', ({ message }: { message: string }) => this.#onStatistics(message));
   }
 
@@ -63,7 +80,8 @@ export class MemberHealth {
     const text = /inconsistent group protocol/i.test(warning)
       ? `${warning}. The group has members of another client, such as KafkaJS. This consumer joins when they have left.`
       : warning;
-    this.#lastWarning = text;
+    // A missing topic is not a connection's failure.
+    if (!/unknown topic/i.test(text)) this.#lastWarning = text;
     if (this.#recentWarnings.isNew(text, performance.now())) this.#parts.intake.warn(text);
   }
 
@@ -72,40 +90,57 @@ export class MemberHealth {
 
     const statistics = JSON.parse(json) as Statistics;
     const { state, join_state } = statistics.cgrp;
-    const isInGroup = state === 'up' && join_state === 'steady';
-    this.#checkGroup(isInGroup);
-    if (isInGroup) {
+    if (state === 'up' && join_state === 'steady') {
+      this.#onInGroup();
+      this.#parts.committer.repeat();
       this.#checkPartitions(statistics);
       this.#checkInbox();
+    } else if (++this.#groupMisses >= missesOfGroup) {
+      this.#onOutsideGroup(statistics);
     }
+    this.#statisticsAt = performance.now();
+    this.#reportBlocked();
     if (state === 'up') {
       // The next statistics repeat a check that fails.
       const onEnd = () => void (this.#topicCheck = null);
-      this.#topicCheck ??= this.#checkTopics().then(onEnd, onEnd);
+      this.#topicCheck ??= Promise.allSettled([this.#checkTopics(), this.#checkPatterns()]).then(onEnd);
     }
   }
 
-  #checkGroup(isInGroup: boolean): void {
-    const { intake } = this.#parts;
-    if (isInGroup) {
-      if (this.#groupMisses >= missesOfGroup) intake.setDisconnected(null);
-      this.#groupMisses = 0;
-      this.#lastWarning = '';
-      this.#connectionFailure = null;
-    } else if (++this.#groupMisses === missesOfGroup) {
-      const cause = this.#lastWarning || this.#connectionFailure || "The consumer can't join its group.";
-      intake.setDisconnected(new Error(cause));
+  #onInGroup(): void {
+    if (this.#isDisconnected) this.#parts.intake.setDisconnected(null);
+    this.#isDisconnected = false;
+    this.#groupProblem = null;
+    this.#groupMisses = 0;
+    this.#lastWarning = '';
+    this.#connectionFailure = null;
+  }
+
+  #onOutsideGroup({ cgrp: { state, join_state } }: Statistics): void {
+    if (this.#isDisconnected) return;
+
+    if (state === 'up' && this.#lastWarning === '') {
+      // A member joins only once it knows a topic to read.
+      this.#groupProblem = /^(init|wait-metadata)$/.test(join_state)
+        ? `no topic matches ${this.#parts.topics.map(each => `"${each}"`).join(', ')}`
+        : 'the group is rebalancing, and probably waits for the session of a dead member to time out';
+      return;
     }
+
+    this.#isDisconnected = true;
+    this.#groupProblem = null;
+    const cause = this.#lastWarning || this.#connectionFailure || "The consumer can't reach its group's coordinator.";
+    this.#parts.intake.setDisconnected(new Error(cause));
   }
 
   #checkPartitions(statistics: Statistics): void {
-    const { assignments, intake } = this.#parts;
-    // Commit unchanged offsets too, because their last commit may have failed.
-    assignments.commit(assignments.all);
+    const { assignments, fetcher } = this.#parts;
+    const wanted = assignments.all.filter(({ isOverShare }) => !isOverShare);
+    this.#stall = this.#stallWatch.check(statistics, wanted, fetcher.turnBeganAt > this.#statisticsAt);
+  }
 
-    const wanted = assignments.all.filter(({ isPaused }) => !isPaused);
-    this.#stall = this.#stallWatch.check(statistics, wanted);
-    intake.setBlocked(this.#topicProblem ?? this.#stall);
+  #reportBlocked(): void {
+    this.#parts.intake.setBlocked(this.#topicProblem ?? this.#groupProblem ?? this.#stall);
   }
 
   #checkInbox(): void {
@@ -119,20 +154,34 @@ export class MemberHealth {
     if (this.#inboxMisses >= missesOfInbox) intake.reconnect();
   }
 
-  /** librdkafka doesn't reliably report a missing, refused or leaderless topic. For a re-created one, it even keeps its position. */
+  /** librdkafka doesn't reliably report a missing or refused topic. For a re-created one, it even keeps its position. */
   async #checkTopics(): Promise<void> {
-    const { admin, assignments, intake, namedTopics, closing, fail } = this.#parts;
-    const names = [...namedTopics, ...assignments.all.map(({ topic }) => topic)];
+    const { admin, assignments, topics: subscribed, closing, fail } = this.#parts;
+    const names = [...subscribed.filter(each => !isPattern(each)), ...assignments.all.map(({ topic }) => topic)];
     const topics = await Topics.describe(admin, names);
     if (closing.aborted) return;
 
-    const problem = topics.problem(assignments.all);
+    const problem = topics.problem();
     this.#topicMisses = problem === null ? 0 : this.#topicMisses + 1;
     this.#topicProblem = this.#topicMisses >= missesOfTopics ? problem : null;
-    intake.setBlocked(this.#topicProblem ?? this.#stall);
+    this.#reportBlocked();
     // The next assignment of its partitions starts at their beginning.
     const recreated = assignments.findRecreated(topics);
     if (recreated !== undefined) fail(new Error(`The topic "${recreated}" was deleted and created again.`));
+  }
+
+  /** Neither librdkafka nor the broker names a pattern that gets no topic. */
+  async #checkPatterns(): Promise<void> {
+    const { client, intake, topics, isConsumerProtocol } = this.#parts;
+    if (!topics.some(isPattern) || performance.now() - this.#patternsCheckedAt < checkPatternsEveryMs) return;
+
+    const metadata = await promisify(client.getMetadata.bind(client))({ allTopics: true, timeout: requestTimeoutMs });
+    this.#patternsCheckedAt = performance.now();
+    const existing = metadata.topics.map(({ name }) => name);
+    for (const warning of patternWarnings(topics, existing, isConsumerProtocol)) {
+      if (!this.#warnedPatterns.has(warning)) intake.warn(warning);
+      this.#warnedPatterns.add(warning);
+    }
   }
 }
 

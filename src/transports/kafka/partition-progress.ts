@@ -1,6 +1,9 @@
+import { noTopicId } from './topics.ts';
+
 /** Which log an offset belongs to. A topic that is deleted and created again gets a new id. */
 export interface LogId {
   readonly cluster: string;
+  /** Empty if it is unknown. */
   readonly topic: string;
 }
 
@@ -30,7 +33,10 @@ export function parseCommit({ offset, metadata = '' }: Partial<Commit>): Committ
   const offsets = steps.split(',').map(step => (sum += parseInt(step, 36)));
   if (offsets[0] !== offset || !Number.isSafeInteger(sum)) return null;
 
-  return { log: { cluster: cluster!, topic: topic! }, unfinished: offsets.slice(0, -1), end: sum };
+  // Version 1.4.0 commits the zero UUID for a topic without an id.
+  const log = { cluster: cluster!, topic: topic === noTopicId ? '' : topic! };
+
+  return { log, unfinished: offsets.slice(0, -1), end: sum };
 }
 
 /**
@@ -40,7 +46,6 @@ export function parseCommit({ offset, metadata = '' }: Partial<Commit>): Committ
 export class PartitionProgress<Item> {
   /** The unfinished records that were read, by ascending offset. */
   readonly open = new Map<number, Item>();
-  /** The offset of the next record, or null before the first fetch. */
   #next: number | null = null;
   /** The previous owner's unfinished records that are not read yet, descending. */
   #unread: number[];
@@ -52,6 +57,11 @@ export class PartitionProgress<Item> {
     this.#unread = committed?.unfinished.toReversed() ?? [];
     this.#skipTo = committed?.end ?? 0;
     this.#start = committed?.unfinished[0] ?? this.#skipTo;
+  }
+
+  /** The offset of the next record, or null before the first fetch. */
+  get next(): number | null {
+    return this.#next;
   }
 
   /** Whether Kafka has moved the position back to `offset`, as it does when a log was truncated. */

@@ -1,4 +1,4 @@
-import { Assignments } from '../../../src/transports/kafka/assignments.ts';
+import { Assignments, TopicHistory } from '../../../src/transports/kafka/assignments.ts';
 import type { Offset } from '../../../src/transports/kafka/client.ts';
 import { parseCommit } from '../../../src/transports/kafka/partition-progress.ts';
 import { partitionedSource, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
@@ -122,7 +122,7 @@ class Member extends Link {
           this.take(topic.partitions[record.partition]!.records[record.offset]!, record, handle),
       },
       clusterId: 'cluster',
-      firstTopicIds: new Map(),
+      history: new TopicHistory(),
     });
     this.#poll();
   }

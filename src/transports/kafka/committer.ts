@@ -1,0 +1,101 @@
+import type { Assignments } from './assignments.ts';
+import { committed, type ConsumerClient, type KafkaError, type Partition } from './client.ts';
+
+interface CommitterParts {
+  readonly client: ConsumerClient;
+  readonly assignments: Assignments;
+  /** What to ask the coordinator about while the member has no partition. */
+  readonly anyPartition: Partition;
+}
+
+const commitEveryMs = 1000;
+/** A member that stays in its group through this many unanswered requests has a slow coordinator, not a silent one. */
+const missesOfSlow = 6;
+
+/**
+ * Sends a member's commits, each only after the group's coordinator has answered another request. librdkafka retries an
+ * unanswered commit for as long as the coordinator is unreachable, and can't close the client meanwhile.
+ */
+export class Committer {
+  readonly #parts: CommitterParts;
+  readonly #timer: NodeJS.Timeout;
+  /** The requests run one at a time. Each occupies one of libuv's threads. */
+  #last: Promise<unknown> = Promise.resolve();
+  #running = 0;
+  #misses = 0;
+  #isUnanswered = false;
+
+  constructor(parts: CommitterParts) {
+    this.#parts = parts;
+    // After a miss, `repeat()` tries again.
+    const isDue = () => this.#running === 0 && this.#misses === 0 && parts.assignments.hasUncommitted;
+    this.#timer = setInterval(() => void (isDue() && this.#commit('changed')), commitEveryMs);
+  }
+
+  /** Whether a commit was sent, and the coordinator has answered nothing since. */
+  get isUnanswered(): boolean {
+    return this.#isUnanswered;
+  }
+
+  /** Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group. */
+  repeat(): void {
+    if (this.#running === 0 && this.#parts.assignments.all.length > 0) void this.#commit('repeated');
+  }
+
+  /** Commits before the member gives up partitions. Resolves with whether the coordinator answers. */
+  commitAll(): Promise<boolean> {
+    return this.#commit('all');
+  }
+
+  /** Resolves with whether the coordinator answers. It does so in order, so it has then answered all earlier requests. */
+  ping(): Promise<boolean> {
+    return this.#inTurn(() => this.#ping());
+  }
+
+  /** Ends the periodic commits. */
+  stop(): void {
+    clearInterval(this.#timer);
+  }
+
+  #commit(which: 'changed' | 'repeated' | 'all'): Promise<boolean> {
+    const { client, assignments } = this.#parts;
+
+    return this.#inTurn(async () => {
+      const isAnswered = await this.#ping();
+      const isSlow = which === 'repeated' && this.#misses >= missesOfSlow;
+      if (!(isAnswered || isSlow) || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
+
+      assignments.commit(which === 'changed' ? undefined : assignments.all);
+      this.#isUnanswered = true;
+      return this.#ping();
+    });
+  }
+
+  async #ping(): Promise<boolean> {
+    const { client, assignments, anyPartition } = this.#parts;
+    const { all } = assignments;
+    const withoutId = all.filter(({ topicId }) => topicId === '');
+    const asked = withoutId.length > 0 ? withoutId : [all[0] ?? anyPartition];
+    try {
+      assignments.checkCommits(await committed(client, asked));
+    } catch (error) {
+      // A broker's error is an answer too. The client's own have negative codes.
+      if (!((error as KafkaError).code > 0)) {
+        this.#misses++;
+        return false;
+      }
+    }
+    this.#misses = 0;
+    this.#isUnanswered = false;
+
+    return true;
+  }
+
+  #inTurn(request: () => Promise<boolean>): Promise<boolean> {
+    this.#running++;
+    const result = this.#last.then(request).catch(() => false);
+    this.#last = result.then(() => this.#running--);
+
+    return result;
+  }
+}
