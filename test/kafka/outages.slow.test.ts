@@ -93,7 +93,7 @@ describeWithKafka('Kafka consumers in outages', () => {
     });
     for (const { proxy, restore } of all) {
       proxy.onRequest = () => {};
-      restore();
+      await restore();
     }
     await eventually(() => all.every(({ proxy }) => proxy.wires.length > 0));
     await eventually(() => all.every(({ proxy }) => proxy.wires.length === 0));
@@ -202,7 +202,7 @@ describeWithKafka('Kafka consumers in outages', () => {
       expect(await topicId()).toBe('');
 
       proxy.hidesTopicIds = false;
-      proxy.begin('down')();
+      await proxy.begin('down')();
       await eventually(async () => (await topicId()) !== '');
       await service.send(['new/1']);
 

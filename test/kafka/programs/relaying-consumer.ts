@@ -33,13 +33,12 @@ const consumers = await Promise.all(
   ),
 );
 
-if (ending === 'stopOnSignals()') {
-  relay.stopOnSignals();
-} else {
-  process.once('SIGTERM', async () => {
-    await Promise.all([relay, ...consumers].map(each => each.stop()));
-    await orm.close();
-    if (ending === 'process.exit()') process.exit(0);
-  });
+async function shutDown(): Promise<void> {
+  await Promise.all([relay, ...consumers].map(each => each.stop()));
+  await orm.close();
+  if (ending === 'process.exit()') process.exit(0);
 }
+
+if (ending === 'stopOnSignals()') relay.stopOnSignals();
+else process.once('SIGTERM', () => void shutDown());
 console.log('started');

@@ -28,7 +28,7 @@ export async function withApp<T>(setting: Setting, options: Partial<Options>, wo
 
   try {
     await child.line('started');
-    for (let n = 0; n < all.groups; n++) await child.line(`group ${n} runs`);
+    for (let n = 0; n < all.groups; n++) await eventually(() => child.stdout().includes(`group ${n} runs`));
     return await work({ child, proxy, terminate });
   } finally {
     await child.kill();
