@@ -15,10 +15,18 @@ import { format, quartiles, table } from './report/table.mjs';
 import { runPaired } from './rig/run-cell.mjs';
 
 const shared = ['pipeline', 'drain', 'sqlite', 'latency', 'stage', 'submit', 'bulk'];
+const batched = { ...inBatches('ours', 50), name: 'ours' };
+/** They need Java, so only `--only` selects them. */
+const onKafka = {
+  kafka: cellNamed('kafka'),
+  'kafka-2ms': cellNamed('kafka-2ms'),
+  'kafka-batches': { ...cellNamed('kafka'), variants: [{ ...batched, perTurn: 8000 }] },
+};
 const cells = {
   ...Object.fromEntries(shared.map(name => [name, cellNamed(name)])),
-  batches: { ...cellNamed('pipeline'), variants: [{ ...inBatches('ours', 50), name: 'ours' }] },
+  batches: { ...cellNamed('pipeline'), variants: [batched] },
   transactional: { variants: [ours], seconds: 60, ...pairedDrain(300, { writes: 'atomically' }) },
+  ...onKafka,
 };
 
 const { against, names, ...options } = parseOptions();
@@ -44,7 +52,7 @@ function parseOptions() {
   const { values } = parseArgs({
     options: {
       against: { type: 'string' },
-      only: { type: 'string', default: known.join(',') },
+      only: { type: 'string', default: known.filter(name => !(name in onKafka)).join(',') },
       rounds: { type: 'string' },
       scale: { type: 'string', default: '1' },
     },

@@ -79,6 +79,9 @@ export const conditionTargets = [
   target('From NATS to the effect, batches of 50: statements', 'pipeline', 'broker: statements', count, 1, undefined, batched),
   target('200,000 batched messages and jobs: heap growth, MiB', 'batch-heap', 'growth, MiB', count, 3, undefined, batched),
   target('An idle Kafka consumer: CPU, % of a core', 'kafka-idle', 'CPU, % of a core', count, 1, undefined, advisory),
+  ...['50 backlogs', '8 compressed backlogs', '8 backlogs of 1 MB records'].map(note =>
+    target(`A quiet Kafka partition beside ${note}: longest wait, s`, 'kafka-backlog', 'longest wait, s', count, 5, undefined, { ours: `ours, ${note}`, ...advisory })),
+  target('256 Kafka partitions with a backlog: RSS, MB', 'kafka-backlog', 'RSS, MB', count, 250, undefined, { ours: 'ours, 255 backlogs of 2 kB records', ...advisory }),
   ...['', ', behind a failing record'].flatMap(note => [
     target(`A million Kafka records${note}: heap growth, MiB`, 'kafka-memory', 'heap growth, MiB', count, 3, undefined, { ours: `ours${note}` }),
     target(`A million Kafka records${note}: RSS growth, MiB`, 'kafka-memory', 'RSS growth, MiB', count, 30, undefined, { ours: `ours${note}`, ...advisory }),

@@ -1,4 +1,7 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import kafkajs from 'kafkajs';
+import { median } from '../measure/numbers.mjs';
 import { orderPaid } from '../systems/pipeline/payments.mjs';
 import { inBatches, leadIn, pipelineCells, rateAndCosts } from './pipeline.mjs';
 import { ours, variant } from './variants.mjs';
@@ -68,6 +71,43 @@ export const kafkaCells = {
     },
   },
 
+  'kafka-backlog': {
+    title: 'A quiet Kafka partition beside backlogs',
+    description:
+      "One consumer with an empty handler and a heap limit of 192 MiB works on a backlog in all partitions but the last. Ten records of the same size are sent to that one at random times. The wait is from a record's timestamp to the start of its handler, and RSS is the peak.",
+    shape: { ...alone, heapMiB: 192 },
+    variants: [
+      beside('2 backlogs', 2, 60_000),
+      beside('8 backlogs', 8, 20_000),
+      beside('50 backlogs', 50, 12_000),
+      beside('8 compressed backlogs', 8, 60_000, { compression: kafkajs.CompressionTypes.GZIP }),
+      beside('8 backlogs of another topic', 8, 20_000, { hasOwnTopic: true }),
+      beside('8 backlogs of 1 MB records', 8, 300, { bytes: 990_000 }),
+      beside('255 backlogs of 2 kB records', 255, 1000, { bytes: 2000 }),
+    ],
+    async run(rig, { partitions, each, bytes = 2, compression, hasOwnTopic }) {
+      const [busy, length] = [partitions - 1, rig.scaled(each)];
+      const content = JSON.stringify('x'.repeat(bytes - 2));
+      const message = prefix => () => ({ ...orderPaid(prefix + randomUUID()), content });
+      const perRequest = Math.min(Math.floor(500_000 / bytes) || 1, 1000);
+      const partitionAt = n => Math.floor(n / length);
+      await rig.topic.publish(busy * length, message(''), { partitionAt, perRequest, compression });
+      const topic = hasOwnTopic ? await rig.topic.addTopic() : rig.topic.address.topic;
+      await rig.call('beginBacklog', topic);
+
+      const waits = [];
+      while (waits.length < rig.scaled(10)) {
+        await sleep(Math.random() * 1000);
+        await rig.topic.publish(1, message('quiet-'), { topic, partitionAt: () => (hasOwnTopic ? 0 : busy) });
+        waits.push((await rig.call('quietWait')) / 1000);
+      }
+      const { done, rssMB } = await rig.call('endBacklog');
+      if (length === each && done >= busy * length) throw new Error('The backlog ended before the last quiet record.');
+
+      return { 'median wait, s': median(waits), 'longest wait, s': Math.max(...waits), 'RSS, MB': rssMB };
+    },
+  },
+
   'kafka-memory': {
     title: 'Memory of a Kafka consumer',
     description:
@@ -99,6 +139,10 @@ export async function drainKafka(rig, options) {
   await rig.topic.checkLag(0);
 
   return measured;
+}
+
+function beside(note, busy, each, options) {
+  return variant('ours', 'default', { note, partitions: busy + 1, each, ...options });
 }
 
 function relay(label, key, count) {

@@ -6,7 +6,6 @@ import { folderOf } from '../../test/brokers/support/server-process.ts';
 import { range, sum } from '../measure/numbers.mjs';
 
 const client = path.join(import.meta.dirname, '../../node_modules/@confluentinc/kafka-javascript');
-const partitions = 2;
 let cluster;
 let openTopics = 0;
 
@@ -19,7 +18,7 @@ export function hasKafka() {
 }
 
 /** Creates an empty topic, whose name is also that of its consumer group. The open topics share one broker. */
-export async function openTopic() {
+export async function openTopic(partitions = 2) {
   const { KafkaCluster } = await import('../../test/kafka/support/kafka-server.ts');
   if (openTopics === 0) {
     // The tests may have compiled the client without optimization.
@@ -37,15 +36,18 @@ export async function openTopic() {
   return {
     address: { brokers: cluster.brokers, topic },
 
-    /** Fills the partitions evenly, with a key for each message. */
-    publish: (count, messageAt) =>
+    /** By default, it fills the partitions evenly. Each message has its own key. */
+    publish: (count, messageAt, { partitionAt = n => n % partitions, perRequest = 1000, ...options } = {}) =>
       withPeer(async peer => {
-        for (let first = 0; first < count; first += 1000) {
-          const numbers = range(Math.min(1000, count - first)).map(n => first + n);
-          const records = numbers.map(n => recordOf(messageAt(n), n % partitions));
-          await peer.send(topic, records);
+        for (let first = 0; first < count; first += perRequest) {
+          const numbers = range(Math.min(perRequest, count - first)).map(n => first + n);
+          const records = numbers.map(n => recordOf(messageAt(n), partitionAt(n)));
+          await peer.send(topic, records, options);
         }
       }),
+
+    /** Creates a second topic with one partition, and returns its name. */
+    addTopic: () => withPeer(peer => peer.createTopic(`${topic}-second`).then(() => `${topic}-second`)),
 
     size: () => withPeer(async peer => sum(await peer.admin.fetchTopicOffsets(topic), ({ high }) => high)),
 

@@ -46,6 +46,19 @@ const kafkaFigures = [
   ['Relay, messages of 300 bytes per second', 'kafka-relay', 'ours', 'no keys: messages/s'],
   ['The same with 1,000 keys', 'kafka-relay', 'ours', '1,000 keys: messages/s'],
   ['Idle consumer, % of a core', 'kafka-idle', 'ours', 'CPU, % of a core'],
+  [
+    "Longest wait of a quiet partition's record beside 50 backlogs, s",
+    'kafka-backlog',
+    'ours, 50 backlogs',
+    'longest wait, s',
+  ],
+  [
+    'The same beside 8 backlogs of 1 MB records',
+    'kafka-backlog',
+    'ours, 8 backlogs of 1 MB records',
+    'longest wait, s',
+  ],
+  ['Peak RSS with 256 partitions and backlogs, MB', 'kafka-backlog', 'ours, 255 backlogs of 2 kB records', 'RSS, MB'],
 ];
 
 /** The unpaired comparisons. */

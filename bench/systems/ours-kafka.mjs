@@ -16,6 +16,7 @@ export function open({ orm, kafkaAddress: { brokers, topic }, failingId }) {
   const jobs = new Jobs({ orm, logger });
   const broker = kafka({ connection: { 'bootstrap.servers': brokers.join() }, logger });
   let relayed = 0;
+  let backlog;
 
   return {
     async prepare() {
@@ -43,6 +44,31 @@ export function open({ orm, kafkaAddress: { brokers, topic }, failingId }) {
         const { nodeMicros } = await timed(ms, () => sleep(ms));
         return nodeMicros / 10;
       }),
+
+    /** Resolves when the first record has been handled. */
+    async beginBacklog(quietTopic) {
+      const first = Promise.withResolvers();
+      backlog = { done: 0, quiet: Promise.withResolvers() };
+      let sentAt;
+      const filter = ({ key, timestamp }) => (String(key).startsWith('quiet-') && (sentAt = timestamp), true);
+      backlog.consumer = await broker.consume(
+        jobs,
+        { group: topic, topics: [topic, quietTopic], filter },
+        (_, { id }) => {
+          if (id.startsWith('quiet-')) backlog.quiet.resolve(Date.now() - sentAt);
+          else first.resolve(backlog.done++);
+        },
+      );
+      await first.promise;
+    },
+
+    /** Resolves with the wait of the next quiet record, in ms. */
+    quietWait: () => backlog.quiet.promise.finally(() => (backlog.quiet = Promise.withResolvers())),
+
+    async endBacklog() {
+      await backlog.consumer.stop();
+      return { done: backlog.done, rssMB: (process.resourceUsage().maxRSS * 1024) / 1e6 };
+    },
 
     sampleMemory({ count }) {
       const sampler = heapSampler(count);
