@@ -71,7 +71,7 @@ class Owner {
       clusterId: 'cluster',
       history: new TopicHistory(),
     });
-    const topics = new Topics([{ name: 'orders', topicId: { base64: `id${state.topicId}` } }]);
+    const topics = new Topics([{ name: 'orders', topicId: { base64: `id${state.topicId}` }, partitions: [] }]);
     const start = this.assignments.assign(partition, state.commit, topics);
     this.#position = Math.max(start.offset ?? state.commit.offset ?? 0, 0);
   }
@@ -230,7 +230,7 @@ test("a mirror's commit keeps its offset, and neither skips records nor rewinds"
 
 describe('without topic ids', () => {
   const zeroUuid = 'AAAAAAAAAAAAAAAAAAAAAA';
-  const topicsWith = (base64: string) => new Topics([{ name: 'orders', topicId: { base64 } }]);
+  const topicsWith = (base64: string) => new Topics([{ name: 'orders', topicId: { base64 }, partitions: [] }]);
   const commitWith = (id: string) => ({ ...partition, offset: 5, metadata: `mikro-orm-jobs:1:cluster:${id}:5` });
 
   function newAssignments() {

@@ -154,14 +154,14 @@ export class MemberHealth {
     if (this.#inboxMisses >= missesOfInbox) intake.reconnect();
   }
 
-  /** librdkafka doesn't reliably report a missing or refused topic. For a re-created one, it even keeps its position. */
+  /** librdkafka doesn't reliably report a missing, refused or leaderless topic. For a re-created one, it even keeps its position. */
   async #checkTopics(): Promise<void> {
     const { admin, assignments, topics: subscribed, closing, fail } = this.#parts;
     const names = [...subscribed.filter(each => !isPattern(each)), ...assignments.all.map(({ topic }) => topic)];
     const topics = await Topics.describe(admin, names);
     if (closing.aborted) return;
 
-    const problem = topics.problem();
+    const problem = topics.problem(assignments.all);
     this.#topicMisses = problem === null ? 0 : this.#topicMisses + 1;
     this.#topicProblem = this.#topicMisses >= missesOfTopics ? problem : null;
     this.#reportBlocked();
