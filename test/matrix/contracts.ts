@@ -187,6 +187,8 @@ export interface Pace {
    * @param partitions for each running consumer, how many partitions it reads
    */
   wait(ms: number, partitions: readonly number[]): Promise<void>;
+  /** Lets virtual time pass no faster than real time while a consumer runs. */
+  slowDown(): Restore;
 }
 
 export interface Queue extends Receiver {

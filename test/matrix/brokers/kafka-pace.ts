@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Pace } from '../contracts.ts';
+import type { Pace, Restore } from '../contracts.ts';
 
 /** One for each process of a rolling restart. */
 export const partitionCount = 4;
@@ -10,6 +10,7 @@ const maxSpeed = 20;
 export class KafkaPace implements Pace {
   readonly #isDisturbed: () => boolean;
   #lastStepAt = 0;
+  #isSlowedDown = false;
 
   constructor(isDisturbed: () => boolean) {
     this.#isDisturbed = isDisturbed;
@@ -17,9 +18,15 @@ export class KafkaPace implements Pace {
 
   async wait(ms: number, partitions: readonly number[]): Promise<void> {
     const isBalanced = !partitions.includes(0) && partitions.reduce((sum, each) => sum + each, 0) === partitionCount;
-    const isRealTime = partitions.length > 0 && (!isBalanced || this.#isDisturbed());
+    const isRealTime = partitions.length > 0 && (!isBalanced || this.#isSlowedDown || this.#isDisturbed());
 
     await delay(Math.max(this.#lastStepAt + ms / (isRealTime ? 1 : maxSpeed) - performance.now(), 0));
     this.#lastStepAt = performance.now();
+  }
+
+  slowDown(): Restore {
+    this.#isSlowedDown = true;
+
+    return () => void (this.#isSlowedDown = false);
   }
 }

@@ -2,8 +2,8 @@ import type { Fault, Role } from '../contracts.ts';
 import type { Cell } from '../harness/cell.ts';
 import { check, expectLogged, expectProgress } from '../harness/invariants.ts';
 
-/** Far longer than a live message may wait, in seconds. A callback takes three seconds on average. */
-const drainSeconds = 300;
+/** About how long a consumer's backlog takes at most, which is far longer than a live message may wait. */
+const drainSeconds = 600;
 
 export const faults: Fault[] = [
   {
@@ -41,7 +41,10 @@ async function besideBusyConsumer(cell: Cell): Promise<void> {
   await cell.until('Progress: no callback starts', cell.role.latency, () => cell.starts.length > 0, 1);
   await cell.pass(10);
 
+  // Kafka's partitions take turns by timers that must keep step with the client's real fetches.
+  const speedUp = cell.receiver!.pace?.slowDown();
   await expectLiveTrafficToPass(cell, backlog);
+  await speedUp?.();
   await expectProgress(cell, backlog, drainSeconds);
 }
 
@@ -50,7 +53,7 @@ async function fillPartitions(cell: Cell): Promise<string[]> {
   const ids: string[] = [];
 
   // The broker accepts at most 1 MiB at once.
-  for (let turn = 0; ids.length < (drainSeconds / 3) * cell.role.concurrency!; turn++) {
+  for (let turn = 0; ids.length < 1000; turn++) {
     ids.push(...(await cell.add(10, null, { key: null, partition: turn % 2, padding: 40_000 })));
   }
   return ids;
@@ -58,7 +61,7 @@ async function fillPartitions(cell: Cell): Promise<string[]> {
 
 /** A queue has no partitions. One key's messages run one at a time, and are several times what is fetched ahead. */
 function fillKey(cell: Cell): Promise<string[]> {
-  return cell.add(drainSeconds / 3, null, { key: 'busy' });
+  return cell.add(5 * cell.role.capacity, null, { key: 'busy' });
 }
 
 /** Progress: a message with another key, and one without a key, finish while most of the backlog still waits. */
@@ -70,7 +73,8 @@ async function expectLiveTrafficToPass(cell: Cell, backlog: readonly string[]): 
   const pendingOf = async (ids: readonly string[]) => (await cell.itemsIn('pending')).filter(id => ids.includes(id));
 
   const isDone = async () => (await pendingOf(live)).length === 0;
-  await cell.until('Progress: live messages wait for the backlog', cell.role.latency, isDone);
+  // A turn of a Kafka partition has at least 100 records, which takes these callbacks a minute.
+  await cell.until('Progress: live messages wait for the backlog', 2 * cell.role.latency, isDone);
   const left = (await pendingOf(backlog)).length;
   check('Progress', left > backlog.length / 2 ? [] : [`only ${left} of ${backlog.length} were left in the backlog`]);
 }
