@@ -2,12 +2,26 @@ import type { Assignment } from './assignments.ts';
 import type { KafkaConfig } from './properties.ts';
 
 const minTurnMs = 1500;
-/** A turn's clock starts after records of this weight, so that a slow consumer doesn't mostly fetch what it discards. */
-const minWeight = 100;
+/**
+ * A turn's clock starts after records of this weight or after this time, so that a slow consumer doesn't mostly fetch
+ * what it discards.
+ */
+const leadIn = { weight: 100, ms: 8000 };
 /** Covers the delays of librdkafka's timers. */
 const marginMs = 50;
 /** How long the next backlog may take to deliver, after which all others resume. */
 const headStartMs = 400;
+
+interface Turn {
+  /** The time of its first record. */
+  firstAt?: number;
+  count: number;
+  weight: number;
+  /** When its clock started. */
+  startedAt: number;
+  /** The records since `startedAt`. */
+  timedCount: number;
+}
 
 /**
  * Makes the partitions of a group member take turns. librdkafka keeps one queue for all of them. Once that has been
@@ -62,9 +76,11 @@ export class Turns {
   onRecord(assignment: Assignment, weight: number, now: number): void {
     const turn = this.#turn;
     assignment.turnAt = now;
+    turn.firstAt ??= now;
     turn.count++;
-    if (turn.weight >= minWeight) turn.timedCount++;
-    else if ((turn.weight += weight) >= minWeight) turn.startedAt = now;
+    turn.weight += weight;
+    if (turn.startedAt <= now) turn.timedCount++;
+    else if (turn.weight >= leadIn.weight || now - turn.firstAt >= leadIn.ms) turn.startedAt = now;
 
     if (!this.#isQuietStep) {
       if (assignment === this.#next) this.#stepAt = this.#beganAt = now;
@@ -136,7 +152,6 @@ export class Turns {
   }
 }
 
-/** `timedCount` has the records since `startedAt`. */
-function newTurn(): { weight: number; count: number; startedAt: number; timedCount: number } {
+function newTurn(): Turn {
   return { weight: 0, count: 0, startedAt: Infinity, timedCount: 0 };
 }

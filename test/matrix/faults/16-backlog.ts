@@ -73,8 +73,7 @@ async function expectLiveTrafficToPass(cell: Cell, backlog: readonly string[]): 
   const pendingOf = async (ids: readonly string[]) => (await cell.itemsIn('pending')).filter(id => ids.includes(id));
 
   const isDone = async () => (await pendingOf(live)).length === 0;
-  // A turn of a Kafka partition has at least 100 records, which takes these callbacks a minute.
-  await cell.until('Progress: live messages wait for the backlog', 2 * cell.role.latency, isDone);
+  await cell.until('Progress: live messages wait for the backlog', cell.role.latency, isDone);
   const left = (await pendingOf(backlog)).length;
   check('Progress', left > backlog.length / 2 ? [] : [`only ${left} of ${backlog.length} were left in the backlog`]);
 }
