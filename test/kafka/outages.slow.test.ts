@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
-import { kafka } from '../../src/transports/kafka/index.ts';
+import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
@@ -88,7 +88,7 @@ describeWithKafka('Kafka consumers in outages', () => {
 
     const since = performance.now();
     await eventually(async () => {
-      expect(await settlesWithin(fs.stat('.'), 4000)).toBe(true);
+      expect(await settlesWithin(fs.stat('.'), 5000)).toBe(true);
       return performance.now() - since > 15_000;
     });
     for (const { proxy, restore } of all) {
@@ -97,6 +97,32 @@ describeWithKafka('Kafka consumers in outages', () => {
     }
     await eventually(() => all.every(({ proxy }) => proxy.wires.length > 0));
     await eventually(() => all.every(({ proxy }) => proxy.wires.length === 0));
+  });
+
+  test('a partition passes an aborted transaction that takes many turns to fetch, beside a backlog', async () => {
+    const [service, proxy] = [await setting.service(2), await startProxy()];
+    const producer = setting.peer.client.producer({ transactionalId: service.name, idempotent: true });
+    await producer.connect();
+    const transaction = await producer.transaction();
+    const messages = Array(900).fill({ value: Buffer.alloc(1000), partition: 1 });
+    for (let n = 0; n < 20; n++) await transaction.send({ topic: service.name, messages });
+    await transaction.abort().finally(() => producer.disconnect());
+    await service.send(['behind/0'], { partition: 1 });
+    await service.sendRecords(Array(150_000).fill({ value: 'x', partition: 0 }));
+    proxy.delaysMs.set(apiKeys.fetch, 150);
+    // The handled records set the pace, so that the backlog lasts 150 s.
+    const filter = ({ partition, offset }: KafkaRecord) => partition === 1 || offset % 100 === 0;
+    const read = ({ partition, offset }: KafkaRecord) => {
+      return { id: `${partition}/${offset}`, name: 'event', version: '1', content: '{}' };
+    };
+    await service.consume(
+      async ({ em }, { id }) =>
+        void (await (id[0] === '1' ? service.book(em, [id]) : em.execute('select pg_sleep(0.1)'))),
+      { config: proxy.connection, filter, read, concurrency: 1 },
+    );
+
+    await eventually(async () => (await service.effects()).length === 1, 100_000);
+    expect((await service.commit(0)).offset).toBeLessThan(150_000);
   });
 
   test('a slow coordinator still gets the commits', async () => {
@@ -117,17 +143,18 @@ describeWithKafka('Kafka consumers in outages', () => {
     proxy.dropConnections();
     await service.send(['k/1']);
 
-    await eventually(() => service.log.of('broker_warning').length > 0, 25_000);
-    await eventually(async () => (await service.effects()).length === 2, 20_000);
+    await eventually(() => service.log.of('broker_warning').length > 0, 28_000);
+    await eventually(async () => (await service.effects()).length === 2, 17_000);
   });
 
   test('a group that waits for a dead member is not reported as a lost connection', async () => {
+    const config = { 'session.timeout.ms': 30_000 };
     const [service, proxy] = [await setting.service(), await startProxy()];
-    await service.start(undefined, { config: { ...proxy.connection, 'session.timeout.ms': 25_000 } });
+    await service.start(undefined, { config: { ...proxy.connection, ...config } });
     await service.untilGroup('Stable 1');
     proxy.begin('silent');
     const successor = await setting.service();
-    await successor.start(undefined, { group: service.name, topics: [service.name] });
+    await successor.start(undefined, { group: service.name, topics: [service.name], config });
 
     expect((await successor.log.until('consumer_blocked')).reason).toMatch(/rebalancing.*dead member/);
     await eventually(() => successor.isHealthy());

@@ -1,5 +1,5 @@
 import type { Assignments } from './assignments.ts';
-import { committed, type ConsumerClient, type KafkaError, type Partition } from './client.ts';
+import { committed, requestTimeoutMs, type ConsumerClient, type KafkaError, type Partition } from './client.ts';
 
 interface CommitterParts {
   readonly client: ConsumerClient;
@@ -11,6 +11,7 @@ interface CommitterParts {
 const commitEveryMs = 1000;
 /** A member that stays in its group through this many unanswered requests has a slow coordinator, not a silent one. */
 const missesOfSlow = 6;
+const slowTimeoutMs = 8000;
 
 /**
  * Sends a member's commits, each only after the group's coordinator has answered another request. librdkafka retries an
@@ -23,13 +24,14 @@ export class Committer {
   #last: Promise<unknown> = Promise.resolve();
   #running = 0;
   #misses = 0;
+  #timeoutMs = requestTimeoutMs;
   #isUnanswered = false;
 
   constructor(parts: CommitterParts) {
     this.#parts = parts;
     // After a miss, `repeat()` tries again.
     const isDue = () => this.#running === 0 && this.#misses === 0 && parts.assignments.hasUncommitted;
-    this.#timer = setInterval(() => void (isDue() && this.#commit('changed')), commitEveryMs);
+    this.#timer = setInterval(() => void (isDue() && this.#commit(false)), commitEveryMs);
   }
 
   /** Whether a commit was sent, and the coordinator has answered nothing since. */
@@ -39,12 +41,13 @@ export class Committer {
 
   /** Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group. */
   repeat(): void {
-    if (this.#running === 0 && this.#parts.assignments.all.length > 0) void this.#commit('repeated');
+    if (this.#misses >= missesOfSlow) this.#timeoutMs = slowTimeoutMs;
+    if (this.#running === 0 && this.#parts.assignments.all.length > 0) void this.#commit(true);
   }
 
   /** Commits before the member gives up partitions. Resolves with whether the coordinator answers. */
   commitAll(): Promise<boolean> {
-    return this.#commit('all');
+    return this.#commit(true);
   }
 
   /** Resolves with whether the coordinator answers. It does so in order, so it has then answered all earlier requests. */
@@ -57,15 +60,14 @@ export class Committer {
     clearInterval(this.#timer);
   }
 
-  #commit(which: 'changed' | 'repeated' | 'all'): Promise<boolean> {
+  #commit(includesUnchanged: boolean): Promise<boolean> {
     const { client, assignments } = this.#parts;
 
     return this.#inTurn(async () => {
       const isAnswered = await this.#ping();
-      const isSlow = which === 'repeated' && this.#misses >= missesOfSlow;
-      if (!(isAnswered || isSlow) || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
+      if (!isAnswered || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
 
-      assignments.commit(which === 'changed' ? undefined : assignments.all);
+      assignments.commit(includesUnchanged ? assignments.all : undefined);
       this.#isUnanswered = true;
       return this.#ping();
     });
@@ -76,8 +78,9 @@ export class Committer {
     const { all } = assignments;
     const withoutId = all.filter(({ topicId }) => topicId === '');
     const asked = withoutId.length > 0 ? withoutId : [all[0] ?? anyPartition];
+    const sentAt = performance.now();
     try {
-      assignments.checkCommits(await committed(client, asked));
+      assignments.checkCommits(await committed(client, asked, this.#timeoutMs));
     } catch (error) {
       // A broker's error is an answer too. The client's own have negative codes.
       if (!((error as KafkaError).code > 0)) {
@@ -85,6 +88,7 @@ export class Committer {
         return false;
       }
     }
+    if (performance.now() - sentAt < requestTimeoutMs / 2) this.#timeoutMs = requestTimeoutMs;
     this.#misses = 0;
     this.#isUnanswered = false;
 

@@ -119,7 +119,8 @@ export class MemberHealth {
   #onOutsideGroup({ cgrp: { state, join_state } }: Statistics): void {
     if (this.#isDisconnected) return;
 
-    if (state === 'up' && this.#lastWarning === '') {
+    // A request that waits behind a rebalance can time out.
+    if (state === 'up' && (this.#lastWarning === '' || /timed out/i.test(this.#lastWarning))) {
       // A member joins only once it knows a topic to read.
       this.#groupProblem = /^(init|wait-metadata)$/.test(join_state)
         ? `no topic matches ${this.#parts.topics.map(each => `"${each}"`).join(', ')}`

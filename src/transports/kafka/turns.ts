@@ -1,27 +1,14 @@
 import type { Assignment } from './assignments.ts';
 import type { KafkaConfig } from './properties.ts';
 
+/** A turn lasts until the consumer has read this weight, so that a slow one doesn't mostly fetch what it discards. */
+const turnWeight = 500;
 const minTurnMs = 1500;
-/**
- * A turn's clock starts after records of this weight or after this time, so that a slow consumer doesn't mostly fetch
- * what it discards.
- */
-const leadIn = { weight: 100, ms: 8000 };
+const maxTurnMs = 10_000;
 /** Covers the delays of librdkafka's timers. */
 const marginMs = 50;
 /** How long the next backlog may take to deliver, after which all others resume. */
 const headStartMs = 400;
-
-interface Turn {
-  /** The time of its first record. */
-  firstAt?: number;
-  count: number;
-  weight: number;
-  /** When its clock started. */
-  startedAt: number;
-  /** The records since `startedAt`. */
-  timedCount: number;
-}
 
 /**
  * Makes the partitions of a group member take turns. librdkafka keeps one queue for all of them. Once that has been
@@ -41,12 +28,19 @@ export class Turns {
   /** How long a fetch without records blocks its connection. */
   readonly #fetchWaitMs: number;
   readonly #waiting = new Set<Assignment>();
+  /**
+   * The backlogs that have delivered nothing since they were given a turn, in that order. They don't pause: the client may
+   * be skipping an aborted transaction or waiting for a slow fetch, and would start again at its last delivered record.
+   */
+  #undelivered: Assignment[] = [];
+  #isQueueEmpty = false;
   #next: Assignment | undefined;
   #stepAt = Infinity;
   #beganAt = -Infinity;
   /** How many known records of the quiet partitions are still to come. */
   #quietLag = 0;
-  #turn = newTurn();
+  /** Null until its first record. */
+  #turn: { readonly startedAt: number; count: number; weight: number } | null = null;
 
   /** @param lagOf how many records of a partition are unread, as of the last fetch that asked for it */
   constructor(config: KafkaConfig, lagOf: (assignment: Assignment) => number) {
@@ -74,13 +68,12 @@ export class Turns {
   }
 
   onRecord(assignment: Assignment, weight: number, now: number): void {
-    const turn = this.#turn;
     assignment.turnAt = now;
-    turn.firstAt ??= now;
-    turn.count++;
-    turn.weight += weight;
-    if (turn.startedAt <= now) turn.timedCount++;
-    else if (turn.weight >= leadIn.weight || now - turn.firstAt >= leadIn.ms) turn.startedAt = now;
+    // The later ones may only have waited for this one's fetch.
+    if (this.#undelivered.includes(assignment)) this.#undelivered.splice(this.#undelivered.indexOf(assignment));
+    this.#turn ??= { startedAt: now, count: 0, weight: 0 };
+    this.#turn.count++;
+    this.#turn.weight += weight;
 
     if (!this.#isQuietStep) {
       if (assignment === this.#next) this.#stepAt = this.#beganAt = now;
@@ -89,27 +82,32 @@ export class Turns {
     }
   }
 
-  /** Call it when a poll has emptied the client's queue. The quiet partitions then have time to send one more fetch. */
-  onEmpty(polledCount: number, now: number): void {
-    const isMoreComing = this.#quietLag > 0 && polledCount > 0;
+  /** Call it after the records of each poll. Once the queue is empty, the quiet partitions get time for one more fetch. */
+  onPoll(count: number, isQueueEmpty: boolean, now: number): void {
+    const isMoreComing = !isQueueEmpty || (this.#quietLag > 0 && count > 0);
     if (this.#isQuietStep && !isMoreComing) this.#stepAt = Math.min(this.#stepAt, now + this.#backoffMs);
+    this.#isQueueEmpty = isQueueEmpty;
   }
 
-  /** With slower fetches, the turns are longer, so that their changes take the same share of the time. */
   isOver(now: number): boolean {
-    return now - this.#turn.startedAt >= Math.max(minTurnMs, 7 * (this.#backoffMs + this.#fetchWaitMs));
+    if (this.#turn === null) return false;
+
+    const wantedMs = this.#turn.weight >= turnWeight ? minTurnMs : maxTurnMs;
+    // With longer fetches, the turns are longer too, so that their changes take the same share of the time.
+    return now - this.#turn.startedAt >= Math.max(wantedMs, 7 * (this.#backoffMs + this.#fetchWaitMs));
   }
 
   /**
-   * Ends the turn. The partitions with a backlog begin to wait.
+   * Ends a turn that is over. The partitions with a backlog begin to wait.
    *
    * @param partitions those that may be fetched
    * @returns how many records the consumer handles until the next ones arrive, or null if nothing waits
    */
   end(partitions: readonly Assignment[], now: number): number | null {
-    const { startedAt, count, timedCount } = this.#turn;
+    const { startedAt, count } = this.#turn!;
+    this.#undelivered = this.#undelivered.filter(each => partitions.includes(each));
     const { backlogs, quietLag } = this.#split(partitions, count / 2);
-    this.#turn = newTurn();
+    this.#turn = null;
     this.#resumeAll();
     if (partitions.length < 2 || backlogs.length === 0) return null;
 
@@ -118,23 +116,30 @@ export class Turns {
     this.#quietLag = quietLag;
     if (backlogs.length === partitions.length) this.#stepAt = now;
 
-    return Math.ceil((timedCount * (this.#backoffMs + this.#fetchWaitMs)) / (now - startedAt));
+    return Math.ceil((count * (this.#backoffMs + this.#fetchWaitMs)) / (now - startedAt));
   }
 
   /** Lets the next backlog resume, and returns it. The following call lets all others resume. */
   step(now: number): Assignment | undefined {
     const next = this.#next;
-    if (next === undefined || !this.#waiting.delete(next)) return void this.#resumeAll();
+    if (next !== undefined && this.#waiting.delete(next)) {
+      // A partition that can't deliver must not get every turn.
+      next.turnAt = now;
+      this.#stepAt = now + this.#fetchWaitMs + headStartMs;
+      return next;
+    }
 
-    // A partition that can't deliver must not get every turn.
-    next.turnAt = now;
-    this.#stepAt = now + this.#fetchWaitMs + headStartMs;
-    return next;
+    // Behind a full queue, it hasn't been fetched.
+    if (next !== undefined && next.turnAt !== this.#beganAt && this.#isQueueEmpty) this.#undelivered.push(next);
+    this.#resumeAll();
+    return undefined;
   }
 
   /** The quiet partitions are those with the smallest lags, up to `maxQuietLag` records in all. */
   #split(partitions: readonly Assignment[], maxQuietLag: number): { backlogs: Assignment[]; quietLag: number } {
-    const byLag = partitions.map(each => ({ each, lag: this.#lagOf(each) })).sort((a, b) => a.lag - b.lag);
+    const byLag = partitions
+      .map(each => ({ each, lag: this.#undelivered.includes(each) ? 0 : this.#lagOf(each) }))
+      .sort((a, b) => a.lag - b.lag);
     const backlogs: Assignment[] = [];
     let quietLag = 0;
     for (const { each, lag } of byLag) {
@@ -150,8 +155,4 @@ export class Turns {
     this.#next = undefined;
     this.#stepAt = Infinity;
   }
-}
-
-function newTurn(): Turn {
-  return { weight: 0, count: 0, startedAt: Infinity, timedCount: 0 };
 }
