@@ -176,12 +176,12 @@ describeWithKafka('Kafka consumers in outages', () => {
   test('a member that is fenced behind fetched records joins again', async () => {
     const service = await setting.service();
     const gate = latch();
-    const config = { 'group.instance.id': 'billing-0' };
+    // A commit must meet the fence first: a heartbeat that does also discards the fetched records.
+    const config = { 'group.instance.id': 'billing-0', 'heartbeat.interval.ms': 15_000 };
     let started = 0;
-    await service.send(idsOf(137, 1));
-    // With the filter, one poll passes the remaining records and then meets the error.
-    const filter = ({ offset }: { offset: number }) => offset < 12 || offset >= 137;
-    await service.start(() => started++ > 0 && gate.opened, { config, concurrency: 2, filter });
+    // The consumer holds 20 records. Its next poll then returns the others, and meets the error behind them.
+    await service.send(idsOf(29, 1));
+    await service.start(() => (started++, gate.opened), { config });
     await eventually(() => started > 1);
     const twin = await setting.service();
     await twin.start(undefined, { group: service.name, topics: [service.name], config, filter: () => false });
