@@ -145,6 +145,28 @@ describeWithKafka('Kafka consumers over longer times', () => {
     expect(service.log.troubles).toEqual([]);
   });
 
+  test("a backlog's records don't pile up in a consumer whose callbacks take long", async () => {
+    const service = await setting.service(2);
+    const gate = latch();
+    const taken = [0, 0];
+    await service.send(idsOf(200, 1), { partition: 0 });
+    await service.start(() => gate.opened, { filter: ({ partition }) => ++taken[partition]! > 0 });
+
+    try {
+      // The first turn has ended by then.
+      await eventually(() => taken[0]! > 0);
+      await staysInGroup(service, 15_000);
+      const [before] = taken;
+      await service.send(['quiet/0'], { partition: 1 });
+      await staysInGroup(service, 25_000);
+      expect(taken).toEqual([before, 1]);
+    } finally {
+      gate.open();
+    }
+    expect(await service.untilEffects(201)).toHaveLength(201);
+    expect(service.log.troubles).toEqual([]);
+  });
+
   test('a damaged record takes no effect, blocks only its partition, and is reported', async () => {
     const service = await setting.service(2);
     for (const id of ['k/0', 'k/1111', 'k/2']) await service.send([id], { partition: 0 });

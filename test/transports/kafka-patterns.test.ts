@@ -21,7 +21,11 @@ test.each(String.raw`^orders- ^a\.v[0-9]+$ ^[[:digit:]]+ ^\pL+ ^[\pL\d] ^\Qa.b\E
 );
 
 test('a POSIX class keeps its meaning beside an escape', () => {
-  expect(portable(String.raw`^[[:lower:]\d]`)).toBe('^[abcdefghijklmnopqrstuvwxyz0123456789]');
+  expect(portable(String.raw`^[[:lower:]\d]`)).toBe('^[a-z0-9]');
+});
+
+test("a rewritten pattern has ranges and plain characters, because librdkafka's own engine limits brackets", () => {
+  expect(portable(String.raw`^\x61\x2d[^\.]+\w`)).toBe('^a-[A-Za-z0-9_-]+[A-Za-z0-9_]');
 });
 
 test.each<[string[], boolean, RegExp[]]>([

@@ -6,9 +6,12 @@ interface CommitterParts {
   readonly assignments: Assignments;
   /** What to ask the coordinator about while the member has no partition. */
   readonly anyPartition: Partition;
+  readonly warn: (text: string) => void;
 }
 
 const commitEveryMs = 1000;
+/** With a distant coordinator, commits are rarer, so that they occupy one of libuv's threads for at most this share. */
+const maxBusyShare = 0.05;
 /** A member that stays in its group through this many unanswered requests has a slow coordinator, not a silent one. */
 const missesOfSlow = 6;
 const slowTimeoutMs = 8000;
@@ -24,13 +27,18 @@ export class Committer {
   #last: Promise<unknown> = Promise.resolve();
   #running = 0;
   #misses = 0;
+  #restsUntil = 0;
   #timeoutMs = requestTimeoutMs;
   #isUnanswered = false;
 
   constructor(parts: CommitterParts) {
     this.#parts = parts;
     // After a miss, `repeat()` tries again.
-    const isDue = () => this.#running === 0 && this.#misses === 0 && parts.assignments.hasUncommitted;
+    const isDue = () =>
+      this.#running === 0 &&
+      this.#misses === 0 &&
+      performance.now() >= this.#restsUntil &&
+      parts.assignments.hasUncommitted;
     this.#timer = setInterval(() => void (isDue() && this.#commit(false)), commitEveryMs);
   }
 
@@ -41,7 +49,10 @@ export class Committer {
 
   /** Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group. */
   repeat(): void {
-    if (this.#misses >= missesOfSlow) this.#timeoutMs = slowTimeoutMs;
+    if (this.#misses >= missesOfSlow) {
+      this.#timeoutMs = slowTimeoutMs;
+      this.#parts.warn("Could not commit offsets: the group's coordinator didn't answer in time.");
+    }
     if (this.#running === 0 && this.#parts.assignments.all.length > 0) void this.#commit(true);
   }
 
@@ -64,12 +75,15 @@ export class Committer {
     const { client, assignments } = this.#parts;
 
     return this.#inTurn(async () => {
+      const beganAt = performance.now();
       const isAnswered = await this.#ping();
       if (!isAnswered || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
 
       assignments.commit(includesUnchanged ? assignments.all : undefined);
       this.#isUnanswered = true;
-      return this.#ping();
+      const isCommitted = await this.#ping();
+      this.#restsUntil = beganAt + (performance.now() - beganAt) / maxBusyShare;
+      return isCommitted;
     });
   }
 

@@ -137,7 +137,7 @@ export class MemberHealth {
   #checkPartitions(statistics: Statistics): void {
     const { assignments, fetcher } = this.#parts;
     const wanted = assignments.all.filter(({ isOverShare }) => !isOverShare);
-    this.#stall = this.#stallWatch.check(statistics, wanted, fetcher.turnBeganAt > this.#statisticsAt);
+    this.#stall = this.#stallWatch.check(statistics, wanted, fetcher.hasTakenTurnsSince(this.#statisticsAt));
   }
 
   #reportBlocked(): void {

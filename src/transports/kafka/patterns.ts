@@ -34,9 +34,21 @@ export function portable(pattern: string): string {
 
     const needsRewriting = token.startsWith('[') ? token.includes('\\') : escapeOfJavaScript.test(token);
     const regExp = needsRewriting ? regExpOf(token) : null;
-    // No topic's name has a slash.
-    return regExp === null ? token : `[${alphabet.filter(each => regExp.test(each)).join('') || '/'}]`;
+    return regExp === null ? token : oneOf(alphabet.filter(each => regExp.test(each)).join(''));
   });
+}
+
+/** On Windows, librdkafka uses its own engine, which allows only 16 bracket expressions of 31 ranges each. */
+function oneOf(characters: string): string {
+  if (/^[\w-]$/.test(characters)) return characters;
+
+  const follows = (index: number) => characters.charCodeAt(index) - characters.charCodeAt(index - 1) === 1;
+  const withRanges = characters.replace(/./g, (each, index: number) =>
+    follows(index) && follows(index + 1) ? '~' : each,
+  );
+
+  // No topic's name has a slash.
+  return `[${withRanges.replace(/~+/g, '-') || '/'}]`;
 }
 
 /**

@@ -59,7 +59,8 @@ export class Turns {
     return this.#beganAt;
   }
 
-  get #isQuietStep(): boolean {
+  /** Whether all backlogs wait. */
+  get isQuietStep(): boolean {
     return this.#next !== undefined && this.#waiting.has(this.#next);
   }
 
@@ -75,7 +76,7 @@ export class Turns {
     this.#turn.count++;
     this.#turn.weight += weight;
 
-    if (!this.#isQuietStep) {
+    if (!this.isQuietStep) {
       if (assignment === this.#next) this.#stepAt = this.#beganAt = now;
     } else if (!this.#waiting.has(assignment) && this.#quietLag-- > 0) {
       this.#stepAt = Infinity;
@@ -85,7 +86,7 @@ export class Turns {
   /** Call it after the records of each poll. Once the queue is empty, the quiet partitions get time for one more fetch. */
   onPoll(count: number, isQueueEmpty: boolean, now: number): void {
     const isMoreComing = !isQueueEmpty || (this.#quietLag > 0 && count > 0);
-    if (this.#isQuietStep && !isMoreComing) this.#stepAt = Math.min(this.#stepAt, now + this.#backoffMs);
+    if (this.isQuietStep && !isMoreComing) this.#stepAt = Math.min(this.#stepAt, now + this.#backoffMs);
     this.#isQueueEmpty = isQueueEmpty;
   }
 
