@@ -158,12 +158,12 @@ describeWithKafka('Kafka consumers over longer times', () => {
       await staysInGroup(service, 15_000);
       const [before] = taken;
       await service.send(['quiet/0'], { partition: 1 });
-      await staysInGroup(service, 25_000);
-      expect(taken).toEqual([before, 1]);
+      await staysInGroup(service, 20_000);
+      expect(taken).toEqual([before, 0]);
     } finally {
       gate.open();
     }
-    expect(await service.untilEffects(201)).toHaveLength(201);
+    expect((await service.untilEffects(201)).indexOf('quiet/0')).toBeLessThan(50);
     expect(service.log.troubles).toEqual([]);
   });
 

@@ -7,6 +7,7 @@ function memberWith(lags: number[], fetchWaitMs = 100) {
   const partitions = lags.map((_, partition) => ({ partition, turnAt: -Infinity }) as Assignment);
   const config = { 'fetch.queue.backoff.ms': 50, 'fetch.wait.max.ms': fetchWaitMs };
   const turns = new Turns(config, ({ partition }) => lags[partition]!);
+  const waiting = () => partitions.filter(each => turns.isWaiting(each)).map(({ partition }) => partition);
   let now = 0;
 
   return {
@@ -17,10 +18,8 @@ function memberWith(lags: number[], fetchWaitMs = 100) {
       turns.onPoll(count, isQueueEmpty, now);
     },
     /** Returns the partitions that wait. */
-    end() {
-      turns.end(partitions, (now += 2000));
-      return partitions.filter(each => turns.isWaiting(each)).map(({ partition }) => partition);
-    },
+    end: () => (turns.end(partitions, (now += 2000)), waiting()),
+    suspend: () => (turns.suspend(), waiting()),
     isStepPlanned: () => turns.stepAt < Infinity,
     step: () => turns.step((now = turns.stepAt))?.partition,
   };
@@ -56,7 +55,6 @@ test('the backlogs get their turns one after another, although the first is alwa
     member.end();
     const next = member.step()!;
     member.poll(next, 10);
-    member.step();
     return next;
   });
 
@@ -102,4 +100,25 @@ test("backlogs that have only waited for another's slow fetch wait again, so tha
   member.poll(1, 600);
 
   expect(member.end()).toEqual([0, 1, 2]);
+});
+
+test('while a turn is suspended, the quiet partitions wait too, so that they take nothing from the backlogs', () => {
+  const member = memberWith([9000, 0]);
+  member.poll(0, 600);
+
+  expect([member.suspend(), member.isStepPlanned(), member.end()]).toEqual([[0, 1], false, [0]]);
+});
+
+test('if the quiet partitions took the whole turn of a slow consumer, the backlog goes first in the next', () => {
+  const member = memberWith([9000, 0]);
+  const waiting = [0, 1, 0].map(delivering => {
+    member.poll(delivering, 10);
+    member.suspend();
+    const partitions = member.end();
+    member.poll(0, 0, true);
+    expect(member.step()).toBe(0);
+    return partitions;
+  });
+
+  expect(waiting).toEqual([[0], [0, 1], [0]]);
 });

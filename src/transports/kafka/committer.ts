@@ -49,11 +49,13 @@ export class Committer {
 
   /** Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group. */
   repeat(): void {
+    if (this.#parts.assignments.all.length === 0) return;
+
     if (this.#misses >= missesOfSlow) {
       this.#timeoutMs = slowTimeoutMs;
       this.#parts.warn("Could not commit offsets: the group's coordinator didn't answer in time.");
     }
-    if (this.#running === 0 && this.#parts.assignments.all.length > 0) void this.#commit(true);
+    if (this.#running === 0) void this.#commit(true);
   }
 
   /** Commits before the member gives up partitions. Resolves with whether the coordinator answers. */

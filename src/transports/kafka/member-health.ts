@@ -4,7 +4,6 @@ import type { Assignments } from './assignments.ts';
 import { requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient } from './client.ts';
 import type { Committer } from './committer.ts';
-import type { Fetcher } from './fetcher.ts';
 import { isPattern, patternWarnings } from './patterns.ts';
 import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
@@ -17,7 +16,6 @@ interface MemberHealthParts {
   readonly intake: Intake<KafkaRecord>;
   readonly assignments: Assignments;
   readonly committer: Committer;
-  readonly fetcher: Fetcher;
   /** The subscription's names and patterns. */
   readonly topics: readonly string[];
   /** Whether the group uses the protocol of KIP-848, whose patterns the broker matches. */
@@ -120,7 +118,7 @@ export class MemberHealth {
     if (this.#isDisconnected) return;
 
     // A request that waits behind a rebalance can time out.
-    if (state === 'up' && (this.#lastWarning === '' || /timed out/i.test(this.#lastWarning))) {
+    if (state === 'up' && (this.#lastWarning === '' || /GroupCoordinator.*timed out/i.test(this.#lastWarning))) {
       // A member joins only once it knows a topic to read.
       this.#groupProblem = /^(init|wait-metadata)$/.test(join_state)
         ? `no topic matches ${this.#parts.topics.map(each => `"${each}"`).join(', ')}`
@@ -135,9 +133,8 @@ export class MemberHealth {
   }
 
   #checkPartitions(statistics: Statistics): void {
-    const { assignments, fetcher } = this.#parts;
-    const wanted = assignments.all.filter(({ isOverShare }) => !isOverShare);
-    this.#stall = this.#stallWatch.check(statistics, wanted, fetcher.hasTakenTurnsSince(this.#statisticsAt));
+    const wanted = this.#parts.assignments.all.filter(each => !each.isPaused && each.resumedAt <= this.#statisticsAt);
+    this.#stall = this.#stallWatch.check(statistics, wanted);
   }
 
   #reportBlocked(): void {

@@ -9,6 +9,8 @@ const maxTurnMs = 10_000;
 const marginMs = 50;
 /** How long the next backlog may take to deliver, after which all others resume. */
 const headStartMs = 400;
+/** While all its partitions are paused, a broker's thread in librdkafka sleeps this long at a time. */
+const sleepMs = 1000;
 
 /**
  * Makes the partitions of a group member take turns. librdkafka keeps one queue for all of them. Once that has been
@@ -34,9 +36,13 @@ export class Turns {
    */
   #undelivered: Assignment[] = [];
   #isQueueEmpty = false;
+  #isSuspended = false;
+  /** How late the client may notice that a partition has resumed. */
+  #wakeMs = 0;
+  /** The backlog whose turn it is, until it delivers a record. */
+  #unserved: Assignment | undefined;
   #next: Assignment | undefined;
   #stepAt = Infinity;
-  #beganAt = -Infinity;
   /** How many known records of the quiet partitions are still to come. */
   #quietLag = 0;
   /** Null until its first record. */
@@ -54,30 +60,25 @@ export class Turns {
     return this.#stepAt;
   }
 
-  /** When a backlog last delivered the first records of its turn. */
-  get beganAt(): number {
-    return this.#beganAt;
-  }
-
-  /** Whether all backlogs wait. */
-  get isQuietStep(): boolean {
+  get #isQuietStep(): boolean {
     return this.#next !== undefined && this.#waiting.has(this.#next);
   }
 
   isWaiting(assignment: Assignment): boolean {
-    return this.#waiting.has(assignment);
+    return this.#isSuspended ? !this.#undelivered.includes(assignment) : this.#waiting.has(assignment);
   }
 
   onRecord(assignment: Assignment, weight: number, now: number): void {
     assignment.turnAt = now;
+    if (assignment === this.#unserved) this.#unserved = undefined;
     // The later ones may only have waited for this one's fetch.
     if (this.#undelivered.includes(assignment)) this.#undelivered.splice(this.#undelivered.indexOf(assignment));
     this.#turn ??= { startedAt: now, count: 0, weight: 0 };
     this.#turn.count++;
     this.#turn.weight += weight;
 
-    if (!this.isQuietStep) {
-      if (assignment === this.#next) this.#stepAt = this.#beganAt = now;
+    if (!this.#isQuietStep) {
+      if (assignment === this.#next) this.#resumeAll();
     } else if (!this.#waiting.has(assignment) && this.#quietLag-- > 0) {
       this.#stepAt = Infinity;
     }
@@ -86,7 +87,7 @@ export class Turns {
   /** Call it after the records of each poll. Once the queue is empty, the quiet partitions get time for one more fetch. */
   onPoll(count: number, isQueueEmpty: boolean, now: number): void {
     const isMoreComing = !isQueueEmpty || (this.#quietLag > 0 && count > 0);
-    if (this.isQuietStep && !isMoreComing) this.#stepAt = Math.min(this.#stepAt, now + this.#backoffMs);
+    if (this.#isQuietStep && !isMoreComing) this.#stepAt = Math.min(this.#stepAt, now + this.#backoffMs + this.#wakeMs);
     this.#isQueueEmpty = isQueueEmpty;
   }
 
@@ -98,40 +99,52 @@ export class Turns {
     return now - this.#turn.startedAt >= Math.max(wantedMs, 7 * (this.#backoffMs + this.#fetchWaitMs));
   }
 
+  /** Makes all partitions wait until `end()`. */
+  suspend(): void {
+    this.#resumeAll();
+    this.#isSuspended = true;
+  }
+
   /**
    * Ends a turn that is over. The partitions with a backlog begin to wait.
    *
    * @param partitions those that may be fetched
-   * @returns how many records the consumer handles until the next ones arrive, or null if nothing waits
+   * @returns how many records the consumer handles until the next ones arrive, or 0 if nothing waits
    */
-  end(partitions: readonly Assignment[], now: number): number | null {
+  end(partitions: readonly Assignment[], now: number): number {
     const { startedAt, count } = this.#turn!;
     this.#undelivered = this.#undelivered.filter(each => partitions.includes(each));
     const { backlogs, quietLag } = this.#split(partitions, count / 2);
+    // A slow consumer can spend a whole turn on the quiet partitions. They then skip one.
+    const overdue = this.#isSuspended ? backlogs.find(each => each === this.#unserved) : undefined;
+    this.#wakeMs = this.#isSuspended ? sleepMs : 0;
+    this.#isSuspended = false;
     this.#turn = null;
     this.#resumeAll();
-    if (partitions.length < 2 || backlogs.length === 0) return null;
+    if (partitions.length < 2 || backlogs.length === 0) return 0;
 
-    for (const each of backlogs) this.#waiting.add(each);
-    this.#next = backlogs.reduce((oldest, each) => (each.turnAt < oldest.turnAt ? each : oldest));
+    const waiting = overdue ? partitions.filter(each => !this.#undelivered.includes(each)) : backlogs;
+    for (const each of waiting) this.#waiting.add(each);
+    this.#next = overdue ?? backlogs.reduce((oldest, each) => (each.turnAt < oldest.turnAt ? each : oldest));
+    this.#unserved = this.#next;
     this.#quietLag = quietLag;
-    if (backlogs.length === partitions.length) this.#stepAt = now;
+    if (overdue || waiting.length === partitions.length) this.#stepAt = now;
 
     return Math.ceil((count * (this.#backoffMs + this.#fetchWaitMs)) / (now - startedAt));
   }
 
-  /** Lets the next backlog resume, and returns it. The following call lets all others resume. */
+  /** Lets the next backlog resume, and returns it. All others resume at its first record, or at the following call. */
   step(now: number): Assignment | undefined {
     const next = this.#next;
     if (next !== undefined && this.#waiting.delete(next)) {
       // A partition that can't deliver must not get every turn.
       next.turnAt = now;
-      this.#stepAt = now + this.#fetchWaitMs + headStartMs;
+      this.#stepAt = now + this.#fetchWaitMs + headStartMs + this.#wakeMs;
       return next;
     }
 
     // Behind a full queue, it hasn't been fetched.
-    if (next !== undefined && next.turnAt !== this.#beganAt && this.#isQueueEmpty) this.#undelivered.push(next);
+    if (next !== undefined && this.#isQueueEmpty) this.#undelivered.push(next);
     this.#resumeAll();
     return undefined;
   }
