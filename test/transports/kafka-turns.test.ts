@@ -109,16 +109,15 @@ test('while a turn is suspended, the quiet partitions wait too, so that they tak
   expect([member.suspend(), member.isStepPlanned(), member.end()]).toEqual([[0, 1], false, [0]]);
 });
 
-test('if the quiet partitions took the whole turn of a slow consumer, the backlog goes first in the next', () => {
-  const member = memberWith([9000, 0]);
-  const waiting = [0, 1, 0].map(delivering => {
-    member.poll(delivering, 10);
-    member.suspend();
-    const partitions = member.end();
-    member.poll(0, 0, true);
-    expect(member.step()).toBe(0);
-    return partitions;
-  });
+test('if the quiet partitions took a whole turn, the backlog goes first in the next', () => {
+  const member = memberWith([9000, 8]);
+  member.poll(0, 600);
+  expect(member.end()).toEqual([0]);
+  // These were fetched before its pause.
+  member.poll(0, 2);
+  member.poll(1, 600);
+  expect([member.isStepPlanned(), member.end(), member.step()]).toEqual([false, [0, 1], 0]);
 
-  expect(waiting).toEqual([[0], [0, 1], [0]]);
+  member.poll(0, 600);
+  expect(member.end()).toEqual([0]);
 });

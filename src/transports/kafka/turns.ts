@@ -70,7 +70,7 @@ export class Turns {
 
   onRecord(assignment: Assignment, weight: number, now: number): void {
     assignment.turnAt = now;
-    if (assignment === this.#unserved) this.#unserved = undefined;
+    if (assignment === this.#unserved && !this.#waiting.has(assignment)) this.#unserved = undefined;
     // The later ones may only have waited for this one's fetch.
     if (this.#undelivered.includes(assignment)) this.#undelivered.splice(this.#undelivered.indexOf(assignment));
     this.#turn ??= { startedAt: now, count: 0, weight: 0 };
@@ -115,11 +115,12 @@ export class Turns {
     const { startedAt, count } = this.#turn!;
     this.#undelivered = this.#undelivered.filter(each => partitions.includes(each));
     const { backlogs, quietLag } = this.#split(partitions, count / 2);
-    // A slow consumer can spend a whole turn on the quiet partitions. They then skip one.
-    const overdue = this.#isSuspended ? backlogs.find(each => each === this.#unserved) : undefined;
+    // Partitions with a small lag can still take a whole turn, if their traffic keeps pace. They then skip one.
+    const overdue = backlogs.find(each => each === this.#unserved);
     this.#wakeMs = this.#isSuspended ? sleepMs : 0;
     this.#isSuspended = false;
     this.#turn = null;
+    this.#unserved = undefined;
     this.#resumeAll();
     if (partitions.length < 2 || backlogs.length === 0) return 0;
 
