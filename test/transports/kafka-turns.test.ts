@@ -109,15 +109,19 @@ test('while a turn is suspended, the quiet partitions wait too, so that they tak
   expect([member.suspend(), member.isStepPlanned(), member.end()]).toEqual([[0, 1], false, [0]]);
 });
 
-test('if the quiet partitions took a whole turn, the backlog goes first in the next', () => {
-  const member = memberWith([9000, 8]);
+test('after the quiet partitions have taken two whole turns, they skip one, and then go first again', () => {
+  const lags = [9000, 8];
+  const member = memberWith(lags);
   member.poll(0, 600);
   expect(member.end()).toEqual([0]);
   // These were fetched before its pause.
   member.poll(0, 2);
   member.poll(1, 600);
+  expect(member.end()).toEqual([0]);
+  member.poll(1, 600);
   expect([member.isStepPlanned(), member.end(), member.step()]).toEqual([false, [0, 1], 0]);
 
   member.poll(0, 600);
+  lags[1] = 500;
   expect(member.end()).toEqual([0]);
 });

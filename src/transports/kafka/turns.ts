@@ -41,6 +41,9 @@ export class Turns {
   #wakeMs = 0;
   /** The backlog whose turn it is, until it delivers a record. */
   #unserved: Assignment | undefined;
+  #missedTurns = 0;
+  /** The quiet partitions that skip this turn. The lag that this adds doesn't make them backlogs. */
+  #skipped: Assignment[] = [];
   #next: Assignment | undefined;
   #stepAt = Infinity;
   /** How many known records of the quiet partitions are still to come. */
@@ -115,8 +118,11 @@ export class Turns {
     const { startedAt, count } = this.#turn!;
     this.#undelivered = this.#undelivered.filter(each => partitions.includes(each));
     const { backlogs, quietLag } = this.#split(partitions, count / 2);
-    // Partitions with a small lag can still take a whole turn, if their traffic keeps pace. They then skip one.
-    const overdue = backlogs.find(each => each === this.#unserved);
+    const unserved = backlogs.find(each => each === this.#unserved);
+    this.#missedTurns = unserved ? this.#missedTurns + 1 : 0;
+    // Partitions with a small lag can still take whole turns, if their traffic keeps pace. They then skip one.
+    const overdue = this.#missedTurns >= (this.#isSuspended ? 1 : 2);
+    this.#skipped = overdue ? partitions.filter(each => !backlogs.includes(each)) : [];
     this.#wakeMs = this.#isSuspended ? sleepMs : 0;
     this.#isSuspended = false;
     this.#turn = null;
@@ -126,7 +132,7 @@ export class Turns {
 
     const waiting = overdue ? partitions.filter(each => !this.#undelivered.includes(each)) : backlogs;
     for (const each of waiting) this.#waiting.add(each);
-    this.#next = overdue ?? backlogs.reduce((oldest, each) => (each.turnAt < oldest.turnAt ? each : oldest));
+    this.#next = unserved ?? backlogs.reduce((oldest, each) => (each.turnAt < oldest.turnAt ? each : oldest));
     this.#unserved = this.#next;
     this.#quietLag = quietLag;
     if (overdue || waiting.length === partitions.length) this.#stepAt = now;
@@ -153,7 +159,10 @@ export class Turns {
   /** The quiet partitions are those with the smallest lags, up to `maxQuietLag` records in all. */
   #split(partitions: readonly Assignment[], maxQuietLag: number): { backlogs: Assignment[]; quietLag: number } {
     const byLag = partitions
-      .map(each => ({ each, lag: this.#undelivered.includes(each) ? 0 : this.#lagOf(each) }))
+      .map(each => ({
+        each,
+        lag: this.#undelivered.includes(each) || this.#skipped.includes(each) ? 0 : this.#lagOf(each),
+      }))
       .sort((a, b) => a.lag - b.lag);
     const backlogs: Assignment[] = [];
     let quietLag = 0;
