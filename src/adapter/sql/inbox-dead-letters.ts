@@ -188,13 +188,21 @@ export function replayableWithin(t: Tables, scope: DeadLetterScope, consumer: st
     : select('durable_inbox_content_order', isInRange, hasKey);
 }
 
-/** Leaves the receipts alone: the consumer resets each one when it claims the replay. */
-export function requestReplays(t: Tables, { consumer, ids }: DeadLetterBatch, scope: DeadLetterScope = {}) {
+/**
+ * Leaves the receipts alone: the consumer resets each one when it claims the replay. `due_at` is the time of the request,
+ * so that a health check can tell how long the replay has waited.
+ */
+export function requestReplays(
+  t: Tables,
+  { consumer, ids }: DeadLetterBatch,
+  now: Micros,
+  scope: DeadLetterScope = {},
+) {
   return t.syntax.update({
     table: t.content,
     alias: 'c',
     key: contentKey,
-    set: { state: sql`'queued'`, due_at: sql`0`, token: sqlNull },
+    set: { state: sql`'queued'`, due_at: now, token: sqlNull },
     where: sql`${isContentOf(t, [consumer], ids)} and (${acceptsReplay}) is true and ${isDeadLetter(t, scope)}`,
   });
 }

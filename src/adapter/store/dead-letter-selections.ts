@@ -59,7 +59,7 @@ export async function queueReplays(
   scope?: DeadLetterScope,
 ): Promise<string[]> {
   const write = new AuditTrail(deps).write(by, (row: ReceiptKey) => noteFor('replay_message', row, 'resent'));
-  const rows = await write(requestReplays(deps.session.tables, batch, scope));
+  const rows = await write(requestReplays(deps.session.tables, batch, deps.clock.now(), scope));
   const queued = new Set(rows.map(row => row.message_id));
 
   return batch.ids.filter(id => queued.has(id));

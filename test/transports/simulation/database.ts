@@ -62,7 +62,7 @@ export class Database {
   /** Returns whether it has queued a replay. */
   replay(sent: Sent): boolean {
     const batch = this.#batchOf(sent);
-    return batch.ids.length > 0 && query(requestReplays(tables, batch) as Statement).length > 0;
+    return batch.ids.length > 0 && query(requestReplays(tables, batch, systemClock.now()) as Statement).length > 0;
   }
 
   /** Returns whether it has discarded a stored dead letter. */
