@@ -1,14 +1,25 @@
 import { deserialize, serialize } from 'node:v8';
+import { sha256 } from '../core/basics/text.ts';
 import { baggageIn, traceContextOf } from '../core/job/trace-context.ts';
-import type { DeadLetterDocument } from '../core/messages/dead-letter-document.ts';
+import type { DeadLetterDocument, DeadLetterPlace } from '../core/messages/dead-letter-document.ts';
 import type { Message } from '../core/messages/message.ts';
 import { asReceived } from '../core/messages/publication.ts';
 import type { Envelope } from './broker-call.ts';
 
+const placePattern = /^\{"place":\{"lane":"(\w+)"(?:,"position":(\d+))?(?:,"sentAt":(\d+))?\}/;
+
 /** A copy that a handler can't change. Anything but a plain object stays as it is, for `documentOf()` to refuse. */
 export function snapshotOf(message: Message): Message {
   const received = asReceived(message);
-  return classOf(received) === 'Object' && !hasHiddenProperty(received) ? { ...received } : received;
+  if (classOf(received) !== 'Object' || hasHiddenProperty(received)) return received;
+
+  const objects = Object.entries(received).filter(([, value]) => typeof value === 'object' && value !== null);
+  try {
+    return { ...received, ...(objects.length > 0 && encoded(Object.fromEntries(objects)).copy) };
+  } catch {
+    // The message may succeed, so this is reported only when it must be stored.
+    return { ...received };
+  }
 }
 
 /** @throws Error if the message is too large, or a replay wouldn't get it back unchanged */
@@ -33,6 +44,30 @@ export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes
   return document;
 }
 
+export function withPlace(document: string, place: DeadLetterPlace | undefined): string {
+  if (place === undefined) return document;
+
+  const { lane, position, sentAt } = place;
+  return `{"place":${JSON.stringify({ lane, position, sentAt })},${document.slice(1)}`;
+}
+
+/** @param head the beginning of a document, which may have been edited by hand */
+export function placeIn(head: string): DeadLetterPlace | undefined {
+  const [, lane, position, sentAt] = placePattern.exec(head) ?? [];
+  const numberOf = (text: string | undefined) => (text === undefined ? undefined : Number(text));
+
+  return lane === undefined ? undefined : { lane, position: numberOf(position), sentAt: numberOf(sentAt) };
+}
+
+export function laneOf(source: string, partition = ''): string {
+  return sha256(`${source}\0${partition}`).slice(0, 12);
+}
+
+/** How the documents of a lane begin. */
+export function headOf(lane: string): string {
+  return `{"place":{"lane":"${lane}"`;
+}
+
 export function envelopeOf(receipt: Omit<Message, 'content'>, document: string): Envelope {
   const { content, key, trace, added, delivery } = JSON.parse(document) as DeadLetterDocument;
 
@@ -44,10 +79,15 @@ function deserialized(text: string | undefined): object | undefined {
 }
 
 function serialized(added: object): string {
-  const bytes = serialize(added);
-  assertSameTree(added, deserialize(bytes), new Set());
+  return encoded(added).bytes.toString('base64');
+}
 
-  return bytes.toString('base64');
+function encoded(added: object): { readonly bytes: Buffer; readonly copy: object } {
+  const bytes = serialize(added);
+  const copy = deserialize(bytes) as object;
+  assertSameTree(added, copy, new Set());
+
+  return { bytes, copy };
 }
 
 function assertSameTree(original: unknown, copy: unknown, seen: Set<unknown>): void {

@@ -4,6 +4,7 @@ import { deleteContent, storedKey } from '../adapter/sql/inbox-content.ts';
 import { receiptExists, reviveReceipts } from '../adapter/sql/inbox.ts';
 import {
   abandonClaims,
+  anyLegacyContent,
   claimReplays,
   deadLetterReceipts,
   dueReplays,
@@ -15,23 +16,31 @@ import {
   probeContent,
   queueContent,
   readClaimed,
+  readStored,
+  refreshContent,
   renewClaims,
   requeueClaims,
   unlistedContent,
   type ClaimedRow,
   type Claims,
   type DueRow,
+  type LegacySource,
+  type NewContentRow,
+  type NextRow,
   type Owner,
 } from '../adapter/sql/replays.ts';
 import type { Session } from '../adapter/sql/session.ts';
+import type { Run } from '../adapter/sql/statement.ts';
 import { microsOfMs, type Clock, type Micros } from '../core/basics/clock.ts';
 import { errorText } from '../core/basics/error-text.ts';
 import { isJobsError, SchemaMissingError } from '../core/basics/errors.ts';
 import { sha256 } from '../core/basics/text.ts';
 import { withPriority } from '../core/loops/connection-priority.ts';
 import { checkedDelivery, type Delivery } from '../core/messages/message.ts';
-import type { Claimed, DeadLetter, DeadLetterAccess, Stored } from './broker-call.ts';
-import { documentOf, envelopeOf } from './dead-letter-format.ts';
+import type { Claimed, DeadLetter, DeadLetterAccess, ReplaySources, Stored } from './broker-call.ts';
+import { documentOf, envelopeOf, headOf, laneOf, placeIn, withPlace } from './dead-letter-format.ts';
+import { insertIntoOrder } from './dead-letter-order.ts';
+import { Announcements } from './key-lock-store.ts';
 
 export interface DeadLetterStoreParts {
   readonly session: Session;
@@ -39,6 +48,7 @@ export interface DeadLetterStoreParts {
   readonly leaseMs: number;
   /** The database's limit for one document. @default 32 MiB */
   readonly maxBytes: number | undefined;
+  readonly hasOneWriter: boolean;
 }
 
 type Statements = Pick<Session, 'tables' | 'read' | 'write' | 'atomically'>;
@@ -52,27 +62,35 @@ const longestScan = 1000;
  */
 export class DeadLetterStore implements DeadLetterAccess {
   readonly leaseMs: number;
+  readonly announcements: Announcements | undefined;
+  readonly noticeMs = 10_000;
   readonly #session: Statements;
   readonly #clock: Clock;
   readonly #maxBytes: number;
   readonly #consumer: string;
   readonly #owner: Owner;
+  readonly #sources: ReplaySources;
   readonly #token = randomUUID();
   /** Where the next scan continues, so that it doesn't pass the same blocked messages again. */
   #scanAfter: DueRow | null = null;
   #isPassingBlocked = false;
 
   constructor(
-    { session, clock, leaseMs, maxBytes = 32 * 2 ** 20 }: DeadLetterStoreParts,
+    { session, clock, leaseMs, maxBytes = 32 * 2 ** 20, hasOneWriter }: DeadLetterStoreParts,
     consumer: string,
-    source: string,
+    { addresses, ...sources }: ReplaySources,
   ) {
     this.leaseMs = leaseMs;
     this.#session = withPoolPriority(session);
     this.#clock = clock;
     this.#maxBytes = maxBytes;
     this.#consumer = consumer;
-    this.#owner = { consumer, source: storedKey(source) };
+    this.#owner = {
+      consumer,
+      legacy: sources.legacyAddress === undefined ? undefined : legacyOf(sources.legacyAddress),
+    };
+    this.#sources = { ...sources, addresses: addresses.map(storedKey) };
+    this.announcements = hasOneWriter ? undefined : new Announcements(this.#session, clock, consumer);
   }
 
   async check(): Promise<void> {
@@ -97,7 +115,7 @@ export class DeadLetterStore implements DeadLetterAccess {
 
   async store(letter: DeadLetter): Promise<Stored> {
     const { read, atomically, tables } = this.#session;
-    const { message, key, unreadable } = letter;
+    const { message, unreadable } = letter;
     let delivery: Delivery;
     let document: string;
     try {
@@ -107,26 +125,13 @@ export class DeadLetterStore implements DeadLetterAccess {
       return { answer: 'not_storable', error };
     }
 
-    const isListed = await atomically(async run => {
+    const answer = await atomically(async run => {
       if (unreadable) await run(insertUnreadableReceipt(tables, delivery, errorText(unreadable.error), this.#after(0)));
       const [receipt] = await run(lockListedReceipt(tables, delivery));
-      if (receipt === undefined) return false;
 
-      await run(
-        insertContent(tables, {
-          message_id: message.id,
-          ...this.#owner,
-          ordering_key: key === null ? null : storedKey(key),
-          ordered: letter.isOrdered,
-          // The receipt has the time of an earlier delivery, but only to the millisecond.
-          ordinal: letter.position ?? Math.min(letter.arrivedAt, Number(receipt.received_at) + 1000),
-          state: unreadable && letter.delivery === undefined ? 'unreadable' : 'stored',
-          document,
-        }),
-      );
-      return true;
+      return receipt && this.#write(run, letter, document, Number(receipt.received_at));
     });
-    if (isListed) return { answer: 'stored' };
+    if (answer !== undefined) return { answer };
 
     return (await read(receiptExists(tables, message.id, this.#consumer))).length > 0
       ? { answer: 'not_listed' }
@@ -142,39 +147,48 @@ export class DeadLetterStore implements DeadLetterAccess {
     );
 
     await this.delete(idsOf(rows.filter(row => !open.includes(row))));
-    if (stored!.length > 0) await write(queueContent(tables, this.#consumer, stored!));
+    if (stored!.length > 0) await write(queueContent(tables, this.#consumer, stored!, this.#after(0)));
     if (unreadable!.length > 0) await write(deadLetterReceipts(tables, this.#consumer, unreadable!, this.#after(0)));
     if (rows.length === sweptPerRead) await this.sweep();
   }
 
-  async scan(limit: number): Promise<{ readonly ids: string[]; readonly hasMore: boolean }> {
+  async hasLegacyLetters(address: string): Promise<boolean> {
+    const { read, tables } = this.#session;
+    return (await read(anyLegacyContent(tables, this.#consumer, legacyOf(address)))).length > 0;
+  }
+
+  async scan(limit: number, withOrdered: boolean): ReturnType<DeadLetterAccess['scan']> {
     const { read, tables } = this.#session;
     const size = this.#isPassingBlocked ? longestScan : 2 * limit;
     const rows = await read(dueReplays(tables, this.#owner, this.#after(0), this.#scanAfter, size));
+    const claimable = rows.filter(row => this.#canClaim(row));
     // Two messages of a key can have equal ordinals. Claimed together, they would block each other forever.
-    const found = rows
-      .filter(row => Number(row.is_next) === 1)
+    const found = claimable
+      .filter(row => withOrdered || row.ordering_key === null)
       .filter(isFirstOfKey)
       .slice(0, limit);
     this.#scanAfter = found[limit - 1] ?? rows[size - 1] ?? null;
     this.#isPassingBlocked = found.length === 0 && this.#scanAfter !== null;
 
-    return { ids: idsOf(found), hasMore: this.#scanAfter !== null };
+    const hasOrdered = claimable.some(row => row.ordering_key !== null);
+    return { ids: idsOf(found), hasMore: this.#scanAfter !== null, hasOrdered };
   }
 
-  async nextOf(keys: readonly string[]): Promise<string[]> {
+  async nextOf(keys: readonly string[]): ReturnType<DeadLetterAccess['nextOf']> {
     const { read, tables } = this.#session;
-    if (keys.length === 0) return [];
+    const heads =
+      keys.length === 0 ? [] : await read(nextReplays(tables, this.#owner, this.#after(0), keys.map(storedKey)));
+    const found = heads.filter(row => this.#canClaim(row));
 
-    return idsOf(await read(nextReplays(tables, this.#owner, this.#after(0), keys.map(storedKey))));
+    return { ids: idsOf(found), hasMore: found.length < heads.length };
   }
 
   async claim(ids: readonly string[]): Promise<Claimed[]> {
     const { read, write, tables } = this.#session;
     if (ids.length === 0) return [];
 
-    const won = idsOf(await write(claimReplays(tables, this.#claims(ids), this.#after(this.leaseMs), this.#after(0))));
-    const claimed = won.length === 0 ? [] : (await read(readClaimed(tables, this.#claims(won)))).map(toClaimed);
+    const won = await write(claimReplays(tables, this.#claims(ids), this.#after(this.leaseMs), this.#after(0)));
+    const claimed = won.length === 0 ? [] : (await read(readClaimed(tables, this.#claims(ids)))).map(toClaimed);
     // Only now, so that the broker's copy can't overtake an earlier message, and a replay that nobody runs stays listed.
     const starting = claimed.flatMap(({ turn, id }) => (turn === 'next' ? id : []));
     if (starting.length > 0) await write(reviveReceipts(tables, starting, this.#consumer, this.#after(0)));
@@ -208,6 +222,48 @@ export class DeadLetterStore implements DeadLetterAccess {
     if (ids.length > 0) await write(deleteContent(tables, this.#consumer, ids));
   }
 
+  /** Call it with the receipt locked. */
+  async #write(run: Run, letter: DeadLetter, document: string, receivedAt: Micros): Promise<'stored' | 'moved'> {
+    const { tables } = this.#session;
+    const { message, key, position } = letter;
+    // The receipt has the time of an earlier delivery, but only to the millisecond.
+    const arrivedAt = Math.min(letter.arrivedAt, receivedAt + 1000);
+    const sentAt = position !== undefined ? letter.sentAt : letter.isRedelivery ? undefined : arrivedAt;
+    const place = { lane: laneOf(letter.source, letter.partition), position, sentAt };
+    const ordinal = letter.ordinal ?? position ?? arrivedAt;
+    const row: NewContentRow = {
+      message_id: message.id,
+      consumer: this.#consumer,
+      source: storedKey(letter.source),
+      ordering_key: key === null ? null : storedKey(key),
+      ordered: letter.isOrdered,
+      ordinal,
+      state: letter.unreadable && letter.delivery === undefined ? 'unreadable' : 'stored',
+      document: withPlace(document, place),
+    };
+
+    const [known] = await run(readStored(tables, this.#consumer, message.id));
+    if (known !== undefined) {
+      await run(refreshContent(tables, { ...row, document: withPlace(document, placeIn(known.head)) }));
+      return known.state === 'queued' && known.source !== row.source ? 'moved' : 'stored';
+    }
+
+    const sources = [row.source, this.#owner.legacy?.source ?? row.source];
+    const insertion = { row, letter: { ...place, ordinal, receivedAt }, sources, now: this.#after(0) };
+    const needsOrder = row.ordered && letter.ordinal === undefined;
+    await run(
+      insertContent(tables, needsOrder ? { ...row, ordinal: await insertIntoOrder(run, tables, insertion) } : row),
+    );
+    return 'stored';
+  }
+
+  #canClaim({ source, is_next, is_legacy }: NextRow): boolean {
+    const { addresses, matches } = this.#sources;
+    return (
+      Number(is_next) === 1 && (Number(is_legacy) === 1 || addresses.includes(source) || matches?.(source) === true)
+    );
+  }
+
   #claims(ids: readonly string[]): Claims {
     return { consumer: this.#consumer, token: this.#token, ids };
   }
@@ -232,6 +288,10 @@ function withPoolPriority(session: Session): Statements {
   };
 }
 
+function legacyOf(address: string): LegacySource {
+  return { source: storedKey(address), exactHead: headOf(laneOf(address)) };
+}
+
 function idsOf(rows: ReadonlyArray<{ readonly message_id: string }>): string[] {
   return rows.map(row => row.message_id);
 }
@@ -249,7 +309,12 @@ function toClaimed({ message_id: id, ordered, turn, name, version, document, ...
     // Its try would be invalid, and leave a receipt that is reset and no longer listed.
     if (sha256(envelope.message.content) !== row.content_hash) throw new Error('Its stored content was edited.');
 
-    return { id, key, turn, envelope: ordered ? envelope : { ...envelope, key: null } };
+    return {
+      id,
+      key,
+      turn,
+      envelope: { ...envelope, key: ordered ? envelope.key : null, ordinal: Number(row.ordinal) },
+    };
   } catch (error) {
     return { id, key, turn: 'undecodable', error };
   }

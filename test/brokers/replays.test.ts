@@ -104,7 +104,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
     test('only the queue that received a message replays it, although another has the same consumer name', async () => {
       await deadLetters(['placed']);
       const refunds = await new Billing(server, orm).declare();
-      await refunds.send(['refunded']);
+      await refunds.send(['refunded'], 'order:43');
       await refunds.reject(1, { consumer: billing.name });
       await billing.replayAll();
       await refunds.start(() => {}, { consumer: billing.name });
@@ -256,8 +256,8 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await billing.replayAll();
       await update('message', "state = 'failed', finished_at = null, next_attempt_at = 9000000000000000", ['placed']);
       await billing.start();
-      const isTried = 'select 1 from durable_inbox_content where consumer = ? and due_at > 0';
-      await eventually(async () => (await billing.sql(isTried, [billing.name])).length > 0);
+      const isTried = 'select 1 from durable_inbox_content where consumer = ? and due_at > ?';
+      await eventually(async () => (await billing.sql(isTried, [billing.name, Date.now() * 1000])).length > 0);
       await billing.send(['paid']);
 
       await eventually(() => billing.ids.includes('paid'));
@@ -296,7 +296,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await service();
       const sentWith = async (keepDeadLetters: boolean, id: string) => {
         const consumer = await billing.start(() => {}, { keepDeadLetters });
-        if (keepDeadLetters) await eventually(() => statements.some(isPoll));
+        if (keepDeadLetters) await eventually(() => statements.some(each => each.includes('is_next')));
         statements.length = 0;
         await billing.send([id]);
         await eventually(() => billing.ids.includes(id));

@@ -45,7 +45,7 @@ describe('replays', () => {
   test("a key's replays follow each other without waiting for a poll", () =>
     new World().run(async world => {
       const letters = await replay(world, times(10, { key: 'a' }));
-      await world.time.sleep(15_000);
+      await world.time.sleep(20_000);
 
       expect(unprocessed(world, letters)).toEqual([]);
     }));
@@ -114,7 +114,7 @@ describe('replays', () => {
       };
 
       // A pass takes two scans.
-      expect(await scansWith(3000)).toBeLessThan(50);
+      expect(await scansWith(3000)).toBeLessThan(60);
       expect(await scansWith(0)).toBeGreaterThan(180);
     }));
 });

@@ -6,10 +6,16 @@ import { names, sqlNull, unionAll, type Assignments } from './syntax.ts';
 import { namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
-/** The consumer of one queue. */
+/** Finds the rows that version 1.4.0 has stored under `source`, without those for which it is the exact one. */
+export interface LegacySource {
+  readonly source: string;
+  /** How the documents of the latter begin. */
+  readonly exactHead: string;
+}
+
 export interface Owner {
   readonly consumer: string;
-  readonly source: string;
+  readonly legacy: LegacySource | undefined;
 }
 
 /** The messages that one consumer has claimed under its fencing token. */
@@ -20,9 +26,15 @@ export interface Claims {
 }
 
 export type NewContentRow = Omit<TableRows['content'], 'due_at' | 'token'>;
-export type DueRow = TableRow<'content', 'message_id' | 'due_at' | 'ordinal' | 'ordering_key'> & {
-  readonly is_next: Numeric;
+export type NextRow = TableRow<'content', 'message_id' | 'source'> & Readonly<Record<'is_next' | 'is_legacy', Numeric>>;
+export type DueRow = NextRow & TableRow<'content', 'due_at' | 'ordinal' | 'ordering_key'>;
+export type PlaceRow = TableRow<'content', 'message_id' | 'source' | 'ordinal'> & {
+  readonly head: string;
+  readonly received_at: Numeric | null;
 };
+
+/** Enough of a document for its `place`. */
+const head = sql`substr(document, 1, 120)`;
 
 /** Statements that change nothing, but fail without the table or a privilege on it. */
 export function probeContent({ content }: Tables): Statement[] {
@@ -71,7 +83,13 @@ export function lockListedReceipt(t: Tables, { messageId, consumer, name, versio
   });
 }
 
-/** Leaves a stored row unchanged, so that a redelivery neither moves a message nor cancels its replay. */
+export function readStored(t: Tables, consumer: string, id: string) {
+  return sql<TableRow<'content', 'source' | 'state'> & { readonly head: string }>`
+    select source, state, ${head} as head
+    from ${t.content} ${t.syntax.useIndex('primary')} where ${isContentOf(t, [consumer], [id])}
+  `;
+}
+
 export function insertContent(t: Tables, row: NewContentRow): Command {
   return t.syntax.insertNew({
     table: t.content,
@@ -81,10 +99,50 @@ export function insertContent(t: Tables, row: NewContentRow): Command {
   });
 }
 
+/** A redelivery brings the result of the current `read`. It neither moves the message nor cancels its replay. */
+export function refreshContent(t: Tables, { message_id, consumer, ordinal: _, state: __, ...set }: NewContentRow) {
+  const where = sql`${isContentOf(t, [consumer], [message_id])} and (state in ('stored', 'queued')) is true`;
+
+  return updateContent(t, where, set);
+}
+
+/** The last dead letters in a key's order, the last first. */
+export function newestOfKey(t: Tables, consumer: string, key: string, limit: number) {
+  const pages = ['stored', 'queued', 'running'].map(state => {
+    return sql`select * from (
+      select message_id, consumer, source, ordinal, ${head} as head ${rowsOfKey(t, state, { key, consumer })}
+      order by o.state desc, o.ordinal desc limit ${t.syntax.limit(limit)}
+    ) as page`;
+  });
+
+  return sql<PlaceRow>`
+    select message_id, source, ordinal, head,
+      (select r.received_at from ${t.inbox} r ${t.syntax.useIndex('primary')} where ${isReceiptOfContent}) as received_at
+    from (${unionAll(pages)}) as c
+    order by ordinal desc limit ${limit}
+  `;
+}
+
+export function moveContent(t: Tables, consumer: string, ids: readonly string[], distance: number): Command {
+  return updateContent(t, isContentOf(t, [consumer], ids), { ordinal: sql`ordinal + ${distance}` });
+}
+
+export function anyLegacyContent(t: Tables, consumer: string, legacy: LegacySource): Statement {
+  return sql`select 1 as found from ${t.content} where consumer = ${consumer} and ${isLegacy(legacy)} = 1 limit 1`;
+}
+
+/** The nested `case` reads only the documents of that source. */
+function isLegacy(legacy: LegacySource | undefined): Statement {
+  if (legacy === undefined) return sql`0`;
+
+  const isExact = sql`substr(document, 1, ${new Raw(String(legacy.exactHead.length))}) = ${legacy.exactHead}`;
+  return sql`(case when source = ${legacy.source} then case when ${isExact} then 0 else 1 end else 0 end)`;
+}
+
 /** Whether another replay of the key of `c` is running, or is queued before it. Equal ordinals have no order. */
 function isBlocked(t: Tables): Statement {
   const first = (state: string, more: Statement) => sql`
-    select o.ordinal ${ofKey(t, state, { key: sql`c.ordering_key`, consumer: sql`c.consumer`, source: sql`c.source` }, more)}
+    select o.ordinal ${ofKey(t, state, { key: sql`c.ordering_key`, consumer: sql`c.consumer` }, more)}
     limit 1
   `;
 
@@ -94,18 +152,17 @@ function isBlocked(t: Tables): Statement {
   ))`;
 }
 
+type KeyOfConsumer = Record<'key' | 'consumer', string | Statement>;
+
 /** A key's rows in one state, oldest first. Without `state` in the order, another index could serve a frequent key. */
-function ofKey(
-  { content, syntax }: Tables,
-  state: string,
-  { key, consumer, source }: Record<'key' | keyof Owner, string | Statement>,
-  more: Statement = sql``,
-): Statement {
+function ofKey(t: Tables, state: string, key: KeyOfConsumer, more: Statement = sql``): Statement {
+  return sql`${rowsOfKey(t, state, key)} ${more} ${t.syntax.inIndexOrder('o.state, o.ordinal')}`;
+}
+
+function rowsOfKey({ content, syntax }: Tables, state: string, { key, consumer }: KeyOfConsumer): Statement {
   return sql`
     from ${content} o ${syntax.useIndex('durable_inbox_content_key')}
     where o.ordering_key = ${key} and o.consumer = ${consumer} and ${syntax.seek('o.state', new Raw(`'${state}'`))}
-      and o.source = ${source} ${more}
-    ${syntax.inIndexOrder('o.state, o.ordinal')}
   `;
 }
 
@@ -113,16 +170,16 @@ function ofKey(
  * Reads the next due messages, and marks those that can be claimed: expired claims, and the first queued message of each
  * key. Filtering instead would let one statement read a whole blocked backlog.
  */
-export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, after: DueRow | null, limit: number) {
+export function dueReplays(t: Tables, { consumer, legacy }: Owner, now: Micros, after: DueRow | null, limit: number) {
   const order = ['due_at', 'ordinal', 'message_id'];
   const position =
     after && t.syntax.compare(order, '>', [Number(after.due_at), Number(after.ordinal), after.message_id]);
   const statement = sql<DueRow>`
-    select message_id, due_at, ordinal,
-      case when source = ${source} and (state = 'running' or not ${isBlocked(t)}) then 1 else 0 end as is_next,
+    select message_id, source, is_legacy, due_at, ordinal,
+      case when state = 'running' or not ${isBlocked(t)} then 1 else 0 end as is_next,
       case when ordered then ordering_key end as ordering_key
     from (
-      select message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at
+      select message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at, ${isLegacy(legacy)} as is_legacy
       from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
       where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
       order by ${names(order)}
@@ -134,14 +191,16 @@ export function dueReplays(t: Tables, { consumer, source }: Owner, now: Micros, 
   return { ...statement, isHidden: true };
 }
 
-/** The first queued message of each key, if it is due and none is running. Unlike `dueReplays`, it passes no blocked messages. */
-export function nextReplays(t: Tables, owner: Owner, now: Micros, storedKeys: readonly string[]) {
-  const firstOf = (key: string) => sql<TableRow<'content', 'message_id'>>`
-    select message_id from (
-      select message_id, due_at ${ofKey(t, 'queued', { key, ...owner })}
+/** The first queued message of each key. It is next if it is due and none is running. This passes no blocked messages. */
+export function nextReplays(t: Tables, { consumer, legacy }: Owner, now: Micros, storedKeys: readonly string[]) {
+  const firstOf = (key: string) => sql<NextRow>`
+    select message_id, source, is_legacy,
+      case when due_at <= ${now} and (select 1 ${ofKey(t, 'running', { key, consumer })} limit 1) is null then 1 else 0 end
+        as is_next
+    from (
+      select message_id, source, due_at, ${isLegacy(legacy)} as is_legacy ${ofKey(t, 'queued', { key, consumer })}
       limit 1
     ) as head
-    where due_at <= ${now} and (select 1 ${ofKey(t, 'running', { key, ...owner })} limit 1) is null
   `;
 
   return unionAll(storedKeys.map(firstOf));
@@ -153,7 +212,7 @@ export function claimReplays(t: Tables, { consumer, token, ids }: Claims, until:
   return updateContent(t, where, { state: sql`'running'`, due_at: until, token });
 }
 
-export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'ordered' | 'document'> & {
+export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'ordered' | 'ordinal' | 'document'> & {
   readonly name: string | null;
   readonly version: string | null;
   readonly content_hash: string | null;
@@ -164,13 +223,14 @@ export type ClaimedRow = TableRow<'content', 'message_id' | 'ordering_key' | 'or
  * Run it after the claim has committed: of two concurrent claims for one key, at least one then sees the other. A
  * message without a receipt was processed and pruned.
  */
-export function readClaimed(t: Tables, { consumer, ids }: Claims) {
+export function readClaimed(t: Tables, { consumer, token, ids }: Claims) {
   return sql<ClaimedRow>`
-    select c.message_id, c.ordering_key, c.ordered, c.document, r.name, r.version, r.content_hash,
+    select c.message_id, c.ordering_key, c.ordered, c.ordinal, c.document, r.name, r.version, r.content_hash,
       case when coalesce(r.state, 'processed') = 'processed' then 'done' when ${isBlocked(t)} then 'blocked' else 'next' end
         as turn
     from (select * from ${t.content} ${t.syntax.useIndex('primary')} where ${isContentOf(t, [consumer], ids)}) as c
     left join ${t.inbox} r on ${isReceiptOfContent}
+    where c.token = ${token}
     order by c.ordinal
   `;
 }
@@ -205,10 +265,10 @@ export function unlistedContent(t: Tables, consumer: string, limit: number) {
   `;
 }
 
-export function queueContent(t: Tables, consumer: string, ids: readonly string[]): Command {
+export function queueContent(t: Tables, consumer: string, ids: readonly string[], now: Micros): Command {
   return updateContent(t, sql`${isContentOf(t, [consumer], ids)} and (state = 'stored') is true`, {
     state: sql`'queued'`,
-    due_at: 0,
+    due_at: now,
   });
 }
 
@@ -243,6 +303,7 @@ export function finishUnreadableReceipt(
   });
 }
 
-function updateContent(t: Tables, where: Statement, set: Assignments<TableRows['content']>) {
-  return t.syntax.update({ table: t.content, key: contentKey, where, set });
+/** On MySQL, the read that returns rows may scan a small table and wait for a key's lock. An update passes that row. */
+function updateContent(t: Tables, where: Statement, set: Assignments<TableRows['content']>): Command {
+  return t.syntax.update({ table: t.content, key: contentKey, where, set, isOnlyCounted: true });
 }

@@ -50,6 +50,8 @@ export interface Syntax {
   insertOrUpdate<R>(write: InsertOrUpdate<R>): Command;
   /** Returns a row for each row that matched, whether or not its values changed. */
   update<R, K extends ColumnName<R>, Returned = Pick<R, K>>(update: Update<R, K, Returned>): NoInfer<Command<Returned>>;
+  /** Set if a plain `delete` may scan a small table, and wait for every locked row in it. This one reads only `rows`. */
+  readonly deleteRows?: (table: Raw, key: readonly string[], rows: ReadonlyArray<readonly Value[]>) => Statement;
   /** Returns the key of each deleted row. */
   delete<R, K extends ColumnName<R>>(deletion: Deletion<R, K>): Command<Pick<R, NoInfer<K>>>;
 }

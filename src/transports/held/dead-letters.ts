@@ -5,38 +5,50 @@ import type { Message } from '../../core/messages/message.ts';
 import type { DeadLetter, Envelope } from '../../unit-of-work/broker-call.ts';
 import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import { snapshotOf } from '../../unit-of-work/dead-letter-format.ts';
-import type { DeliveryHandle, Source } from '../source.ts';
+import type { DeliveryHandle, Source, StreamPlace } from '../source.ts';
 import { DeadLetterKeeper, type KeeperParts, type Unreadable } from './dead-letter-keeper.ts';
 import type { Received } from './held-message.ts';
 import type { HeldMessages } from './held-messages.ts';
+import { KeyLocks, type OnBegin } from './key-locks.ts';
+import { findSharedSource, type ReplayOwner } from './replay-rivals.ts';
 import { Replays } from './replays.ts';
 
-interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy'> {
+interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'onMoved'>, ReplayOwner {
   readonly source: Source<Delivery>;
   readonly held: Pick<HeldMessages, 'add'>;
   readonly concurrency: number;
+  readonly stopping: AbortSignal;
   /** Returns null for a delivery that the source doesn't accept, and throws for an unreadable one. */
   readonly read: (delivery: Delivery) => Received | null;
   /** Throws what the consumer's `key` option throws. */
   readonly keyOf: (delivery: Delivery) => string | null;
-  readonly attemptOf: (envelope: Envelope) => Received['attempt'];
+  readonly attempt: (envelope: Envelope, onBegin?: OnBegin) => Promise<TryResult>;
 }
 
 const tableCheckMs = 5000;
+const lastPollMs = 3000;
 const processed: TryResult = { outcome: 'processed', reply: 'ack' };
 
 /** What `keepDeadLetters` adds to a consumer: it stores dead letters and unreadable deliveries, and runs their replays. */
 export class DeadLetters<Delivery> {
+  /** Undefined if the database runs one transaction at a time. */
+  readonly locks: KeyLocks | undefined;
   readonly #parts: DeadLettersParts<Delivery> & KeeperParts;
+  readonly #replays: Replays;
   #lastArrival = 0;
 
   constructor(parts: DeadLettersParts<Delivery>) {
-    this.#parts = { ...parts, isOnlyCopy: parts.source.partitions !== undefined };
+    const { source, store, status, concurrency, stopping } = parts;
+    const { announcements } = store;
+    const locks = (this.locks = announcements && new KeyLocks({ store, announcements, status, stopping }));
+    this.#replays = new Replays({ store, locks, status, concurrency, take: (...given) => this.#takeReplay(...given) });
+    this.#parts = { ...parts, isOnlyCopy: source.partitions !== undefined, onMoved: () => this.#replays.scanNow() };
   }
 
   /** A consumer may start during a database outage, so this waits only briefly. @throws SchemaMissingError */
   async checkTable(): Promise<void> {
-    const checked = this.#parts.store.check();
+    // The poll spares the first messages their locks.
+    const checked = this.#parts.store.check().then(() => this.locks?.poll().catch(() => {}));
     if (await settlesWithin(checked, tableCheckMs)) await checked;
   }
 
@@ -56,15 +68,34 @@ export class DeadLetters<Delivery> {
     this.#parts.held.add({ message, key: null, partition, keeper, attempt }, handle);
   }
 
-  /** Claims replays until `stopping` is aborted, and keeps their claims until `drained` resolves. Never rejects. */
-  runReplays(stopping: AbortSignal, drained: Promise<unknown>): Promise<void> {
-    const { store, status, concurrency, held, attemptOf } = this.#parts;
-    const take = (envelope: Envelope, handle: DeliveryHandle) => {
-      const attempt = envelope.delivery ? () => this.#replayUnreadable(envelope) : attemptOf(envelope);
-      held.add({ ...envelope, isReplay: true, attempt }, handle);
-    };
+  /**
+   * Once the consumer `hasOpened`, it claims replays until its stop, and keeps their claims until `drained` resolves.
+   * Never rejects.
+   */
+  async run(hasOpened: Promise<boolean>, drained: Promise<unknown>): Promise<void> {
+    const { consumer, store, status, stopping } = this.#parts;
+    const ended = new AbortController();
+    // Deliveries can arrive while the connection opens, and need a recent poll.
+    const polling = this.locks?.run(ended.signal) ?? Promise.resolve();
+    const polled = drained.then(() => (ended.abort(), settlesWithin(polling, lastPollMs)));
 
-    return new Replays({ store, status, concurrency, take }).run(stopping, drained);
+    if (await hasOpened) {
+      findSharedSource(this.#parts, store, stopping).then(
+        source => source !== undefined && status.sourceShared(consumer, source),
+        () => {},
+      );
+      await this.#replays.run(stopping, drained);
+    }
+    await polled;
+  }
+
+  #takeReplay(envelope: Envelope, handle: DeliveryHandle): void {
+    const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(envelope));
+    this.#parts.held.add({ ...envelope, isReplay: true, attempt }, handle);
+  }
+
+  #attemptReplay(envelope: Envelope): Promise<TryResult> {
+    return this.#parts.attempt(envelope, envelope.key === null ? undefined : this.locks?.forReplay(envelope.key));
   }
 
   #asUnreadable(delivery: Delivery): Unreadable {
@@ -84,8 +115,9 @@ export class DeadLetters<Delivery> {
   }
 
   /** Reads a stored delivery with the current options. It stays stored until its message is processed, or stored itself. */
-  async #replayUnreadable({ message, delivery: fields }: Envelope): Promise<TryResult> {
-    const result = await this.#attemptRestored(fields!, bodyOfUnreadable(message));
+  async #replayUnreadable(stored: Envelope): Promise<TryResult> {
+    const { message } = stored;
+    const result = await this.#attemptRestored(stored);
     if (result.reply === 'requeue') return result;
 
     try {
@@ -96,19 +128,20 @@ export class DeadLetters<Delivery> {
     return result.outcome === 'invalid' ? result : processed;
   }
 
-  async #attemptRestored(fields: object, body: Buffer): Promise<TryResult> {
+  async #attemptRestored({ message, key, delivery: fields, ordinal }: Envelope): Promise<TryResult> {
     let received: Received | null;
     let keeper: DeadLetterKeeper;
     try {
-      const { delivery, position } = this.#parts.source.partitions!.restore(fields, body);
+      const { delivery, ...place } = this.#parts.source.partitions!.restore(fields!, bodyOfUnreadable(message));
       received = this.#parts.read(delivery);
       if (received === null) return processed;
-      keeper = this.#keeperOf(received, delivery, { position });
+      keeper = this.#keeperOf({ ...received, ordinal }, delivery, place);
     } catch (error) {
       return { outcome: 'invalid', reply: 'reject', error };
     }
 
-    const tried = await received.attempt();
+    // Only a delivery that was stored with a key has been announced.
+    const tried = await this.#attemptReplay({ ...received, key: key === null ? null : received.key });
     if (tried.outcome === 'invalid') return tried;
 
     const result = await keeper.follow(tried);
@@ -122,14 +155,17 @@ export class DeadLetters<Delivery> {
   }
 
   #keeperOf(
-    { message, key, trace, unreadable }: Envelope & Pick<DeadLetter, 'unreadable'>,
+    { message, key, trace, ordinal, unreadable }: Envelope & Pick<DeadLetter, 'unreadable'>,
     delivery: Delivery,
-    { position }: Pick<DeliveryHandle, 'position'>,
+    { position, sentAt, isRedelivery = false }: StreamPlace & { readonly isRedelivery?: boolean },
   ): DeadLetterKeeper {
+    const { keyOf, addressOf, partitions } = this.#parts.source;
     const arrivedAt = (this.#lastArrival = Math.max(Date.now() * 1000, this.#lastArrival + 1));
     // An operator can search by the sender's key, even if this consumer keeps no order.
-    const keyed = { key: key ?? this.#parts.source.keyOf(delivery), isOrdered: key !== null };
-    const letter = { message: snapshotOf(message), ...keyed, trace, position, arrivedAt, unreadable };
+    const keyed = { key: key ?? keyOf(delivery), isOrdered: key !== null };
+    const origin = { source: addressOf(delivery), partition: partitions?.partitionOf(delivery) };
+    const place = { position, sentAt, isRedelivery, arrivedAt, ordinal };
+    const letter = { message: snapshotOf(message), ...keyed, ...origin, ...place, trace, unreadable };
 
     return new DeadLetterKeeper(this.#parts, letter, () => this.#asUnreadable(delivery));
   }

@@ -2,9 +2,11 @@ import { nextTurn, settlesWithin, WakeUp, withTimeout } from '../../core/loops/w
 import type { Claimed, DeadLetterAccess, Envelope } from '../../unit-of-work/broker-call.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
+import type { KeyLocks } from './key-locks.ts';
 
 interface ReplaysParts {
   readonly store: DeadLetterAccess;
+  readonly locks: KeyLocks | undefined;
   readonly concurrency: number;
   readonly status: ConsumerStatus;
   readonly take: (envelope: Envelope, handle: DeliveryHandle) => void;
@@ -12,6 +14,8 @@ interface ReplaysParts {
 
 const pollMs = 5000;
 const longestPauseMs = 60_000;
+/** How long the announcement waits for a key's retry, or its replays on another replica. That spares them a new notice. */
+const lingerMs = 12_000;
 const sweepMs = 3_600_000;
 const stepTimeoutMs = 60_000;
 const returnTimeoutMs = 3000;
@@ -35,6 +39,10 @@ export class Replays {
   #scanAt = 0;
   /** How long the current scan has spent on blocked messages. */
   #blockedMs = 0;
+  /** Whether the current scan, and the last complete one, have passed ordered replays that wait for the notice. */
+  #hasPassed = false;
+  #isWaiting = false;
+  #lingerUntil = 0;
   #renewAt = 0;
   #sweepAt = 0;
 
@@ -52,6 +60,11 @@ export class Replays {
 
     const returned = loop.then(() => this.#returnClaims());
     await settlesWithin(returned, returnTimeoutMs);
+  }
+
+  scanNow(): void {
+    this.#scanAt = 0;
+    this.#wakeUp.notify();
   }
 
   async #loop(stopping: AbortSignal, ended: AbortSignal): Promise<void> {
@@ -81,6 +94,17 @@ export class Replays {
     return this.#open.size <= this.#window / 2;
   }
 
+  get #noticeLeftMs(): number {
+    return this.#parts.locks?.noticeLeftMs ?? 0;
+  }
+
+  get #needsAnnouncement(): boolean {
+    const isExpected = this.#hasPassed || this.#isWaiting || performance.now() < this.#lingerUntil;
+    const claims = [...this.#open.values(), ...this.#answers.keys()];
+
+    return isExpected || this.#freedKeys.size > 0 || claims.some(({ key }) => key !== null);
+  }
+
   #idleMs(stopping: AbortSignal): number {
     const canClaim = this.#hasRoom && !stopping.aborted;
     const claimAt = this.#freedKeys.size > 0 ? 0 : this.#scanAt;
@@ -103,6 +127,7 @@ export class Replays {
       this.#sweepAt = performance.now() + sweepMs;
     }
     if (this.#hasRoom && !stopping.aborted) await this.#claim();
+    if (!this.#needsAnnouncement) await this.#parts.locks?.withdraw();
   }
 
   async #writeAnswers(): Promise<void> {
@@ -122,10 +147,13 @@ export class Replays {
   async #claim(): Promise<void> {
     const { store } = this.#parts;
     const room = this.#window - this.#open.size;
+    // After an outage, a scan finds their replays again.
+    if (this.#noticeLeftMs > 0) this.#freedKeys.clear();
     // A due scan gets half of the room, so that keys with long backlogs don't starve the others.
     const isScanDue = performance.now() >= this.#scanAt;
     const keys = [...this.#freedKeys].slice(0, isScanDue ? Math.floor(room / 2) : room);
-    const ids = await store.nextOf(keys);
+    const { ids, hasMore } = await store.nextOf(keys);
+    if (hasMore) this.#lingerUntil = performance.now() + lingerMs;
     keys.forEach(key => this.#freedKeys.delete(key));
 
     if (isScanDue) ids.push(...(await this.#scan(room - ids.length)));
@@ -135,15 +163,30 @@ export class Replays {
     claimed.forEach(each => this.#deliver(each));
   }
 
-  /** After a pass through a long blocked backlog, it pauses for ten times as long, to spare the database. */
   async #scan(limit: number): Promise<string[]> {
+    const { store, locks } = this.#parts;
     const startedAt = performance.now();
-    const { ids, hasMore } = await this.#parts.store.scan(limit);
+    const withOrdered = this.#noticeLeftMs === 0;
+    const { ids, hasMore, hasOrdered } = await store.scan(limit, withOrdered);
     if (hasMore && ids.length === 0) this.#blockedMs += performance.now() - startedAt;
+    if (hasMore && hasOrdered) this.#lingerUntil = performance.now() + lingerMs;
+    if (hasOrdered && !withOrdered) {
+      this.#hasPassed = true;
+      await locks!.announce();
+    }
 
-    this.#scanAt = hasMore ? 0 : performance.now() + Math.min(Math.max(pollMs, 10 * this.#blockedMs), longestPauseMs);
-    if (!hasMore) this.#blockedMs = 0;
+    this.#scanAt = hasMore ? 0 : performance.now() + this.#endScan();
     return ids;
+  }
+
+  /** Returns the pause until the next scan. After a long blocked backlog it is ten times as long, to spare the database. */
+  #endScan(): number {
+    const pauseMs = Math.min(Math.max(pollMs, 10 * this.#blockedMs), longestPauseMs);
+    this.#isWaiting = this.#hasPassed;
+    this.#hasPassed = false;
+    this.#blockedMs = 0;
+
+    return this.#isWaiting ? Math.min(this.#noticeLeftMs, pollMs) : pauseMs;
   }
 
   #deliver(claimed: Claimed): void {
@@ -190,5 +233,6 @@ export class Replays {
   async #returnClaims(): Promise<void> {
     await this.#writeAnswers();
     await this.#parts.store.requeue([...this.#open.keys()], 0);
+    await this.#parts.locks?.withdraw();
   }
 }

@@ -51,6 +51,16 @@ function oneOf(characters: string): string {
   return `[${withRanges.replace(/~+/g, '-') || '/'}]`;
 }
 
+/** Tests whether a subscription gets a topic by one of its patterns, as far as JavaScript can read them. */
+export function patternMatcherOf(subscribed: readonly string[], needsWholeName: boolean): (topic: string) => boolean {
+  const regExps = subscribed
+    .filter(isPattern)
+    .flatMap(pattern => regExpOf(pattern) ?? [])
+    .map(regExp => (needsWholeName ? new RegExp(`^(?:${regExp.source})$`) : regExp));
+
+  return topic => regExps.some(regExp => regExp.test(topic));
+}
+
 /**
  * Returns a warning for each pattern that gets no topic, or misses one that it seems meant for.
  *
@@ -64,11 +74,10 @@ export function patternWarnings(
 ): string[] {
   const patterns = subscribed.filter(isPattern).flatMap(pattern => {
     const regExp = regExpOf(pattern);
-    return regExp === null
-      ? []
-      : { pattern, regExp, effective: needsWholeName ? new RegExp(`^(?:${regExp.source})$`) : regExp };
+    return regExp === null ? [] : { pattern, regExp };
   });
-  const isRead = (topic: string) => subscribed.includes(topic) || patterns.some(each => each.effective.test(topic));
+  const matchesPattern = patternMatcherOf(subscribed, needsWholeName);
+  const isRead = (topic: string) => subscribed.includes(topic) || matchesPattern(topic);
 
   return patterns.flatMap(({ pattern, regExp }) => {
     const matching = existing.filter(topic => regExp.test(topic));

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../core/messages/message.ts';
 import { readDocument } from '../read-document.ts';
-import type { PartitionedSource } from '../source.ts';
+import type { PartitionedSource, StreamPlace } from '../source.ts';
 import { nameOf, type RawRecord } from './client.ts';
 
 /** A record as `read`, `key` and `filter` get it. */
@@ -39,6 +39,11 @@ export function placeOf(record: KafkaRecord): string {
   return `${nameOf(record)}:${record.offset}`;
 }
 
+/** A record of the oldest format has the timestamp -1. */
+export function streamPlaceOf({ offset, timestamp }: KafkaRecord): StreamPlace {
+  return { position: offset, sentAt: timestamp > 0 ? timestamp * 1000 : undefined };
+}
+
 /** A binary key is hexadecimal, because decoding it as UTF-8 would merge different keys. */
 export function keyOf({ key }: KafkaRecord): string | null {
   return key?.length ? key.toString(isUtf8(key) ? 'utf8' : 'hex') : null;
@@ -56,6 +61,6 @@ export const partitionedSource: PartitionedSource<KafkaRecord> = {
     const { isTombstone, headers, ...fields } = stored as StoredFields;
     const delivery = { ...fields, value: isTombstone ? null : body, headers: headersOf([headers]) };
 
-    return { delivery, position: fields.offset };
+    return { delivery, ...streamPlaceOf(delivery) };
   },
 };

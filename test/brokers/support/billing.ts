@@ -3,6 +3,7 @@ import type { HandleMessage } from '../../../src/transports/message-handler.ts';
 import { Log } from '../../executor/support/log.ts';
 import { eventually } from '../../processes/support/wait.ts';
 import type { TestOrm } from '../../support/orm.ts';
+import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import type { RawQueue, RawServer } from './raw-queues.ts';
 import { brokerAt } from './topic-clients.ts';
 
@@ -25,7 +26,7 @@ export class Billing {
   constructor(server: RawServer, orm: TestOrm, options: Options = {}) {
     this.#server = server;
     this.#orm = orm;
-    this.jobs = new Jobs({ orm, logger: this.log, notifications: false, ...options });
+    this.jobs = withoutReplayNotice(new Jobs({ orm, logger: this.log, notifications: false, ...options }));
   }
 
   get ids(): string[] {

@@ -5,6 +5,7 @@ import { kafka, type HandleMessage, type KafkaConsumerOptions } from '../../../s
 import { Log } from '../../executor/support/log.ts';
 import { eventually } from '../../processes/support/wait.ts';
 import { createOrm, dropOrm, type TestOrm } from '../../support/orm.ts';
+import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import { documentRecord, KafkaPeer } from './kafka-peer.ts';
 import { KafkaCluster, type KafkaClusterOptions } from './kafka-server.ts';
 
@@ -61,7 +62,8 @@ export class Service {
     this.#setting = setting;
     // The default backoff would add seconds to each failure.
     const unitOfWork = { retry: { base: '200ms', cap: '300ms' }, maxFailures: 1000, ...options.unitOfWork } as const;
-    this.jobs = new Jobs({ orm: setting.orm, logger: this.log, notifications: false, ...options, unitOfWork });
+    const jobs = new Jobs({ orm: setting.orm, logger: this.log, notifications: false, ...options, unitOfWork });
+    this.jobs = withoutReplayNotice(jobs);
   }
 
   /** Starts a replica, which calls `before` ahead of each effect. */

@@ -35,7 +35,9 @@ export abstract class Broker<L extends Link = Link> {
     return {
       broker: 'the broker',
       queue: 'orders',
-      address: 'orders',
+      server: 'broker',
+      addresses: ['orders'],
+      addressOf: () => 'orders',
       logger: process.log,
       idOf: placeOf,
       keyOf,
@@ -139,12 +141,12 @@ export abstract class Link implements Deliveries {
   }
 }
 
-export function rawRecordOf({ id, label, key }: Sent, partition: number, offset: number) {
+export function rawRecordOf({ id, label, key }: Sent, partition: number, offset: number, timestamp = 0) {
   return {
     topic: 'orders',
     partition,
     offset,
-    timestamp: 0,
+    timestamp,
     key: key === null ? null : Buffer.from(key),
     value: Buffer.from(JSON.stringify({ id, name: 'order.changed', version: '1', content: label })),
   };

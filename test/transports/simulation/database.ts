@@ -22,6 +22,9 @@ sqlite.exec(`
 await dropOrm(orm);
 
 const prepared = new Map();
+/** The names that open transactions have locked. */
+const locked = new Set<unknown>();
+const lockTimeoutMs = 50_000;
 
 export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
   if (!prepared.has(text)) prepared.set(text, sqlite.prepare(text));
@@ -32,6 +35,7 @@ export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
 }
 
 export function emptyTables(): void {
+  locked.clear();
   sqlite.exec(`delete from ${tables.inbox.sql}; delete from ${tables.content.sql}; delete from refused`);
 }
 
@@ -57,6 +61,11 @@ export class Database {
     return query(sql<{ id: string; state: string }>`
       select message_id as id, state from ${tables.content} where instr(document, ${label}) > 0
     `);
+  }
+
+  announcements(): string[] {
+    const rows = query(sql<{ id: string }>`select message_id as id from ${tables.content} where consumer = ''`);
+    return rows.map(() => 'an announcement');
   }
 
   /** Returns whether it has queued a replay. */
@@ -120,6 +129,21 @@ export class Connections implements Pick<Session, 'tables' | 'read' | 'write' | 
         throw error;
       }
     });
+
+  /** Stands for an insert that waits for another transaction's row. Returns the function that ends the lock. */
+  async lock(name: unknown, signal: AbortSignal): Promise<() => void> {
+    for (let waitedMs = 0; locked.has(name);) {
+      if (waitedMs > lockTimeoutMs) throw Object.assign(new Error('The lock timed out.'), { code: '55P03' });
+
+      const ms = 5 + Math.ceil(waitedMs / 5);
+      await this.#transmit(ms);
+      signal.throwIfAborted();
+      waitedMs += ms;
+    }
+
+    locked.add(name);
+    return () => locked.delete(name);
+  }
 
   async #roundTrip<T>(execute: () => Promise<T>): Promise<T> {
     await this.#transmit(this.#random.integer(1, 10));

@@ -12,6 +12,7 @@ interface Partition {
   readonly topic: string;
   readonly partition: number;
   readonly records: Sent[];
+  readonly timestamps: number[];
   committed?: Offset;
   owner?: Member | undefined;
 }
@@ -26,6 +27,7 @@ export class PartitionedBroker extends Broker<Member> {
     topic: 'orders',
     partition,
     records: [],
+    timestamps: [],
   }));
 
   override sourceFor(process: Process): Source<KafkaRecord> {
@@ -34,8 +36,9 @@ export class PartitionedBroker extends Broker<Member> {
 
   publish(sent: Sent): void {
     const hash = sent.key?.charCodeAt(0) ?? this.parts.random.integer(0, 99);
-    const { records, owner } = this.partitions[hash % this.partitions.length]!;
+    const { records, timestamps, owner } = this.partitions[sent.partition ?? hash % this.partitions.length]!;
     records.push(sent);
+    timestamps.push(Date.now());
     owner?.schedule();
   }
 
@@ -156,7 +159,8 @@ class Member extends Link {
   protected deliverNext(): void {
     const [partition, offset] = this.parts.random.oneOf(this.#readable());
     this.#positions.set(partition, offset + 1);
-    this.#assignments.receive(rawRecordOf(partition.records[offset]!, partition.partition, offset));
+    const { records, timestamps } = partition;
+    this.#assignments.receive(rawRecordOf(records[offset]!, partition.partition, offset, timestamps[offset]));
   }
 
   protected abandon(): void {

@@ -7,6 +7,7 @@ import type { Sent } from './setup.ts';
 interface Entry {
   readonly sent: Sent;
   readonly position: number;
+  readonly sentAt: number;
   deliveries: number;
   holder: QueueLink | null;
   dueAt: number;
@@ -27,7 +28,14 @@ export class QueueBroker extends Broker<QueueLink> {
   }
 
   publish(sent: Sent): void {
-    this.entries.push({ sent, position: this.#published++, deliveries: 0, holder: null, dueAt: 0 });
+    this.entries.push({
+      sent,
+      position: this.#published++,
+      sentAt: Date.now() * 1000,
+      deliveries: 0,
+      holder: null,
+      dueAt: 0,
+    });
     this.#offer();
   }
 
@@ -39,6 +47,11 @@ export class QueueBroker extends Broker<QueueLink> {
   rebalance(): void {
     const link = this.oldestLink;
     if (link instanceof RedeliveringLink) this.parts.time.after(0, () => link.intake.reconnect(), link.process);
+  }
+
+  /** As if the stream were deleted and created again. */
+  restartPositions(): void {
+    if (this.entries.length === 0) this.#published = 0;
   }
 
   nextReady(): Entry | undefined {
@@ -181,7 +194,7 @@ class DelayingLink extends QueueLink {
   protected deliverNext(): void {
     const entry = this.queue.nextReady()!;
     const isLast = entry.deliveries + 1 >= this.parts.setup.deliveryLimit;
-    this.deliver(entry, { position: entry.position, canDelay: true, isNearLimit: false, isLast });
+    this.deliver(entry, { position: entry.position, sentAt: entry.sentAt, canDelay: true, isNearLimit: false, isLast });
     this.#pulled--;
   }
 

@@ -174,8 +174,16 @@ export class Replica implements Process {
     const { time, random, rules } = this.#world;
     const members = messages.map(message => this.#world.sentOf(message));
     const isReplay = this.#isReplay(messages[0]!);
-    const { signal } = transaction;
-    const callback = { process: this, members, isReplay, signal, token: tokens.get(signal)! };
+    const { signal, hasLocks = false } = transaction;
+    const callback = {
+      process: this,
+      members,
+      isReplay,
+      signal,
+      hasLocks,
+      token: tokens.get(signal)!,
+      startedAt: time.now,
+    };
     rules.started(callback);
     try {
       await time.sleep(random.oneOf([1, 20, 300]));

@@ -19,11 +19,15 @@ export interface Callback {
   readonly isReplay: boolean;
   readonly signal: AbortSignal;
   readonly token: string;
+  readonly hasLocks: boolean;
+  readonly startedAt: number;
 }
 
 /** What has happened to a message so far. */
 class Fate {
   hasEffect = false;
+  /** Whether its last callback has locked its key. */
+  wasLocked = false;
   readonly answers: Array<Answer['kind']> = [];
   /** When each process has first received it. */
   readonly arrivals: number[] = [];
@@ -33,8 +37,6 @@ class Fate {
   isDiscarded = false;
   /** Whether a consumer has logged `message_order_abandoned` for its key, near the delivery limit, since it was sent. */
   isUnordered = false;
-  /** Whether the operator has requested its replay again just as a consumer claimed it, which resets that claim. */
-  hasLostClaim = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
   replayedWith: readonly Sent[] | null = null;
   /** Each process's deliveries of it, and how many of its tries have ended since the last one was revoked. */
@@ -56,6 +58,8 @@ export class Rules {
   /** The messages of each key that aren't known to be finished, in order of sending. */
   readonly #lines = new Map<string | null, Set<Sent>>();
   readonly #callbacks = new Set<Callback>();
+  /** The live callbacks without locks that a replay has overlapped. */
+  readonly #overlapped = new Set<Callback>();
   readonly #deliveries = new Map<Process, DeliveryHandle[]>();
 
   constructor(setup: Setup, time: VirtualTime, database: Database) {
@@ -124,6 +128,7 @@ export class Rules {
     this.check(members.length <= batchSize && isOneTenant, 'a batch keeps to `size` and `groupBy`', labels);
     this.check(new Set(keys).size === keys.length, 'a batch has at most one message of each key', labels);
 
+    for (const sent of members) this.fateOf(sent).wasLocked = callback.hasLocks;
     for (const sent of this.#isFenced(callback) ? [] : members) {
       this.#checkOrder(sent, isReplay);
       for (const other of running) this.#checkOverlap(sent, callback, other);
@@ -133,7 +138,16 @@ export class Rules {
   }
 
   ended(callback: Callback): void {
+    const { process, members } = callback;
     this.#callbacks.delete(callback);
+    if (!this.#overlapped.delete(callback)) return;
+
+    // The warning follows the commit. A process without the database can't know of the replay.
+    this.#time.after(2000, () => {
+      if (process.hasEnded || process.hasLostDatabase) return;
+
+      for (const sent of members) if (sent.key !== null) this.#checkLogged(process, 'replay_may_overlap', sent);
+    });
   }
 
   /** A record that was ready or running when its partition was revoked still finishes that one try. */
@@ -224,6 +238,7 @@ export class Rules {
     const { replayedWith, isUnordered } = this.fateOf(sent);
     if (sent.key === null || sent.defect === 'unreadable' || isUnordered || !this.#promisesOrder) return;
     if (isReplay) return this.#checkReplayOrder(sent, replayedWith ?? []);
+    if (sent.partition !== undefined) return;
 
     const line = this.#lines.get(sent.key)!;
     for (const earlier of line.has(sent) ? line : []) {
@@ -240,33 +255,29 @@ export class Rules {
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
         this.#database.lettersOf(earlier).every(({ state }) => state !== 'stored') &&
-        !this.#isDone(earlier) &&
-        !this.#hasArrivedBefore(sent, earlier);
+        !this.#isDone(earlier);
       this.check(!isPending, 'the replays of a key keep their order', `${sent.label} before ${earlier.label}`);
     }
-  }
-
-  /** Without positions, each dead letter is ordered by its arrival in the process that stores it. */
-  #hasArrivedBefore(sent: Sent, earlier: Sent): boolean {
-    const [own, other] = [this.fateOf(sent).arrivals, this.fateOf(earlier).arrivals];
-    return this.#setup.broker === 'redelivering' && this.#setup.replicas > 1 && own[0]! < other.at(-1)!;
   }
 
   #checkOverlap(sent: Sent, starting: Callback, running: Callback): void {
     const other = running.members.find(each => each === sent || (each.key !== null && each.key === sent.key));
     if (other === undefined || this.#isFenced(running)) return;
 
+    if (starting.isReplay && !running.isReplay && !running.hasLocks && this.#time.now - running.startedAt >= 2500) {
+      return void this.#overlapped.add(running);
+    }
+
     const isAllowed = other !== sent && this.#mayOverlap([sent, other], starting, running);
     this.check(isAllowed, 'no callback of a key overlaps another', `${sent.label} beside ${other.label}`);
   }
 
-  /** The exceptions in the references on brokers and on stored dead letters. */
+  /** The exceptions in the reference on brokers. */
   #mayOverlap(pair: readonly Sent[], a: Callback, b: Callback): boolean {
     const fates = pair.map(sent => this.fateOf(sent));
     const isOneProcess = a.process === b.process;
-    if (fates.some(({ isUnordered }) => isUnordered)) return true;
-    if (a.isReplay !== b.isReplay) return !isOneProcess || this.#setup.broker === 'partitioned';
-    if (a.isReplay) return !isOneProcess && fates.some(({ hasLostClaim }) => hasLostClaim);
+    if (a.isReplay || b.isReplay) return false;
+    if (fates.some(({ isUnordered }) => isUnordered) || pair[0]!.partition !== pair[1]!.partition) return true;
 
     // The key has moved on from a dropped message, and from a rejected one that a fixed `read` gets again.
     const isPassed = fates.some(({ isDropped }) => isDropped) || pair.some(({ defect }) => defect === 'unreadable');

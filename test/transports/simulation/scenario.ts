@@ -1,4 +1,5 @@
 import { Random } from '../../support/property.ts';
+import { QueueBroker } from './queue-broker.ts';
 import { brokerKinds, type Defect, type Sent, type Setback, type Setup } from './setup.ts';
 import { World } from './world.ts';
 
@@ -90,6 +91,7 @@ async function causeTrouble(world: World): Promise<void> {
     () => world.breakConnection(aReplica()),
     () => world.failToStore(random.integer(1, 3)),
     () => broker.rebalance(),
+    () => broker instanceof QueueBroker && broker.restartPositions(),
     () => aReplica().crash(),
     () => aReplica().stop(),
     () => (aReplica().stop(), sendSome()),
@@ -177,7 +179,7 @@ async function causeProblem(world: World, cause: (world: World) => Promise<void>
 }
 
 async function fixAndReplay(world: World): Promise<void> {
-  const { broker, database, rules, random } = world;
+  const { broker, database, rules, random, time } = world;
   world.fix();
   for (const sent of world.messages) {
     if (database.lettersOf(sent).length > 0 && random.chance(0.3)) sent.setbacks.push(random.oneOf(allSetbacks));
@@ -189,6 +191,13 @@ async function fixAndReplay(world: World): Promise<void> {
     sent.defect !== 'conflicting' &&
     !rules.fateOf(sent).hasEffect &&
     database.lettersOf(sent).some(({ state }) => state !== 'unreadable');
+  const keys = world.messages.filter(isReplayable).flatMap(({ key }) => key ?? []);
+  world.replay();
+  // Live messages of the replayed keys arrive before, during and after the notice.
+  for (let left = keys.length > 0 ? random.oneOf([0, 20]) : 0; left > 0; left--) {
+    world.send({ key: random.oneOf(keys), setbacks: random.chance(0.05) ? ['slow'] : [] });
+    await time.sleep(random.integer(0, 1800));
+  }
   await world.until('after a fix and a replay, all messages are finished', () => {
     const stored = world.messages.filter(isReplayable);
     world.replay(stored);
@@ -200,6 +209,8 @@ async function fixAndReplay(world: World): Promise<void> {
 async function checkEnd(world: World): Promise<void> {
   const { broker, rules } = world;
   for (const sent of world.messages) rules.checkNotLost(sent);
+  // That of a crashed process must expire first.
+  await world.until('an announcement ends with its replays', () => world.database.announcements(), 120_000);
 
   await world.until('an idle consumer fetches a whole window', () =>
     world.replicas.flatMap(replica => {

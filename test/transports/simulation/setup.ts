@@ -63,6 +63,8 @@ export interface Sent {
   readonly label: string;
   readonly id: string;
   readonly key: string | null;
+  /** Set to send it to another partition than that of its key. Only its replay then has an order. */
+  readonly partition?: number;
   /** The group of its batch. */
   readonly tenant: string;
   /** Each call of the handler takes the first. */

@@ -1,3 +1,4 @@
+import type { Statement } from '../../../src/adapter/sql/statement.ts';
 import { systemClock } from '../../../src/core/basics/clock.ts';
 import type { Logger } from '../../../src/core/basics/logger.ts';
 import { ConnectionBudget } from '../../../src/core/loops/connection-budget.ts';
@@ -15,6 +16,7 @@ import type { Setup } from './setup.ts';
 /** The `unit` of a simulated callback. */
 export interface Transaction {
   readonly signal: AbortSignal;
+  readonly hasLocks?: boolean;
   /** Stands for the callback's writes. */
   onCommit?: () => void;
 }
@@ -49,8 +51,8 @@ export function unitOfWorkOn(
   const transactions = {
     contexts: { capture: () => [] },
     refuseTransaction() {},
-    open: ({ timeLimit }: UnitCall, work: Work, signal: AbortSignal, completion: ReceiptCompletion) =>
-      withinLimit(timeLimit, completion, transact(connections, work, signal, completion)),
+    open: (call: UnitCall, work: Work, signal: AbortSignal, completion: ReceiptCompletion) =>
+      withinLimit(call.timeLimit, completion, transact(connections, call, work, signal, completion)),
   } as never;
   const single = new MessageConsumer<never>(dependencies, transactions, options);
   const process = single.process.bind(single);
@@ -68,19 +70,46 @@ export function unitOfWorkOn(
   } as never;
 }
 
-async function transact(connections: Connections, work: Work, signal: AbortSignal, completion: ReceiptCompletion) {
-  const transaction: Transaction = { signal };
-  // The round trip of `BEGIN`.
-  await connections.atomically(async () => signal.throwIfAborted());
-  signal.throwIfAborted();
-  await work(transaction);
+async function transact(
+  connections: Connections,
+  { onBegin, timeLimit }: UnitCall,
+  work: Work,
+  signal: AbortSignal,
+  completion: ReceiptCompletion,
+) {
+  const { tables } = connections;
+  const locks: Array<() => void> = [];
+  const unlock = () => locks.splice(0).forEach(end => end());
+  // Only the insert of a lock's rows has an effect. Other connections never see them, so they don't reach the table.
+  const writeLocks = async ({ sql, params }: Statement) => {
+    await connections.atomically(async () => signal.throwIfAborted());
+    for (const name of sql.includes('insert') ? params.filter(isLockName) : []) {
+      locks.push(await connections.lock(name, signal));
+    }
+  };
+  timeLimit?.controller.signal.addEventListener('abort', unlock);
 
-  await connections.atomically(async write => {
+  try {
+    // The round trip of `BEGIN`.
+    await connections.atomically(async () => signal.throwIfAborted());
+    await onBegin?.({ tables, write: writeLocks } as never);
     signal.throwIfAborted();
-    await completion.write({ tables: connections.tables, write } as never);
-    transaction.onCommit?.();
-  });
-  completion.isCommitted = true;
+    const transaction: Transaction = { signal, hasLocks: locks.length > 0 };
+    await work(transaction);
+
+    await connections.atomically(async write => {
+      signal.throwIfAborted();
+      await completion.write({ tables, write } as never);
+      transaction.onCommit?.();
+    });
+    completion.isCommitted = true;
+  } finally {
+    unlock();
+  }
+}
+
+function isLockName(value: unknown): boolean {
+  return typeof value === 'string' && value.length === 64;
 }
 
 function withinLimit(limit: UnitCall['timeLimit'], completion: ReceiptCompletion, running: Promise<void>) {

@@ -128,11 +128,8 @@ export class World {
     const claimed = messages.filter(sent => this.database.lettersOf(sent).some(({ state }) => state === 'running'));
     const queued = messages.filter(sent => this.database.replay(sent));
     if (queued.length > 0) this.rules.note(null, `the operator replays ${labelsOf(queued)}`);
-    for (const sent of queued) {
-      // A claimed replay still runs in its turn of the earlier request.
-      if (claimed.includes(sent)) this.rules.fateOf(sent).hasLostClaim = true;
-      else this.rules.fateOf(sent).replayedWith = queued;
-    }
+    // A claimed replay still runs in its turn of the earlier request.
+    for (const sent of queued) if (!claimed.includes(sent)) this.rules.fateOf(sent).replayedWith = queued;
   }
 
   discard(sent: Sent): void {

@@ -101,6 +101,11 @@ export const mysqlSyntax: Syntax = {
         : run(sql<never>`select ${returning} from ${target} ${byPrimaryKey} where ${isLocked} for update`);
     },
 
+  deleteRows: (table, key, rows) => sql`
+    delete j from ${jsonTable(key, rows)} as given
+    straight_join ${table} j ${byPrimaryKey} on ${new Raw(key.map(name => `j.${name} = given.${name}`).join(' and '))}
+  `,
+
   delete:
     ({ table, key, chosen, where = sql`1 = 1` }) =>
     async run => {

@@ -1,0 +1,149 @@
+import { sleep, withTimeout } from '../../core/loops/waiting.ts';
+import type { AnnouncementAccess, BrokerCall, DeadLetterAccess, Envelope } from '../../unit-of-work/broker-call.ts';
+import type { ConsumerStatus } from './consumer-status.ts';
+
+interface KeyLocksParts {
+  readonly store: Pick<DeadLetterAccess, 'leaseMs' | 'noticeMs'>;
+  readonly announcements: AnnouncementAccess;
+  readonly status: ConsumerStatus;
+  readonly stopping: AbortSignal;
+}
+
+export type OnBegin = NonNullable<BrokerCall['onBegin']>;
+
+/** The times in this file are those of the process's monotonic clock. */
+interface Announcement {
+  readonly id: string;
+  readonly noticeEndsAt: number;
+  renewedAt: number;
+}
+
+interface UnlockedTry {
+  /** Set once an announcement is seen: the earliest time at which its replays can start. */
+  replaysAt?: number;
+}
+
+const pollMs = 5000;
+/** How long a poll that finds no announcement spares live messages their locks. It must be shorter than the notice. */
+const trustMs = 7500;
+/** How long after a renewal a replay may start. The announcement lasts a lease longer, so it outlasts the replay's own. */
+const freshMs = 15_000;
+const pollTimeoutMs = 60_000;
+
+/**
+ * Keeps a replay apart from the live messages of its key. They may run in different processes, so both lock the key in
+ * their transactions.
+ *
+ * The lock costs two statements, so live messages take it only while a replay can run. A replica announces its ordered
+ * replays in the database, and starts them after a notice, in which the polls of all other replicas find the
+ * announcement. A callback that began without the lock and outlasts the notice can still overlap, and is reported.
+ */
+export class KeyLocks {
+  readonly #parts: KeyLocksParts;
+  readonly #unlocked = new Set<UnlockedTry>();
+  #own: Announcement | undefined;
+  /** When the last poll began that found no announcement. */
+  #quietAt = -Infinity;
+  #isAnnounced = false;
+
+  constructor(parts: KeyLocksParts) {
+    this.#parts = parts;
+  }
+
+  /** How long until ordered replays may start: 0 if they may, and Infinity without a valid announcement. */
+  get noticeLeftMs(): number {
+    const now = performance.now();
+    const own = this.#own;
+
+    return own !== undefined && now < own.renewedAt + freshMs ? Math.max(own.noticeEndsAt - now, 0) : Infinity;
+  }
+
+  get #isQuiet(): boolean {
+    return !this.#isAnnounced && this.#own === undefined && performance.now() < this.#quietAt + trustMs;
+  }
+
+  get #announcementMs(): number {
+    return freshMs + this.#parts.store.leaseMs;
+  }
+
+  /** Polls, and renews this replica's announcement, until `ended` is aborted. Never rejects. */
+  async run(ended: AbortSignal): Promise<void> {
+    const step = () => this.poll().then(() => this.#renew());
+    await sleep(pollMs, ended);
+
+    while (!ended.aborted) {
+      const beganAt = performance.now();
+      // After a failure, live messages lock and replays wait. `Replays` logs the outage.
+      await withTimeout(pollTimeoutMs, 'The database did not answer.', step).catch(() => {});
+      await sleep(Math.max(beganAt + pollMs - performance.now(), 0), ended);
+    }
+  }
+
+  async poll(): Promise<void> {
+    const { announcements, store } = this.#parts;
+    const beganAt = performance.now();
+    const isAnnounced = await announcements.exist();
+    if (beganAt < this.#quietAt) return;
+
+    this.#isAnnounced = isAnnounced;
+    if (isAnnounced) for (const each of this.#unlocked) each.replaysAt ??= this.#quietAt + store.noticeMs;
+    else this.#quietAt = beganAt;
+  }
+
+  /** Begins the notice, unless this replica has an announcement. */
+  async announce(): Promise<void> {
+    if (this.#own !== undefined) return;
+
+    const renewedAt = performance.now();
+    const id = await this.#parts.announcements.add(this.#announcementMs);
+    this.#own = { id, renewedAt, noticeEndsAt: performance.now() + this.#parts.store.noticeMs };
+  }
+
+  /** Call it only while no ordered replay runs here. If it fails, the announcement expires. */
+  async withdraw(): Promise<void> {
+    const own = this.#own;
+    this.#own = undefined;
+    if (own !== undefined) await this.#parts.announcements.delete(own.id);
+  }
+
+  /** Runs a try of live messages, whose transaction locks their keys if a replay can run. */
+  async aroundLive<T>(members: readonly Envelope[], attempt: (onBegin?: OnBegin) => Promise<T>): Promise<T> {
+    const keyed = members.filter(({ key }) => key !== null);
+    if (keyed.length === 0) return attempt();
+
+    const unlocked: UnlockedTry = {};
+    try {
+      return await attempt(async lock => {
+        if (this.#isQuiet) {
+          this.#unlocked.add(unlocked);
+          return true;
+        }
+
+        await lock(keyed.map(({ key }) => key!));
+        return !this.#parts.stopping.aborted;
+      });
+    } finally {
+      this.#unlocked.delete(unlocked);
+      if (performance.now() >= (unlocked.replaysAt ?? Infinity)) {
+        for (const { message, key } of keyed) this.#parts.status.replayMayOverlap(message.id, key!);
+      }
+    }
+  }
+
+  /** The announcement may have expired while the replay waited for a slot or for the lock. */
+  forReplay(key: string): OnBegin {
+    return async lock => {
+      await lock([key]);
+      return this.noticeLeftMs === 0 && !this.#parts.stopping.aborted;
+    };
+  }
+
+  async #renew(): Promise<void> {
+    const own = this.#own;
+    if (own === undefined) return;
+
+    const beganAt = performance.now();
+    if (await this.#parts.announcements.renew(own.id, this.#announcementMs)) own.renewedAt = beganAt;
+    else if (this.#own === own) this.#own = undefined;
+  }
+}

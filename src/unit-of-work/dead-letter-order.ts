@@ -1,0 +1,93 @@
+import { lockNames } from '../adapter/sql/key-locks.ts';
+import { moveContent, newestOfKey, type NewContentRow, type PlaceRow } from '../adapter/sql/replays.ts';
+import type { Run } from '../adapter/sql/statement.ts';
+import type { Tables } from '../adapter/sql/tables.ts';
+import type { Micros } from '../core/basics/clock.ts';
+import { slicesOf } from '../core/basics/slices.ts';
+import { sha256 } from '../core/basics/text.ts';
+import type { DeadLetterPlace } from '../core/messages/dead-letter-document.ts';
+import { placeIn } from './dead-letter-format.ts';
+
+/** A dead letter of a key. `ordinal` is its place in the key's order, or for a new one, the place that it would like. */
+interface Letter extends DeadLetterPlace {
+  readonly ordinal: number;
+  /** The time of its first try. */
+  readonly receivedAt: Micros;
+}
+
+interface Insertion {
+  readonly row: NewContentRow;
+  readonly letter: Letter;
+  /** The sources under which version 1.4.0 may have stored the letters of this lane. */
+  readonly sources: readonly string[];
+  readonly now: Micros;
+}
+
+/** A letter passes at most this many of other lanes, because each one that it passes may have to move. */
+const maxPassed = 200;
+const movedPerStatement = 500;
+
+/**
+ * Returns the ordinal of a new letter, after moving the later letters of its key out of the way. While a key has one
+ * lane, that is its position or time of arrival, so that the letters of version 1.4.0 are comparable.
+ */
+export async function insertIntoOrder(run: Run, tables: Tables, insertion: Insertion): Promise<number> {
+  const { row, letter } = insertion;
+  // Two replicas may store letters of the key at once. The handlers' lock has another name, as it is held for long.
+  const name = sha256(JSON.stringify([row.consumer, row.ordering_key, 'order']));
+  for (const statement of lockNames(tables, [name])) await run(statement);
+
+  const { previous, later } = await neighboursOf(run, tables, insertion);
+  const ordinal = Math.max(letter.ordinal, previous + 1);
+  const distance = ordinal + 1 - Number(later.at(-1)?.ordinal ?? Infinity);
+  for (const moved of distance > 0 ? slicesOf(later, movedPerStatement) : []) {
+    const ids = moved.map(({ message_id }) => message_id);
+    await run(moveContent(tables, row.consumer, ids, distance));
+  }
+
+  return ordinal;
+}
+
+/** Returns the ordinal that the letter must follow, and the rows after that, the last first. Usually there are none. */
+async function neighboursOf(run: Run, tables: Tables, insertion: Insertion) {
+  const { row, letter, now } = insertion;
+
+  for (let limit = 1; ; limit *= maxPassed) {
+    const rows = await run(newestOfKey(tables, row.consumer, row.ordering_key!, limit));
+    const others = rows.map(each => letterOf(each, insertion));
+    const index = others.findIndex(other => !isLater(other, letter, now));
+    if (index !== -1) return { previous: others[index]!.ordinal, later: rows.slice(0, index) };
+    if (rows.length < limit) return { previous: -1, later: rows };
+    if (limit > 1 && others.every(({ lane }) => lane !== letter.lane)) {
+      return { previous: others.at(-1)!.ordinal - 1, later: rows };
+    }
+  }
+}
+
+function letterOf(row: PlaceRow, { letter, sources }: Insertion): Letter {
+  const ordinal = Number(row.ordinal);
+  // A row of version 1.4.0 has no place.
+  const place = placeIn(row.head) ?? { lane: sources.includes(row.source) ? letter.lane : '', position: ordinal };
+
+  return { ...place, ordinal, receivedAt: Number(row.received_at) };
+}
+
+/** Whether the stored letter `other` comes after the new one. */
+function isLater(other: Letter, letter: Letter, now: Micros): boolean {
+  const byTry = Math.sign(other.receivedAt - letter.receivedAt);
+  const bySending = compareSending(other, letter);
+
+  if (other.lane === letter.lane && other.position !== undefined && letter.position !== undefined) {
+    // Positions restart in a stream or topic that is created again. Either time alone may be from a wrong clock.
+    return (byTry !== 0 && byTry === bySending ? byTry : other.position - letter.position) > 0;
+  }
+  // A try in the future was recorded before the clock was set back.
+  return other.receivedAt <= now && (bySending || byTry || other.ordinal - letter.ordinal) > 0;
+}
+
+/** Returns 0 if unknown. A message is sent before its first try. */
+function compareSending(a: Letter, b: Letter): number {
+  if (b.sentAt === undefined) return 0;
+
+  return a.sentAt === undefined ? -Number(a.receivedAt < b.sentAt) : Math.sign(a.sentAt - b.sentAt);
+}
