@@ -1,10 +1,12 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Logger } from '../core/basics/logger.ts';
 import { isStorable, storable } from '../core/basics/text.ts';
 import type {
   DeadLetteredMessage,
   InboxFilter,
   InboxQueries,
+  Overtaken,
   ReplayAnswer,
   StoredDeadLetter,
 } from '../core/contracts/messages.ts';
@@ -48,6 +50,7 @@ export interface KeptDeadLetters {
   /**
    * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Messages that
    * aren't stored, aren't replayable or already wait for their replay count as `matched`, and stay unchanged.
+   * Logs the warning `replay_overtakes` if it leaves older dead letters behind that may have the key of a queued one.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    */
@@ -66,7 +69,15 @@ interface InboxStores {
   readonly inbox: InboxQueries;
   readonly jobs: Pick<Store, 'noteCall'>;
   readonly events: EventEmitter;
+  readonly logger: Logger;
 }
+
+/** An internal method of `jobs.inbox` for the previews of the CLI and dashboard. See `replay-selection.ts`. */
+const findOvertaken = Symbol.for('mikro-orm-jobs.inbox.findOvertaken');
+/** Their internal option of `replayAll()`: the messages to skip. It also omits the warning, which the preview has shown. */
+const holdsBack = Symbol.for('mikro-orm-jobs.inbox.holdsBack');
+
+type ReplayOptions = BulkOptions & { readonly [holdsBack]?: (consumer: string, messageId: string) => boolean };
 
 type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
 
@@ -84,6 +95,17 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
           throw new InvalidOptionError('text', `have at most ${maxTextLength} characters, without NUL`, query.text);
         }
         return inbox.search(query);
+      });
+    },
+    [findOvertaken]: (filter: InboxFilter, messages: ReadonlyArray<Pick<DeadLetteredMessage, 'id' | 'consumer'>>) => {
+      return withInbox('inbox.list()', async ({ inbox }) => {
+        const order = await inbox.replayOrder(checkedFilter(filter));
+        for (const consumer of new Set(messages.map(message => message.consumer))) {
+          const ids = messages.filter(message => message.consumer === consumer).map(({ id }) => id);
+          for (; ids.length > 0; await nextTurn()) await order.add({ consumer, ids: ids.splice(0, bulkBatch) });
+        }
+
+        return order.overtaken();
       });
     },
     get: (messageId: string, consumer: string) => {
@@ -128,10 +150,10 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
 }
 
 async function changeAll(
-  { inbox, jobs }: InboxStores,
+  { inbox, jobs, logger }: InboxStores,
   action: 'replay' | 'discard',
   filter: InboxFilter,
-  options: BulkOptions,
+  options: ReplayOptions,
   onChanged: (consumer: string, messageId: string) => void,
 ): Promise<BulkAnswer> {
   const checked = checkedBulkFilter(filter);
@@ -145,18 +167,35 @@ async function changeAll(
   // `outbox.discard()` records the same action.
   const recorded = { ...options, inbox: true };
   const getActor = bulkActor(jobs, `${action}_message`, () => checked, recorded);
+  const isHeldBack = options[holdsBack];
+  const order = action === 'replay' && isHeldBack === undefined ? await inbox.replayOrder(checked) : null;
   let affected = 0;
-  for await (const batch of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
+  for await (const { consumer, ids } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
+    const batch = { consumer, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
+    if (batch.ids.length === 0) continue;
+    await order?.add(batch);
     const changed = await selection.change(batch, await getActor());
-    changed.forEach(id => onChanged(batch.consumer, id));
+    changed.forEach(id => onChanged(consumer, id));
     affected += changed.length;
     onProgress?.({ matched, affected });
     if (affected === limit) break;
     // SQLite is synchronous: yield to the event loop between batches.
     await nextTurn();
   }
+  (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
   return { matched, affected };
+}
+
+/** Names no key, because keys may be personal data. */
+function warnOfOrder(logger: Logger, { consumer, stored, unstored }: Overtaken): void {
+  if (stored + unstored === 0) return;
+
+  logger.warn(
+    { event: 'replay_overtakes', consumer, count: stored + unstored },
+    `\`inbox.replayAll()\` has queued messages ahead of older dead letters: ${stored} of the same keys that its filter ` +
+      `leaves out, and ${unstored} that aren't stored. To keep the order, redeliver the unstored ones first, and select whole keys.`,
+  );
 }
 
 /** @throws InvalidOptionError for an unset variable or a missing `await`, which would widen the change */

@@ -14,6 +14,7 @@ interface Given {
   readonly error?: string;
   /** The state of its stored content. */
   readonly stored?: 'stored' | 'queued' | 'unreadable';
+  readonly ordered?: boolean;
   /** Whether this database's outbox has sent it. */
   readonly isOwn?: boolean;
   readonly isFailing?: boolean;
@@ -70,9 +71,19 @@ forEachDriver(driver => {
       'durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, due_at, document)',
       all
         .filter(({ stored }) => stored)
-        .map(({ id, consumer, key, received, stored, content }) => {
+        .map(({ id, consumer, key, received, stored, content, ordered = true }) => {
           const dueAt = stored === 'queued' ? 0 : null;
-          return [id, consumer, consumer, true, key, now + received, stored, dueAt, JSON.stringify({ content, key })];
+          return [
+            id,
+            consumer,
+            `eu/${consumer}`,
+            ordered,
+            key,
+            now + received,
+            stored,
+            dueAt,
+            JSON.stringify({ content, key }),
+          ];
         }),
     );
     for (const { id, name, version, content, key } of all.filter(({ isOwn }) => isOwn)) {
@@ -83,7 +94,7 @@ forEachDriver(driver => {
 
   const addEachKind = () =>
     add(
-      { id: 'stored', stored: 'stored', key: 'order:42' },
+      { id: 'stored', stored: 'stored', key: 'order:42', received: -9000 },
       { id: 'requested', stored: 'queued', key: 'order:7' },
       { id: 'own', isOwn: true, key: 'order:42' },
       { id: 'foreign' },
@@ -164,6 +175,62 @@ forEachDriver(driver => {
       await operator.types(...replay, '--yes').finally(unsubscribe);
 
       expect(order).toEqual(['e', 'c', 'a', 'b', 'd']);
+    });
+
+    test('holds back only the ordered letters that could overtake a redelivery, until it is repeated', async () => {
+      const keyed = { stored: 'stored', key: 'order:42' } as const;
+      await add(
+        { id: 'own', isOwn: true, received: -9000 },
+        { id: 'earlier', ...keyed, received: -8000 },
+        { id: 'foreign', received: -7000 },
+        { id: 'with it', ...keyed, received: -7000 },
+        { id: 'later', ...keyed, received: -6000 },
+        { id: 'last foreign' },
+        { id: 'keyless', stored: 'stored' },
+        { id: 'unordered', ...keyed, ordered: false },
+        { id: 'other', ...keyed, consumer: 'shipping' },
+      );
+      const command = [...replay, '--consumer', 'shipping'];
+
+      expect((await operator.types(...command)).out).toContain(
+        '3 stored dead letters with a key will be held back, unless',
+      );
+      const { code, out, err } = await operator.types(...command, '--yes', '--json');
+
+      expect([code, JSON.parse(out)]).toMatchObject([1, { affected: 7, queued: 4, waitsForDelivery: 2, heldBack: 2 }]);
+      expect(err).toMatch(/Redeliver those first.*repeat this command/);
+      expect(err).not.toContain('replayAll');
+      expect(await queued()).toEqual(['earlier', 'keyless', 'other', 'unordered']);
+      expect(await operator.types(...command, '--yes')).toMatchObject({
+        code: 0,
+        out: expect.not.stringContaining('held'),
+      });
+      expect(await queued()).toHaveLength(6);
+    });
+
+    test('counts the held-back letters in its result', async () => {
+      await add({ id: 'foreign' }, { id: 'later', stored: 'stored', key: 'order:42' });
+
+      expect((await operator.types(...replay, '--yes')).out).toMatch(/1 not stored: reset.*\n +1 stored: held back/);
+    });
+
+    test('previews the older letters that a selection leaves out, and says so only once', async () => {
+      const old = { stored: 'stored', received: -2 * hour, failed: -2 * hour } as const;
+      await add(
+        { id: 'paid', ...old, key: 'order:42' },
+        { id: 'other key', ...old, key: 'order:7' },
+        { id: 'unordered', ...old, key: 'order:42', ordered: false },
+        { id: 'foreign', received: -2 * hour, failed: -2 * hour },
+        { id: 'own', isOwn: true, received: -hour },
+        { id: 'refunded', stored: 'stored', key: 'order:42' },
+      );
+
+      expect((await operator.types(...replay)).out).not.toContain('leaves out');
+      expect((await operator.types(...replay, '--key', 'order:42')).out).not.toContain('of its keys');
+      expect((await operator.types(...replay, '--since', '1h')).out).toMatch(
+        /leaves out 1 older dead letter of its keys.*\n.*leaves out 1 older dead letter without stored content/,
+      );
+      expect(await operator.types(...replay, '--since', '1h', '--yes')).toMatchObject({ code: 0, err: '' });
     });
 
     test('Ctrl+C stops it, and the newer messages stay listed', async () => {
@@ -304,6 +371,12 @@ forEachDriver(driver => {
       expect(await replayOne('stored')).toMatchObject({ code: 0, err: expect.not.stringContaining('older') });
     });
 
+    test("doesn't ask about a key that orders nothing", async () => {
+      await add(...many(2, { stored: 'stored', key: 'order:1', ordered: false }));
+
+      expect((await replayOne('m-1')).code).toBe(0);
+    });
+
     test('leaves a masked key out of that command', async () => {
       await add(...many(2, { stored: 'stored', key: 'tok_secret', content: '{"cardToken":"tok_secret"}' }));
 
@@ -437,9 +510,11 @@ forEachDriver(driver => {
       const content = '{"item":"tea","cardToken":"tok_secret"}';
       await add({ id: 'm-1', stored: 'stored', content, error: 'bank refused tok_secret' });
 
-      expect((await operator.types('messages', 'show', 'm-1')).out).toMatch(/CONTENT STORED BY billing\n.*"tea"/s);
+      expect((await operator.types('messages', 'show', 'm-1')).out).toMatch(
+        /SOURCE OF billing\n +eu\/billing\nCONTENT STORED BY billing\n.*"tea"/s,
+      );
       expect((await json('messages', 'show', 'm-1')).kept).toEqual([
-        { consumer: 'billing', content: expect.stringContaining('tea') },
+        { consumer: 'billing', content: expect.stringContaining('tea'), source: 'eu/billing' },
       ]);
       for (const args of [['messages', 'show', 'm-1'], ['messages'], ['find', 'm-1'], replay, discard]) {
         for (const { out, err } of [await operator.types(...args), await operator.types(...args, '--json')]) {

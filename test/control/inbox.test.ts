@@ -50,6 +50,15 @@ forEachDriver(driver => {
       ]);
     });
 
+    test("only a message whose key doesn't order it has `isOrdered`", async () => {
+      await add({ id: 'a', key: 'k', ordered: false }, { id: 'b', ordered: false }, { id: 'c', key: 'k' });
+
+      const { messages } = await on.jobs.inbox.list();
+
+      expect(messages.map(({ stored }) => stored!.isOrdered)).toEqual([undefined, undefined, false]);
+      expect(await on.jobs.inbox.get('a', 'billing')).toMatchObject({ key: 'k', isOrdered: false });
+    });
+
     test.each<[InboxFilter, string[]]>([
       [{ ids: ['a', 'c', 'processed', 'claimed'] }, ['c', 'a']],
       [{ keys: ['k1'] }, ['b', 'a']],
@@ -112,7 +121,7 @@ forEachDriver(driver => {
 
       expect(await on.jobs.inbox.get('a', 'billing')).toEqual({
         ...{ id: 'a', name: 'order.paid', version: '1', content: 'é\0😀' },
-        ...{ key: 'order:1', isReplaying: false, isReplayable: true },
+        ...{ key: 'order:1', isReplaying: false, isReplayable: true, source: 'shop/billing' },
       });
       expect(await on.jobs.inbox.get('claimed', 'billing')).toMatchObject({ isReplaying: true });
       expect(await on.jobs.inbox.get('a', 'shipping')).toBeNull();
@@ -137,7 +146,9 @@ forEachDriver(driver => {
       expect(await eventsOf(replay)).toMatchObject([{ event: 'message_replayed', actor: 'ann', answer: 'resent' }]);
       expect(await eventsOf(replay)).toEqual([]);
 
-      const rows = await execute(`select consumer from durable_inbox_content where due_at = 0 and token is null`);
+      const rows = await execute(`select consumer from durable_inbox_content where due_at = ? and token is null`, [
+        on.clock.now(),
+      ]);
       expect(rows).toEqual([{ consumer: 'billing' }]);
       expect(await stored('queued')).toEqual(['a']);
       expect(await execute('select * from durable_inbox_message')).toEqual(receipts);

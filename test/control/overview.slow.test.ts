@@ -61,12 +61,21 @@ forEachDriver(driver => {
     });
     await execute(`update durable_inbox_message set ${set} where message_id = '${id}'`);
   };
+  const requestedReplay = async () => {
+    await deadLetteredMessage();
+    // Too old to be a problem by itself.
+    await execute('update durable_inbox_message set finished_at = 1');
+    await execute(`
+      insert into durable_inbox_content (message_id, consumer, source, ordered, ordinal, state, document)
+      values ('m-2', 'billing', 'retired', true, 1, 'stored', '{}')`);
+    await on.jobs.inbox.replay('m-2', 'billing');
+  };
   const processingMessage = () => {
     return failingMessage(`state = 'processing', token = 't', next_attempt_at = null, lease_until = ${on.clock.now()}`);
   };
 
   beforeEach(async () => {
-    for (const table of ['outbox_message', 'inbox_message', 'recurring_job', 'job_queue']) {
+    for (const table of ['outbox_message', 'inbox_content', 'inbox_message', 'recurring_job', 'job_queue']) {
       await execute(`delete from durable_${table}`);
     }
   });
@@ -96,6 +105,7 @@ forEachDriver(driver => {
     { name: 'a message that has been unsent for five minutes', arrange: message, after: 5 * minute },
     { name: 'a discarded message', arrange: () => stoppedMessage().then(() => on.jobs.outbox.discard({}, { limit: 1 })), after: hour },
     { name: 'a received message that has failed twice', arrange: () => failingMessage('failure_count = 2'), after: 5 * minute },
+    { name: 'a replay that was requested five minutes ago', arrange: requestedReplay, after: 5 * minute },
     { name: 'a snoozed received message', arrange: () => failingMessage(`next_attempt_at = ${on.clock.now() + 2 * hour * 1000}`), after: hour },
     { name: 'a receipt whose lease expired five minutes ago', arrange: processingMessage, after: 5 * minute },
     { name: 'a receipt that was abandoned more than a day ago', arrange: processingMessage, after: 24 * hour + 1 },
@@ -202,6 +212,11 @@ forEachDriver(driver => {
       name: 'a failed message that is not redelivered',
       arrange: () => failingMessage('failure_count = 1'), after: 6 * minute,
       code: 'messages_stuck', check: 'messages', shown: /1 received message is stuck.*billing/,
+    },
+    {
+      name: 'a replay that no consumer runs',
+      arrange: requestedReplay, after: 48 * hour,
+      code: 'messages_stuck', check: 'messages', shown: /1 received message is stuck.*consumer of its source/,
     },
     {
       name: 'a stale processing receipt',

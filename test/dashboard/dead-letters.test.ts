@@ -52,7 +52,7 @@ forEachDriver(driver => {
     if (state !== null) {
       await execute(
         `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, document)
-         values (?, ?, 'billing', true, ?, ?, ?, ?)`,
+         values (?, ?, '<b>eu</b>/billing', true, ?, ?, ?, ?)`,
         [id, consumer, key, on.clock.now(), state, JSON.stringify({ content, key })],
       );
     }
@@ -89,7 +89,9 @@ forEachDriver(driver => {
 
     expect(await read({ page: 'jobs', text: 'order 42' })).toContain('m-1 order.paid@1 · for billing key order:42');
     const { text } = await visitor.get({ page: 'message', id: 'm-1' }, reader);
-    expect(textOf(text)).toMatch(/Stored for billing .*Key order:42 .*"item": "<b>tea<\/b>", "token": "‹hidden/);
+    expect(textOf(text)).toMatch(
+      /Stored for billing .*Key order:42 Source <b>eu<\/b>\/billing .*"item": "<b>tea<\/b>", "token": "‹hidden/,
+    );
     expect(text).not.toMatch(/<b>|tok_4711/);
     for (const query of [{ page: 'message', id: 'm-1' }, list, replayAll, discardAll] as Fields[]) {
       expect(await read(query)).toContain('refused ‹hidden›');
@@ -172,7 +174,9 @@ forEachDriver(driver => {
     const post = (action: string, consumer: string) =>
       visitor.post({ ...list, key: 'order:42' }, { action, id: 'm-1', consumer });
 
-    expect(await follow(await post('replay-message', 'billing'))).toMatch(/runs it within seconds.*Key order:42 ✕/);
+    expect(await follow(await post('replay-message', 'billing'))).toMatch(
+      /starts it within about 15 seconds.*Key order:42 ✕/,
+    );
     expect(await follow(await post('discard-dead-letter', 'shipping'))).toContain('The dead letter was discarded.');
     expect(await follow(await post('discard-dead-letter', 'shipping'))).toContain('Nothing was changed.');
     expect(await on.jobs.inbox.get('m-1', 'shipping')).toBeNull();
@@ -306,6 +310,43 @@ forEachDriver(driver => {
 
     expect(await follow(await rest.confirm())).toContain('2 messages will be replayed.');
     expect((await queued()).slice(998)).toEqual(['n-999', 'n-1000', 'n-1001']);
+  });
+
+  test('"Replay all" announces and holds back a stored letter that could overtake a redelivery', async () => {
+    await add('paid', {}, null);
+    await add('refunded');
+    await add('other', { consumer: 'shipping' });
+
+    const { text, confirm } = await preview(replayAll);
+
+    expect(text).toContain('1 stored dead letter with a key will be held back');
+    expect(await follow(await confirm())).toContain('2 messages will be replayed, and 1 held back. Redeliver');
+    expect(textOf((await confirm()).text)).toContain('would now replay messages that the preview held back');
+    expect(await queued()).toEqual(['other']);
+  });
+
+  test('the next step of a large selection keeps holding back', async () => {
+    await add('paid', { consumer: 'a&b=c' }, null);
+    await add('refunded', { consumer: 'a&b=c' });
+    await addMany(1001);
+
+    const first = await (await preview(replayAll)).confirm();
+    const rest = await preview(queryOf(first.headers.get('location')!));
+
+    expect(rest.text).toMatch(/ 2 remaining.*1 stored dead letter with a key will stay held back/);
+    expect(await follow(await rest.confirm())).toContain('2 messages will be replayed, and 1 held back.');
+    expect(await queued()).toHaveLength(1001);
+    expect(await queued()).not.toContain('refunded');
+  });
+
+  test('a preview counts the older letters of its keys that it leaves out', async () => {
+    await add('placed', { name: 'order.placed' });
+    await add('paid');
+    await add('shipped', { name: 'order.shipped' });
+
+    expect(await read({ ...replayAll, name: 'order.paid' })).toContain('leaves out 1 older dead letter of its keys');
+    expect(await read({ ...replayAll, name: 'order.placed' })).not.toContain('leaves out');
+    expect(await read({ ...discardAll, name: 'order.paid' })).not.toContain('leaves out');
   });
 
   if (driver === 'sqlite') {

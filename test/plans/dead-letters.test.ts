@@ -29,6 +29,9 @@ const lookups: Record<string, (jobs: Jobs, first: number) => Promise<number>> = 
   },
   'replay by keys': async ({ inbox }, first) => (await inbox.replayAll(keysFrom(first), all)).affected,
   'discard by keys': async ({ inbox }, first) => (await inbox.discard(keysFrom(first), all)).affected,
+  'replay by id': async ({ inbox }, first) => {
+    return 20 * (await inbox.replayAll({ ids: [`dead-${420 + first}`] }, all)).affected;
+  },
   search: async jobs => 2 * (await search(jobs, 'order:1', { depth: 1 })).receipts.length,
 };
 
@@ -45,6 +48,25 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       // A scan of the smaller tables may be the best plan, and would hide one of the larger.
       expect(Math.max(...Object.values(after))).toBeLessThan(2500);
       expect(Math.min(...Object.values(before))).toBeGreaterThan(0);
+    },
+    timeoutMs,
+  );
+
+  test.each(['never', 'freshly'])(
+    `analyzed %s: health() finds overdue replays without reading ${large} dead letters`,
+    async when => {
+      await withDeadLetters(database, large, 0, async (orm, jobs) => {
+        await orm.em.execute(`update durable_inbox_content set state = 'queued', due_at = 1 where ordinal <= 10`);
+        if (when === 'freshly') await database.analyze(orm);
+        let cost = 0;
+        await database.measure(orm, reading => {
+          if (reading.statement.includes('due_at <')) cost += reading.rows ?? reading.cost;
+        });
+
+        expect((await jobs.admin.overview()).problems).toMatchObject([{ code: 'messages_stuck', count: 10 }]);
+        expect(cost).toBeGreaterThan(0);
+        expect(cost).toBeLessThan(200);
+      });
     },
     timeoutMs,
   );
@@ -98,12 +120,13 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           });
 
           const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
-          const store = inbox.deadLettersOf('billing', 'billing');
-          const { ids } = await store.scan(20);
-          await store.scan(20);
+          const store = inbox.deadLettersOf('billing', { addresses: ['billing'], legacyAddress: 'old' });
+          const { ids } = await store.scan(20, true);
+          await store.scan(20, true);
           const claimed = await store.claim(ids);
           const keys = claimed.map(({ key }) => key!);
-          expect(await store.nextOf(keys)).toEqual([]);
+          expect((await store.nextOf(keys)).ids).toEqual([]);
+          await store.announcements?.exist();
           await store.renew(ids);
           await store.requeue(ids, 0);
           await store.abandon(ids);

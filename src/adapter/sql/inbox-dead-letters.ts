@@ -207,6 +207,92 @@ export function requestReplays(
   });
 }
 
+/** The consumers that have a replay that was due before a time. `min()` lets MySQL skip through the index. */
+export function overdueConsumers({ content, syntax }: Tables, before: Micros) {
+  // The rows without a consumer are locks and announcements.
+  return sql<TableRow<'content', 'consumer'>>`
+    select consumer, min(due_at) as first_due_at from ${content} ${syntax.useIndex('durable_inbox_content_due')}
+    where due_at < ${before} and consumer > ''
+    group by consumer
+  `;
+}
+
+/** Has a row for each overdue replay that hasn't started. A started one has an unfinished receipt: see `stuckReceipts`. */
+export function overdueReplays(t: Tables, consumer: string, before: Micros, limit: number) {
+  return sql<TableRow<'content', 'consumer'>>`
+    select consumer from (
+      select message_id, consumer from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
+      where consumer = ${consumer} and due_at < ${before}
+      order by due_at limit ${t.syntax.limit(limit)}
+    ) as c
+    where ${isDeadLetter(t, {})}
+  `;
+}
+
+/** The places in their keys' order of those messages that have one. */
+export function orderedPositions(t: Tables, consumer: string, ids: readonly string[]) {
+  return sql<TableRow<'content', 'ordering_key' | 'ordinal'> & { readonly received_at: Numeric | null }>`
+    select ordering_key, ordinal,
+      (select received_at from ${t.inbox} r ${t.syntax.useIndex('primary')} where ${isReceiptOfContent}) as received_at
+    from ${t.content} c ${t.syntax.useIndex('primary')}
+    where ${isContentOf(t, [consumer], ids)} and (ordered and ordering_key is not null) is true
+  `;
+}
+
+/** Counts the stored dead letters up to `until` that the filter leaves out, and that precede an ordinal of their key. */
+export function countOlderStored(
+  { inbox, content, syntax }: Tables,
+  filter: InboxFilter,
+  consumer: string,
+  ordinals: ReadonlyArray<readonly [storedKey: string, ordinal: number]>,
+  until: Micros,
+) {
+  // `is true` leaves only the key to choose the index.
+  return sql<{ older: Numeric }>`
+    select sum((
+      select count(*) from ${content} c ${syntax.useIndex('durable_inbox_content_key')}
+      where c.ordering_key = newest.column1
+        and (c.consumer = ${consumer} and c.state = 'stored' and c.ordered
+          and c.ordinal < ${syntax.cast(new Raw('newest.column2'), 'bigint')}) is true
+        and (
+          select 1 from ${inbox} r ${syntax.useIndex('primary')}
+          where ${isReceiptOfContent} and (${isListed} and r.finished_at <= ${until} and not ${meetsFilter(filter)}) is true
+        ) is not null
+    )) as older
+    from (${syntax.rows(ordinals)}) as newest
+  `;
+}
+
+/**
+ * Counts a consumer's unstored dead letters that were received up to a time, and those of them that the filter leaves out.
+ *
+ * @param examined how many of the oldest dead letters of each state to read; null for all
+ */
+export function countOlderUnstored(
+  t: Tables,
+  filter: InboxFilter,
+  consumer: string,
+  receivedUpTo: Micros,
+  examined: number | null,
+) {
+  const oldest = examined === null ? sql`` : sql`order by finished_at limit ${t.syntax.limit(examined)}`;
+  const pages = sourcesOf(t, {}).map(source => {
+    return sql`select * from (select message_id, consumer, name, received_at, finished_at ${source} ${oldest}) as page`;
+  });
+  const isSelected = filter.keys === undefined ? meetsFilter(filter) : sql`1 = 0`;
+
+  return sql<{ older: Numeric; unselected: Numeric }>`
+    select count(*) as older, count(case when ${isSelected} then null else 1 end) as unselected
+    from (${unionAll(pages)}) as r
+    where r.consumer = ${consumer} and r.received_at <= ${receivedUpTo} and not (${contentMeets(t, sql``)})
+  `;
+}
+
+/** Whether the receipt `r` meets all conditions of a filter but `keys`. */
+function meetsFilter(filter: InboxFilter): Statement {
+  return sql`(1 = 1 ${receiptConditions(filter)} ${oneOf(sql`r.message_id`, filter.ids)})`;
+}
+
 /** Replaces the error of a discarded message, which would otherwise look as if its handler had succeeded. */
 const discardedByOperator = 'Discarded by an operator.';
 
@@ -245,7 +331,7 @@ export function contentStates(t: Tables, receipts: readonly ReceiptKey[]) {
  * from its `key` property on. JSON escapes the quotes in a string, so the content can't imitate that property.
  */
 export function contentKeys(t: Tables, { positionOf }: TextFunctions, receipts: readonly ReceiptKey[]) {
-  const columns = columnsOf('content', ['message_id', 'consumer', 'state', 'ordering_key']);
+  const columns = columnsOf('content', ['message_id', 'consumer', 'state', 'ordering_key', 'ordered']);
 
   return sql<Selected<typeof columns> & { from_key: string | null }>`
     select ${columns},
@@ -265,5 +351,5 @@ export function contentHeads(t: Tables, receipts: readonly ReceiptKey[]) {
 }
 
 export function readDocument(t: Tables, receipt: ReceiptKey) {
-  return sql`select ${columnsOf('content', ['state', 'document'])} ${contentOfReceipts(t, [receipt])}`;
+  return sql`select ${columnsOf('content', ['state', 'source', 'ordered', 'document'])} ${contentOfReceipts(t, [receipt])}`;
 }

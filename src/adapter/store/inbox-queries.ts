@@ -16,6 +16,8 @@ import {
   contentKeys,
   contentStates,
   listDeadLettered,
+  overdueConsumers,
+  overdueReplays,
   readDocument,
   type ReceiptKey,
 } from '../sql/inbox-dead-letters.ts';
@@ -33,6 +35,7 @@ import { AuditTrail } from './audit-trail.ts';
 import { queueReplays, selectForDiscard, selectForReplay } from './dead-letter-selections.ts';
 import { MessageSearch } from './message-search.ts';
 import { toOutboxSnapshot } from './outbox-queries.ts';
+import { replayOrderOf } from './replay-order.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { canReadContent, keyOf, parseDocument, toStored } from './stored-content.ts';
 
@@ -78,7 +81,7 @@ export class MikroOrmInboxQueries implements InboxQueries {
     return new Map(
       rows.map(row => {
         const original = row.from_key === null ? null : parseDocument(`{${row.from_key}`).key;
-        return [keyOf(row), toStored(row.state, original ?? row.ordering_key)];
+        return [keyOf(row), toStored(row.state, original ?? row.ordering_key, Boolean(row.ordered))];
       }),
     );
   }
@@ -97,14 +100,29 @@ export class MikroOrmInboxQueries implements InboxQueries {
     }
 
     const { content, key } = parseDocument(row.document);
-    return Object.freeze({ id, name: receipt.name, version: receipt.version, content, ...toStored(row.state, key) });
+    const stored = toStored(row.state, key, Boolean(row.ordered));
+
+    return Object.freeze({ id, name: receipt.name, version: receipt.version, content, ...stored, source: row.source });
   }
 
   async stuck(criteria: StuckCriteria, limit: number): Promise<readonly string[]> {
     const { session, dialect } = this.#deps;
     const rows = await session.read(stuckReceipts(dialect.recentReceipts(session.tables), criteria, limit));
+    const replays = criteria.withReplays ? await this.#overdueReplays(criteria, limit) : [];
 
-    return rows.map(row => row.consumer);
+    return [...rows, ...replays].slice(0, limit).map(row => row.consumer);
+  }
+
+  async #overdueReplays({ overdueBefore }: StuckCriteria, limit: number) {
+    const { tables, read } = this.#deps.session;
+    const consumers = (await this.#canReadContent()) ? await read(overdueConsumers(tables, overdueBefore)) : [];
+    const rows = [];
+    for (const { consumer } of consumers) {
+      if (rows.length >= limit) break;
+      rows.push(...(await read(overdueReplays(tables, consumer, overdueBefore, limit))));
+    }
+
+    return rows;
   }
 
   async search(query: MessageQuery) {
@@ -114,6 +132,10 @@ export class MikroOrmInboxQueries implements InboxQueries {
 
   select(filter: InboxFilter, action: 'replay' | 'discard') {
     return (action === 'replay' ? selectForReplay : selectForDiscard)(this.#deps, filter);
+  }
+
+  replayOrder(filter: InboxFilter) {
+    return replayOrderOf(this.#deps, filter);
   }
 
   async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer | 'already_requested'> {

@@ -23,9 +23,11 @@ export function parseDocument(document: string): Pick<DeadLetterDocument, 'conte
   }
 }
 
-export function toStored(state: TableRows['content']['state'], key: string | null): StoredDeadLetter {
+export function toStored(state: TableRows['content']['state'], key: string | null, isOrdered = true): StoredDeadLetter {
   const isReplaying = state === 'queued' || state === 'running';
-  return Object.freeze({ key, isReplaying, isReplayable: state !== 'unreadable' });
+  const order = key !== null && !isOrdered && ({ isOrdered } as const);
+
+  return Object.freeze({ key, isReplaying, isReplayable: state !== 'unreadable', ...order });
 }
 
 /** Identifies a receipt, or its content, in a Map. */

@@ -1,8 +1,10 @@
 import { maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
 import {
+  countHeldBack,
   countOvertaken,
   deadLetterPages,
   keyFilterNote,
+  leftOutWarnings,
   previewSelection,
   replaySelection,
   type SelectionPreview,
@@ -46,7 +48,9 @@ export const replayMessages: Command = {
 };
 
 const storedAdvice =
-  'Only a running consumer with `keepDeadLetters` replays stored messages. `messages` lists them as "replaying" until they start, and again if they fail.';
+  'Only a running consumer with `keepDeadLetters` replays stored messages, and only those of its source, which `messages show` prints. It begins within about 15 seconds. `messages` lists them as "replaying" until they start, and again if they fail.';
+const heldBackAdvice =
+  'The held-back ones could overtake a message that waits for your broker. Redeliver those first, wait until `messages` no longer lists them as waiting, and then repeat this command.';
 const resetWarning =
   "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
 const redeliveryAdvice = [
@@ -71,6 +75,12 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
     [unreadable, 'skipped: unreadable, can only be discarded'],
   ]);
   if (unstored > 0) output.line(styled('yellow', '! '), resetWarning);
+  for (const warning of [
+    ...heldBackWarnings(preview),
+    ...(await leftOutWarnings(jobs.inbox, preview.typed, preview)),
+  ]) {
+    output.line(styled('yellow', '! '), warning);
+  }
 
   const nothing = { matched: preview.matched, affected: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable };
   let run: BulkRun<SelectionReplay> = { result: nothing, isStopped: false };
@@ -88,14 +98,23 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
       [result.queued, 'stored: queued for the consumer'],
       [result.resent, "not stored: queued for resending by this database's relay"],
       [result.waitsForDelivery, 'not stored: reset, waiting for your broker'],
+      [result.heldBack ?? 0, 'stored: held back, unchanged'],
       [result.unreadable, 'unreadable: unchanged'],
     ]);
   }
   if (result.queued + replaying > 0) output.line(storedAdvice);
   if (result.waitsForDelivery > 0) output.text(redeliveryAdvice);
+  if (result.heldBack) output.line(styled('yellow', '! '), heldBackAdvice);
 
   // As for a single message, repeating a request succeeds.
-  return isStopped || result.affected + replaying === 0 ? exitCodes.problemFound : exitCodes.ok;
+  return isStopped || result.heldBack || result.affected + replaying === 0 ? exitCodes.problemFound : exitCodes.ok;
+}
+
+function heldBackWarnings(preview: SelectionPreview): string[] {
+  const count = countHeldBack(preview, preview.mayWait);
+  const held = `${formatCount(count, 'stored dead letter')} with a key will be held back`;
+
+  return count === 0 ? [] : [`${held}, unless this database's outbox has the older ones that aren't stored.`];
 }
 
 /** `messages discard --consumer`. */

@@ -102,7 +102,7 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     }
     case 'messages_stuck': {
       const messages = formatCount(problem.count, 'received message', problem.isMore);
-      const detail = `failing repeatedly or not redelivered: ${problem.consumers.join(', ')}`;
+      const detail = `failing, not redelivered, or no consumer of its source replays it: ${problem.consumers.join(', ')}`;
       return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, '→ messages']];
     }
     case 'messages_late':

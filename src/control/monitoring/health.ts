@@ -148,7 +148,7 @@ const summaries: Readonly<
   messaging_unhealthy: ['messages', 'problems that consumers or relays report: %n'],
   messages_late: ['messages', 'outgoing messages have waited longer than maxMessageLag'],
   messages_stopped: ['messages', 'outgoing messages are in review'],
-  messages_stuck: ['messages', 'received messages keep failing or are not redelivered'],
+  messages_stuck: ['messages', 'received messages keep failing, or are not redelivered or replayed'],
   messages_dead_lettered: ['messages', 'received messages were dead-lettered'],
 };
 

@@ -161,7 +161,9 @@ async function readFacts(
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
-  const stuck = (await readIfGranted('inbox', () => inbox?.stuck(stuckCriteria(limits, nowMs), maxCounted + 1))) ?? [];
+  // A replay that hasn't started is still listed, so an application without dead letters needs no query for them.
+  const criteria = { ...stuckCriteria(limits, nowMs), withReplays: received.length > 0 };
+  const stuck = (await readIfGranted('inbox', () => inbox?.stuck(criteria, maxCounted + 1))) ?? [];
 
   return {
     nowMs,

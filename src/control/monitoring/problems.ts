@@ -47,7 +47,10 @@ type ProblemDetails =
   | { readonly code: 'messages_late'; readonly ageMs: number }
   /** Outgoing messages are in the state `review`: they aren't sent until an operator acts. */
   | ({ readonly code: 'messages_stopped' } & Count)
-  /** Received messages have failed three times or more, or are overdue for a retry by more than `maxMessageLag`. */
+  /**
+   * Received messages have failed three times or more, or their retry or requested replay is overdue by more than
+   * `maxMessageLag`. A replay needs a running consumer of the message's `source`.
+   */
   | ({ readonly code: 'messages_stuck'; readonly consumers: readonly string[] } & Count)
   /** Received messages were dead-lettered since `failedSince`. */
   | ({ readonly code: 'messages_dead_lettered' } & Count);

@@ -2,14 +2,15 @@ import type { InboxFilter } from '../../index.ts';
 import { maxBatchSize } from '../bulk-plan.ts';
 import { isMistyped, mistypedText } from '../components/confirmation.ts';
 import type { SelectionAction } from '../components/dead-letter-filter.ts';
-import { selectionOf, selectionView } from '../pages/bulk-messages.ts';
+import { heldBackAdvice, mostHeldBack, selectionOf, selectionView } from '../pages/bulk-messages.ts';
 import type { Context } from '../pages/page.ts';
-import { activeFilters, deadLetterList, inboxFilterOf } from '../queries/dead-letters.ts';
+import { activeFilters, deadLetterList, inboxFilterOf, waitingIn, waitingParameter } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { replaySelection } from '../queries/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const none = warningNotice('Nothing was changed: the dead letters have changed since the preview.');
+const releasesText = 'Nothing was changed: this would now replay messages that the preview held back.';
 const remaining = '{left} remaining: continue below.';
 const redeliver = 'Those that aren’t stored wait for you to redeliver them from your broker.';
 
@@ -17,21 +18,29 @@ export const replayAllDeadLetters: Action = {
   notices: {
     none,
     done: {
-      ...successNotice('{n} messages will be replayed. Their consumers start within seconds.'),
-      singular: 'The message will be replayed. Its consumer runs it within seconds.',
+      ...successNotice('{n} messages will be replayed. Their consumers start within about 15 seconds.'),
+      singular: 'The message will be replayed. Its consumer starts it within about 15 seconds.',
     },
     done_waiting: {
       ...warningNotice(`{n} messages will be replayed. ${redeliver}`),
       singular: 'The message isn’t stored, so it waits for you to redeliver it from your broker.',
     },
+    held_back: {
+      ...warningNotice(`{n} messages will be replayed, and {left} held back. ${heldBackAdvice}`),
+      singular: `1 message will be replayed, and {left} held back. ${heldBackAdvice}`,
+    },
     part: warningNotice(`{n} messages will be replayed. ${remaining}`),
     part_waiting: warningNotice(`{n} messages will be replayed. ${redeliver} ${remaining}`),
   },
-  run: confirmed('replay-all-dead-letters', async ({ authorized, access }, filter, limit) => {
-    const options = { actor: access.actor, limit };
-    const { affected, waitsForDelivery } = await replaySelection(authorized.keptDeadLetters(), filter, options);
+  run: confirmed('replay-all-dead-letters', async ({ authorized, access }, filter, limit, waiting) => {
+    const options = { actor: access.actor, limit, waiting };
+    const {
+      affected,
+      waitsForDelivery,
+      heldBack = 0,
+    } = await replaySelection(authorized.keptDeadLetters(), filter, options);
 
-    return { affected, isWaiting: waitsForDelivery > 0 };
+    return { affected, isWaiting: waitsForDelivery > 0, heldBack };
   }),
 };
 
@@ -51,7 +60,8 @@ type Change = (
   context: Context,
   filter: InboxFilter,
   limit: number,
-) => Promise<{ readonly affected: number; readonly isWaiting?: boolean }>;
+  waiting: Map<string, number>,
+) => Promise<{ readonly affected: number; readonly isWaiting?: boolean; readonly heldBack?: number }>;
 
 /** Applies a change to the dead letters that a preview has shown, or else shows the preview. */
 function confirmed(action: SelectionAction, change: Change): Action['run'] {
@@ -68,19 +78,37 @@ function confirmed(action: SelectionAction, change: Change): Action['run'] {
     if (form.has('most') && selection.count > Number(form.get('most'))) {
       return selectionView(context, selection, 'More dead letters match now than in the preview. Nothing was changed.');
     }
+    // A form that is submitted twice no longer finds the messages that it has reset.
+    if (mostHeldBack(selection) < Number(form.get('held'))) {
+      return selectionView(context, selection, `${releasesText} ${heldBackAdvice}`);
+    }
 
     const limit = selection.isMore ? maxBatchSize : Math.min(selection.count, maxBatchSize);
-    const { affected: n, isWaiting } = limit === 0 ? { affected: 0 } : await change(context, filter, limit);
-    if (n === 0) {
+    const waiting = waitingIn(context.query);
+    const {
+      affected: n,
+      isWaiting,
+      heldBack = 0,
+    } = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
+    if (n + heldBack === 0) {
       return { to: deadLetterList(context.query), code: `${action}.none` };
     }
 
-    const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter);
+    const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter, waiting);
     const suffix = isWaiting ? '_waiting' : '';
-    const bounds = { since: filter.since?.toISOString(), until: before.toISOString() };
+    const bounds = {
+      since: filter.since?.toISOString(),
+      until: before.toISOString(),
+      waiting: waitingParameter(waiting),
+    };
     const nextStep = { page: 'bulk-messages', do: action, ...activeFilters(context.query), ...bounds } as const;
-    return left.count > 0 || left.isMore
-      ? { to: nextStep, code: `${action}.part${suffix}`, n, left }
-      : { to: deadLetterList(context.query), code: `${action}.done${suffix}`, n };
+    if (left.count > 0 || left.isMore) {
+      return { to: nextStep, code: `${action}.part${suffix}`, n, left };
+    }
+
+    const to = deadLetterList(context.query);
+    return heldBack > 0
+      ? { to, code: `${action}.held_back`, n, left: { count: heldBack, isMore: false } }
+      : { to, code: `${action}.done${suffix}`, n };
   };
 }

@@ -15,7 +15,7 @@ export const discardMessage = outboxAction(
 
 export const replayMessage: Action = {
   notices: {
-    queued: successNotice('The message will be replayed. Its consumer runs it within seconds.'),
+    queued: successNotice('The message will be replayed. Its consumer starts it within about 15 seconds.'),
     resent: successNotice('The message will be resent and handled again.'),
     waits_for_delivery: successNotice(
       'The message will be handled on its next delivery. Redeliver it from your broker, for example from the dead-letter queue.',

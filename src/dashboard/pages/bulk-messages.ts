@@ -13,13 +13,17 @@ import {
   deadLetterList,
   displayedDeadLetters,
   inboxFilterOf,
+  waitingIn,
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
+  countHeldBack,
   keyFilterNote,
+  leftOutWarnings,
   previewSelection,
   type DeadLetterKind,
   type SelectionPreview,
+  type Waiting,
 } from '../queries/replay-selection.ts';
 import type { Context, Page, View } from './page.ts';
 
@@ -38,16 +42,24 @@ export const bulkMessagesPage: Page = {
 export interface Selection extends SelectionPreview, BoundedCount {
   readonly action: SelectionAction;
   readonly filter: InboxFilter;
+  /** What the earlier steps of a replay have reset. */
+  readonly waiting: Waiting;
 }
 
 const maxCounted = 10_000;
 
-export async function selectionOf(context: Context, action: SelectionAction, filter: InboxFilter): Promise<Selection> {
+export async function selectionOf(
+  context: Context,
+  action: SelectionAction,
+  filter: InboxFilter,
+  waiting: Waiting = waitingIn(context.query),
+): Promise<Selection> {
   const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted);
   const { matched, counts } = preview;
-  const count = action === 'replay-all-dead-letters' ? counts.stored + counts.unstored : matched;
+  const count =
+    action === 'replay-all-dead-letters' ? counts.stored + counts.unstored - countHeldBack(preview, waiting) : matched;
 
-  return { ...preview, action, filter, count };
+  return { ...preview, action, filter, waiting, count };
 }
 
 /** @param error why the submitted form was rejected */
@@ -57,11 +69,13 @@ export async function selectionView(context: Context, selection: Selection, erro
   const isDiscard = action === 'discard-all-dead-letters';
   const back = html`<a class="button quiet" href="${linkTo(deadLetterList(query))}">Back to dead letters</a>`;
   const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.keptDeadLetters(), filter)}</p>`;
+  const warnings = isDiscard ? [] : await orderWarnings(context, selection);
   const summary = html`<p>${filterText(query, filter)}</p>
     ${keyNote}
     <ul class="bare">
       ${(isDiscard ? discardEffects : replayEffects)(selection).map(text => text && html`<li>${text}</li>`)}
-    </ul>`;
+    </ul>
+    ${warnings.map(text => notice({ kind: 'warn', text }))}`;
   const view = { within: 'messages', refresh: 0, status: error === undefined ? 200 : 422 };
   if (count === 0 && !isMore) {
     const body = html`<div class="stack">${isDiscard ? keyNote : summary}<p>${back}</p></div>`; // prettier-ignore
@@ -69,6 +83,7 @@ export async function selectionView(context: Context, selection: Selection, erro
   }
 
   const label = `${selectionVerbs[action]} ${numberText(count, isMore)} dead letter${count === 1 && !isMore ? '' : 's'}`;
+  const held = isDiscard ? 0 : mostHeldBack(selection);
   const sample = await displayedDeadLetters(context, selection.sample);
   return {
     ...view,
@@ -84,12 +99,43 @@ export async function selectionView(context: Context, selection: Selection, erro
         isMore,
         isPermanent: isDiscard,
         // `since` may be a duration, whose start would move past the oldest messages.
-        fields: { since: filter.since?.toISOString(), until: before.toISOString() },
+        fields: {
+          since: filter.since?.toISOString(),
+          until: before.toISOString(),
+          held: held > 0 ? String(held) : null,
+        },
         buttons: html`<button class="button ${isDiscard ? 'danger' : 'primary'}">${label}</button> ${back}`,
       })}
     </div>`,
   };
 }
+
+/** How many messages a replay holds back if this database's outbox can resend none. */
+export function mostHeldBack(selection: Selection): number {
+  return countHeldBack(selection, selection.waiting, selection.mayWait);
+}
+
+async function orderWarnings({ authorized }: Context, selection: Selection): Promise<string[]> {
+  const { filter, waiting, isMore } = selection;
+  const held = countHeldBack(selection, waiting);
+  const mayBeHeld = mostHeldBack(selection) - held;
+  const stored = (count: number) =>
+    `${numberText(count, isMore)} stored dead letter${count === 1 ? '' : 's'} with a key`;
+
+  return [
+    held > 0 && `${stored(held)} will stay held back. ${heldBackAdvice}`,
+    mayBeHeld > 0 &&
+      `${stored(mayBeHeld)} will be held back, unless this outbox has the older ones that aren’t stored. ${heldBackAdvice}`,
+    isMore &&
+      held + mayBeHeld === 0 &&
+      selection.ordered.length > 0 &&
+      'If older dead letters aren’t stored, later ones with a key will be held back.',
+    ...(await leftOutWarnings(authorized.keptDeadLetters(), filter, selection)),
+  ].filter(text => text !== false);
+}
+
+export const heldBackAdvice =
+  'Redeliver the unstored messages from your broker, wait until they are handled, and then replay the rest.';
 
 const batchText = `Each confirmation changes up to ${numberText(maxBatchSize)} messages. The command line changes any number at once.`;
 
@@ -103,9 +149,12 @@ function filterText(query: URLSearchParams, { since }: InboxFilter): Html {
 }
 
 const replayTexts: Readonly<Record<DeadLetterKind, readonly [label: string, effect: string]>> = {
-  stored: ['stored', 'each is run by its consumer within seconds, oldest first for each key.'],
+  stored: ['stored', 'their consumers start within about 15 seconds, oldest first for each key.'],
   unstored: ['not stored', 'each waits for you to redeliver it from your broker, unless this outbox can resend it.'],
-  replaying: ['already requested', 'unchanged. They run when a consumer with keepDeadLetters is running.'],
+  replaying: [
+    'already requested',
+    'unchanged. They run when a consumer of their source with keepDeadLetters is running.',
+  ],
   unreadable: ['unreadable', 'unchanged. They can only be discarded.'],
 };
 

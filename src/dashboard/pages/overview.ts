@@ -173,7 +173,9 @@ function alertsForProblem(
       const messages = problem.count === 1 ? 'message is' : 'messages are';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
         <span class="sub">
-          Failing repeatedly or not redelivered: ${untrustedText(problem.consumers.join(', '))}.
+          Failing repeatedly, not redelivered or not replayed: ${untrustedText(problem.consumers.join(', '))}. A replay
+          stays among the <a href="${linkTo({ page: 'messages', view: 'received' })}">dead letters</a> until a consumer
+          of its source runs it.
         </span>`;
       return [alert('warn', text, linkTo({ page: 'messages', view: 'failing' }))];
     }

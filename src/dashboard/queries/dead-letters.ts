@@ -4,6 +4,7 @@ import { invalidValue, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { maskedForList, withKeys, type DeadLetter } from './messages.ts';
+import type { Waiting } from './replay-selection.ts';
 
 export const deadLetterFields = ['consumer', 'name', 'key', 'since'] as const;
 export type DeadLetterField = (typeof deadLetterFields)[number];
@@ -46,6 +47,20 @@ export async function displayedDeadLetters(
   messages: readonly DeadLetteredMessage[],
 ): Promise<DeadLetter[]> {
   return maskedForList(await withKeys(authorized.allScopes(), messages, options), options);
+}
+
+/** What the earlier steps of a replay have reset. Those messages have left the list, so the URL remembers them. */
+export function waitingIn(query: URLSearchParams): Map<string, number> {
+  return new Map(
+    [...new URLSearchParams(query.get('waiting') ?? '')].map(([consumer, at]) => [consumer, Number(at) || 0]),
+  );
+}
+
+export function waitingParameter(waiting: Waiting): string | null {
+  return (
+    new URLSearchParams([...waiting].map(([consumer, at]): [string, string] => [consumer, String(at)])).toString() ||
+    null
+  );
 }
 
 function parseSince(text: string, now: Date): Date {

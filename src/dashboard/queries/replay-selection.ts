@@ -13,11 +13,39 @@ export function kindOf({ stored }: Pick<DeadLetteredMessage, 'stored'>): DeadLet
   return stored.isReplaying ? 'replaying' : 'stored';
 }
 
+/** Whether a replay would queue it, in the order of its key. */
+function isOrdered({ stored }: DeadLetteredMessage): boolean {
+  return stored !== undefined && kindOf({ stored }) === 'stored' && stored.key !== null && stored.isOrdered !== false;
+}
+
+/** `at` is when it was received, in ms. */
+interface Arrival {
+  readonly id: string;
+  readonly consumer: string;
+  readonly at: number;
+}
+
+function arrivalOf({ id, consumer, receivedAt }: DeadLetteredMessage): Arrival {
+  return { id, consumer, at: receivedAt.getTime() };
+}
+
+/** For each consumer, when the oldest of its unstored messages that wait for a redelivery was received, in ms. */
+export type Waiting = ReadonlyMap<string, number>;
+
+/** The key of an unstored message is unknown, so any later ordered message of its consumer could overtake it. */
+function isBehind(waiting: Waiting, { consumer, at }: Arrival): boolean {
+  return at >= (waiting.get(consumer) ?? Infinity);
+}
+
 export interface SelectionPreview {
   readonly matched: number;
   /** Whether the counts leave out older matches. */
   readonly isMore: boolean;
   readonly counts: Readonly<Record<DeadLetterKind, number>>;
+  /** The stored ones that are replayed in the order of their key. */
+  readonly ordered: readonly Arrival[];
+  /** The unstored ones, if this database's outbox can resend none of them. */
+  readonly mayWait: Waiting;
   /** The most recent few. Not masked. */
   readonly sample: readonly DeadLetteredMessage[];
   /** Add it to the filter of the change, to exclude the messages that are dead-lettered after the preview. */
@@ -34,30 +62,76 @@ export async function previewSelection(
 ): Promise<SelectionPreview> {
   const counts = { stored: 0, replaying: 0, unstored: 0, unreadable: 0 };
   const sample: DeadLetteredMessage[] = [];
+  const ordered: Arrival[] = [];
+  const mayWait = new Map<string, number>();
   let [matched, isMore] = [0, false];
   for await (const page of deadLetterPages(inbox, filter)) {
     isMore = matched >= upTo;
     if (isMore) break;
-    page.forEach(letter => counts[kindOf(letter)]++);
+    for (const letter of page) {
+      counts[kindOf(letter)]++;
+      const arrival = arrivalOf(letter);
+      if (isOrdered(letter)) ordered.push(arrival);
+      if (letter.stored === undefined && !isBehind(mayWait, arrival)) mayWait.set(arrival.consumer, arrival.at);
+    }
     sample.push(...page.slice(0, sampleSize - sample.length));
     matched += page.length;
   }
 
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
-  return { matched, isMore, counts, sample, before: new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1) };
+  const before = new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1);
+  return { matched, isMore, counts, ordered, mayWait, sample, before };
+}
+
+/** Counts the stored messages that a replay holds back for any of the waiting ones. */
+export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ...waiting: readonly Waiting[]): number {
+  return ordered.filter(letter => waiting.some(each => isBehind(each, letter))).length;
+}
+
+// The internal method and option of `jobs.inbox`. See `control/inbox.ts`.
+const findOvertaken = Symbol.for('mikro-orm-jobs.inbox.findOvertaken');
+const holdsBack = Symbol.for('mikro-orm-jobs.inbox.holdsBack');
+
+type FindOvertaken = (
+  filter: InboxFilter,
+  messages: readonly Arrival[],
+) => Promise<ReadonlyArray<{ stored: number; unselectedUnstored: number }>>;
+
+/** Says which older dead letters the selection leaves out, and its ordered ones would overtake. */
+export async function leftOutWarnings(
+  inbox: Inbox & { readonly [findOvertaken]?: FindOvertaken },
+  filter: InboxFilter,
+  { ordered, isMore }: SelectionPreview,
+): Promise<string[]> {
+  const isComplete = Object.keys(filter).every(condition => condition === 'consumers');
+  if (isComplete || ordered.length === 0) return [];
+
+  const overtaken = (await inbox[findOvertaken]?.(filter, ordered)) ?? [];
+  const warning = (field: keyof (typeof overtaken)[number], which: string) => {
+    const count = overtaken.reduce((sum, each) => sum + each[field], 0);
+    const older = `${isMore ? 'at least ' : ''}${count.toLocaleString('en')} older dead letter${count === 1 ? '' : 's'}`;
+    return count === 0 ? [] : [`The selection leaves out ${older} ${which}`];
+  };
+
+  return [
+    ...warning('stored', 'of its keys, and would run first. To keep the order, select only by consumer or key.'),
+    ...warning(
+      'unselectedUnstored',
+      'without stored content, whose key is unknown. To keep the order, select only by consumer.',
+    ),
+  ];
 }
 
 /** Counts the older stored dead letters of the same consumer and key that a replay of only `letter` would overtake. */
 export async function countOvertaken(inbox: Pick<Inbox, 'list'>, letter: DeadLetteredMessage): Promise<number> {
-  const key = letter.stored?.key ?? null;
-  if (key === null || kindOf(letter) !== 'stored') return 0;
+  if (!isOrdered(letter)) return 0;
 
   // Messages that arrive together share `receivedAt`. If they also failed together, either may be the older one.
   const isOlder = ({ id, receivedAt, deadLetteredAt }: DeadLetteredMessage) =>
     id !== letter.id && (+receivedAt - +letter.receivedAt || +deadLetteredAt - +letter.deadLetteredAt) <= 0;
   let count = 0;
-  for await (const page of deadLetterPages(inbox, { consumers: [letter.consumer], keys: [key] })) {
-    count += page.filter(other => kindOf(other) === 'stored' && isOlder(other)).length;
+  for await (const page of deadLetterPages(inbox, { consumers: [letter.consumer], keys: [letter.stored!.key!] })) {
+    count += page.filter(other => isOrdered(other) && isOlder(other)).length;
   }
 
   return count;
@@ -89,6 +163,8 @@ export interface SelectionReplay extends BulkAnswer {
   readonly resent: number;
   /** Unstored messages that were reset, and that their broker must redeliver. */
   readonly waitsForDelivery: number;
+  /** Stored messages that are unchanged, because they could overtake those. Present only if there are any. */
+  readonly heldBack?: number;
   /** Left unchanged. */
   readonly unreadable: number;
 }
@@ -97,26 +173,34 @@ interface ReplayOptions {
   readonly actor?: string;
   /** The most messages to replay. Another call continues with the next oldest. */
   readonly limit?: number;
+  /** What earlier calls for this selection have reset, which is no longer listed. This call adds to it. */
+  readonly waiting?: Map<string, number>;
   /** Called with the running totals. If it throws, the replay stops and rejects with that error. */
   readonly onProgress?: (soFar: SelectionReplay) => void;
 }
 
-/** Replays the matching dead letters, stored or not, oldest first. */
+/** Replays the matching dead letters, stored or not, oldest first. Holds back those that could overtake a redelivery. */
 export async function replaySelection(
   inbox: Inbox,
   filter: InboxFilter,
   options: ReplayOptions,
 ): Promise<SelectionReplay> {
-  const { onProgress, limit = Infinity, ...by } = options;
+  const { onProgress, limit = Infinity, waiting = new Map<string, number>(), ...by } = options;
   const total = { matched: 0, queued: 0, resent: 0, waitsForDelivery: 0, unreadable: 0 };
-  const soFar = () => ({ ...total, affected: total.queued + total.resent + total.waitsForDelivery });
+  let heldBack = 0;
+  const soFar = () => {
+    const affected = total.queued + total.resent + total.waitsForDelivery;
+    return { ...total, affected, ...(heldBack > 0 && { heldBack }) };
+  };
 
-  const singles: Array<{ id: string; consumer: string; at: number }> = [];
+  const singles: Arrival[] = [];
+  const ordered: Arrival[] = [];
   for await (const page of deadLetterPages(inbox, filter)) {
     total.matched += page.length;
-    for (const { id, consumer, receivedAt, stored } of page) {
-      if (stored?.isReplayable === false) total.unreadable++;
-      else if (!stored || !inbox.replayAll) singles.push({ id, consumer, at: receivedAt.getTime() });
+    for (const letter of page) {
+      if (letter.stored?.isReplayable === false) total.unreadable++;
+      else if (!letter.stored || !inbox.replayAll) singles.push(arrivalOf(letter));
+      else if (isOrdered(letter)) ordered.push(arrivalOf(letter));
     }
     onProgress?.(soFar());
   }
@@ -125,16 +209,27 @@ export async function replaySelection(
   // received in the same millisecond stay in the order in which they failed. Unstored messages go before stored ones,
   // because they usually predate `keepDeadLetters`.
   singles.reverse().sort((a, b) => a.at - b.at);
-  for (const { id, consumer } of singles.slice(0, limit)) {
-    const answer = await inbox.replay(id, consumer, by);
+  heldBack = countHeldBack({ ordered }, waiting);
+  for (const single of singles.slice(0, limit)) {
+    const answer = await inbox.replay(single.id, single.consumer, by);
     if (answer === 'resent') total.resent++;
     if (answer === 'waits_for_delivery') total.waitsForDelivery++;
+    // A concurrent call may have reset it first.
+    if (answer !== 'resent' && !isBehind(waiting, single)) {
+      waiting.set(single.consumer, single.at);
+      heldBack = countHeldBack({ ordered }, waiting);
+    }
     onProgress?.(soFar());
   }
 
-  if (inbox.replayAll && singles.length < limit && total.matched > singles.length + total.unreadable) {
+  if (inbox.replayAll && singles.length < limit && total.matched > singles.length + total.unreadable + heldBack) {
+    const held = new Set(
+      ordered.filter(each => isBehind(waiting, each)).map(({ consumer, id }) => `${consumer}\0${id}`),
+    );
+    const internal = { [holdsBack]: (consumer: string, id: string) => held.has(`${consumer}\0${id}`) };
     const { affected } = await inbox.replayAll(filter, {
       ...by,
+      ...internal,
       limit: limit === Infinity ? 'all' : limit - singles.length,
       onProgress: ({ affected }) => {
         total.queued = affected;

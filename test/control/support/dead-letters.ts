@@ -18,6 +18,10 @@ export interface DeadLetter {
   readonly error?: string;
   readonly key?: string;
   readonly ordinal?: number;
+  /** @default true */
+  readonly ordered?: boolean;
+  /** In microseconds since the Unix epoch. @default 1 */
+  readonly received?: number;
   /** Null: it isn't stored. @default 'stored' */
   readonly state?: InboxContent['state'] | null;
   /** @default 'dead_lettered' */
@@ -65,26 +69,27 @@ export function useDeadLetters(on: TestJobs) {
 
 function defaultsFor(id: string, position: number) {
   const message = { consumer: 'billing', name: 'order.paid', content: `content of ${id}`, error: 'Error: refused' };
-  return { ...message, ordinal: position, state: 'stored', receipt: 'dead_lettered', at: position } as const;
+  const order = { ordinal: position, ordered: true, received: 1 };
+  return { ...message, ...order, state: 'stored', receipt: 'dead_lettered', at: position } as const;
 }
 
 type Complete = Required<Omit<DeadLetter, 'key'>> & Pick<DeadLetter, 'key'>;
 
-function receiptRow({ id, consumer, name, content, error, receipt, at }: Complete) {
+function receiptRow({ id, consumer, name, content, error, receipt, received, at }: Complete) {
   const isLeased = receipt === 'processing';
 
   return {
     ...{ message_id: id, consumer, name, version: '1', content_hash: sha256(content), state: receipt },
     ...{ token: isLeased ? 'token' : null, lease_until: isLeased ? 1 : null, failure_count: 1, last_error: error },
-    ...{ received_at: 1, finished_at: at && at * 1_000_000 },
+    ...{ received_at: received, finished_at: at && at * 1_000_000 },
   };
 }
 
-function contentRow({ id, consumer, content, key, ordinal, state }: Complete) {
+function contentRow({ id, consumer, content, key, ordinal, ordered, state }: Complete) {
   return {
     ...{ message_id: id, consumer, ordering_key: key === undefined ? null : storedKey(key), ordinal, state },
     ...{ due_at: state === 'queued' || state === 'running' ? 1 : null, token: state === 'running' ? 'token' : null },
-    ...{ source: consumer, ordered: true },
+    ...{ source: `shop/${consumer}`, ordered },
     document: JSON.stringify({ content, key: key ?? null }),
   };
 }
