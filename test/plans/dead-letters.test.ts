@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
-import { Jobs, type InboxFilter } from '../../src/index.ts';
+import { Jobs, PermanentError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { search } from '../control/support/dead-letters.ts';
 import { Log } from '../executor/support/log.ts';
@@ -131,9 +131,14 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           await store.requeue(ids, 0);
           await store.abandon(ids);
           await store.delete(ids);
+          const message = { id: 'new', name: 'order.placed', version: '1', content };
+          await jobs.unitOfWork.consume(message, 'billing', () => Promise.reject(new PermanentError('a bug')));
+          const place = { source: 'billing', partition: undefined, position: 7000, sentAt: 1, arrivedAt: 1 };
+          const stored = await store.store({ message, key: 'order:1', isOrdered: true, isRedelivery: false, ...place });
 
+          expect(stored).toEqual({ answer: 'stored' });
           expect(claimed.map(({ turn }) => turn)).toEqual(ids.map(() => 'next'));
-          expect(await store.nextOf(keys)).toHaveLength(Math.max(ids.length, 1));
+          expect((await store.nextOf(keys)).ids).toHaveLength(Math.max(ids.length, 1));
           expect(costly).toEqual([]);
         });
       },

@@ -111,7 +111,7 @@ export function newestOfKey(t: Tables, consumer: string, key: string, limit: num
   const pages = ['stored', 'queued', 'running'].map(state => {
     return sql`select * from (
       select message_id, consumer, source, ordinal, ${head} as head ${rowsOfKey(t, state, { key, consumer })}
-      order by o.state desc, o.ordinal desc limit ${t.syntax.limit(limit)}
+      ${t.syntax.lastFirst('o.state', 'o.ordinal')} limit ${t.syntax.limit(limit)}
     ) as page`;
   });
 

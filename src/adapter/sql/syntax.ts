@@ -27,6 +27,8 @@ export interface Syntax {
   seekAny(column: string, literals: readonly string[], query: (condition: Raw) => Statement): Statement;
   /** The `order by` of a correlated query, which only repeats the order of the index that `useIndex` names. */
   inIndexOrder(columns: string): Raw;
+  /** The `order by` that reads an index backwards, by the column after the one in a `seek`. */
+  lastFirst(sought: string, column: string): Raw;
   /** Whether a correlated `select 1` has a row, in the form that the database evaluates by one lookup. */
   exists(query: Statement): Statement;
   /** Whether a query with `limit 1`, which can only select `value`, has a row. */
@@ -181,6 +183,7 @@ export const standardSyntax: Syntax = {
   seek: (column, value) => sql`${new Raw(column)} between ${value} and ${value}`,
   seekAny: (column, literals, query) => query(new Raw(`${column} in (${literals.join(', ')})`)),
   inIndexOrder: columns => new Raw(`order by ${columns}`),
+  lastFirst: (sought, column) => new Raw(`order by ${sought} desc, ${column} desc`),
   exists: query => sql`exists (${query})`,
   isFirst: (value, query) => sql`${value} in (${query})`,
   compare: (columns, operator, row) => sql`(${names(columns)}) ${new Raw(operator)} ${tuple(row)}`,

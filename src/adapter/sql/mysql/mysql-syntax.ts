@@ -25,6 +25,8 @@ export const mysqlSyntax: Syntax = {
   },
   // A correlated query would sort all its rows, although the index is in order.
   inIndexOrder: () => inIndexOrder,
+  // MariaDB would sort by a constant text.
+  lastFirst: (_, column) => new Raw(`order by ${column} desc`),
   // MariaDB may turn `exists` into a semi-join that reads all rows of the subquery.
   exists: query => sql`(${query} limit 1) is not null`,
   isFirst: (_, query) => sql`((${query}) is not null)`,
