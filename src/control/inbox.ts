@@ -13,6 +13,7 @@ import type {
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
+import { findOvertaken, holdsBack } from '../core/input/replay-order.ts';
 import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
@@ -71,11 +72,6 @@ interface InboxStores {
   readonly events: EventEmitter;
   readonly logger: Logger;
 }
-
-/** An internal method of `jobs.inbox` for the previews of the CLI and dashboard. See `replay-selection.ts`. */
-const findOvertaken = Symbol.for('mikro-orm-jobs.inbox.findOvertaken');
-/** Their internal option of `replayAll()`: the messages to skip. It also omits the warning, which the preview has shown. */
-const holdsBack = Symbol.for('mikro-orm-jobs.inbox.holdsBack');
 
 type ReplayOptions = BulkOptions & { readonly [holdsBack]?: (consumer: string, messageId: string) => boolean };
 

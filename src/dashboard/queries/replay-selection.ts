@@ -1,3 +1,4 @@
+import { findOvertaken, holdsBack } from '../../core/input/replay-order.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
 
 /** An application's own inbox may lack `replayAll()`. */
@@ -87,10 +88,6 @@ export async function previewSelection(
 export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ...waiting: readonly Waiting[]): number {
   return ordered.filter(letter => waiting.some(each => isBehind(each, letter))).length;
 }
-
-// The internal method and option of `jobs.inbox`. See `control/inbox.ts`.
-const findOvertaken = Symbol.for('mikro-orm-jobs.inbox.findOvertaken');
-const holdsBack = Symbol.for('mikro-orm-jobs.inbox.holdsBack');
 
 type FindOvertaken = (
   filter: InboxFilter,
