@@ -115,6 +115,7 @@ const onMysql = {
   7: {
     mysql: filesAt(
       'mysql/',
+      'brokers/replay-locks',
       'adapter/(driver-scenario|nested-rollback|tenant-hooks|transaction-patterns)',
       'adapter/staging/(parallel-savepoints|stage-and-flush)',
       'conformance/mikro-orm',
@@ -129,7 +130,7 @@ const onMysql = {
       'relay/faults',
       'released/data',
       'steps/(lost-checkpoints|on-cancel)',
-      'unit-of-work/(batches|outbox|savepoints|subscribers)',
+      'unit-of-work/(batches|dead-letter-order|outbox|savepoints|subscribers)',
     ),
     mariadb: [
       ...containing(filesAt('mysql/'), /mariadb|'mysql'/i),
@@ -138,7 +139,7 @@ const onMysql = {
         'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
         'mysql/(messages|skip-scans)',
         'adapter/(comments|driver-scenario|query-log|store/queue-claims|tables/searched-schema)',
-        'brokers/replays',
+        'brokers/(replay-locks|replays)',
         'cli/(dead-letters|doctor|read-commands)',
         'control/inbox',
         'dashboard/message-search',

@@ -170,6 +170,33 @@ for (const broker of rawServers) {
         expect(await billing.get('changed')).toMatchObject({ content: '{"of":"changed"}', isReplayable: true });
       });
 
+      test('a handler that changes an object of `read` is replayed with the original', async () => {
+        await service();
+        await billing.send(['paid']);
+        const read = readWith(() => ({ data: { amount: 25 } }));
+        await billing.consume(async (_, message) => ((Reflect.get(message, 'data').amount *= 100), fail()), { read });
+        await billing.untilRejected(1);
+        await billing.stop();
+        await billing.replayAll();
+        await billing.start();
+
+        await billing.untilNoContent();
+        expect(billing.handled).toMatchObject([{ data: { amount: 25 } }]);
+      });
+
+      test("a redelivery brings the current `read`, and keeps its key's order", async () => {
+        await service();
+        await billing.send(['placed', 'paid']);
+        await billing.reject(2, { read: readWith(() => ({ tenant: 'wrong' })) });
+        await billing.send(['paid', 'placed']);
+        await billing.reject(4, { read: readWith(() => ({ tenant: 'acme' })) });
+        await billing.replayAll();
+        await billing.start();
+
+        await billing.untilNoContent();
+        expect(billing.handled).toMatchObject(['placed', 'paid'].map(id => ({ id, tenant: 'acme' })));
+      });
+
       test('a message above the limit is logged and rejected, and one below it is stored', async () => {
         await service();
         const limit = (isMysql(driver) ? 4 : 32) * 2 ** 20;

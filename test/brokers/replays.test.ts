@@ -113,6 +113,22 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect([refunds.ids, await billing.states()]).toEqual([['refunded'], { placed: 'queued' }]);
     });
 
+    test('a key waits for the replay of a retired queue, until a redelivery moves that to the new one', async () => {
+      await deadLetters(['paid']);
+      const next = await new Billing(server, orm).declare();
+      const options = { consumer: billing.name };
+      await next.send(['refunded']);
+      await next.send(['other'], 'other');
+      await next.reject(2, options);
+      await billing.replayAll();
+      await next.start(() => {}, options);
+      await eventually(() => next.ids.includes('other'));
+      await next.send(['paid']);
+
+      await billing.untilNoContent().finally(() => next.stop());
+      expect(next.ids).toEqual(['other', 'paid', 'refunded']);
+    });
+
     test('messages with equal positions, as from a recreated stream, are all replayed', async () => {
       const ids = Array.from({ length: 5 }, (_, index) => `m-${index}`);
       await deadLetters(ids);

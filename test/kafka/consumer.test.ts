@@ -295,20 +295,6 @@ describeWithKafka('Kafka consumers', () => {
       );
     });
 
-    test('two consumers of a group need equal topics or different names, since they share their dead letters', async () => {
-      const [service, other] = [await setting.service(), await setting.service()];
-      const first = await service.start();
-      const topics = [other.name];
-
-      await expect(service.start(undefined, { topics })).rejects.toMatchObject({
-        code: 'INVALID_OPTION',
-        option: 'topics',
-      });
-      await service.start(undefined, { topics, consumer: 'other' });
-      await first.stop();
-      await service.start(undefined, { topics });
-    });
-
     test.each(protocols)(
       "a pattern has JavaScript's classes, and one that gets no topic is named (%s)",
       async protocol => {
@@ -388,6 +374,29 @@ describeWithKafka('Kafka consumers', () => {
       expect(await service.replayAll()).toEqual({ matched: 12, affected: 12 });
       await service.start();
       expect(byKey(await service.untilEffects(13))).toEqual([...byKey(idsOf(3, 4, 'd')), 'good/0']);
+    });
+
+    test("belong to their topics, and keep their key's order across them", async () => {
+      const [service, other] = [await setting.service(), await setting.service()];
+      const ids = idsOf(1, 6);
+      await service.send(idsOf(3, 1, 'padding'));
+      for (const [index, id] of ids.entries())
+        await (index % 2 ? other : service).send([id], { timestamp: String(1e12 + index) });
+      await other.send(['alone/0']);
+      const bad = await service.start(id => id.startsWith('padding') || reject(), {
+        topics: [service.name, other.name],
+      });
+      await eventually(async () => (await service.listed()).filter(({ stored }) => stored).length === 7);
+      await bad.stop();
+
+      await service.replayAll();
+      const one = await service.start();
+      await service.untilEffects(4);
+      await one.stop();
+      expect((await service.effects()).slice(3)).toEqual([ids[0]]);
+
+      await service.start(undefined, { topics: [service.name, `^${other.name}$`] });
+      expect(byKey((await service.untilEffects(10)).slice(3))).toEqual(['alone/0', ...ids]);
     });
 
     test('an offset is committed only after its dead letter is stored', async () => {

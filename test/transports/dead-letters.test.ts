@@ -3,6 +3,7 @@ import { reviveReceipts } from '../../src/adapter/sql/inbox.ts';
 import type { Statement } from '../../src/adapter/sql/statement.ts';
 import { SchemaMissingError } from '../../src/index.ts';
 import { query, tables } from './simulation/database.ts';
+import { replay, times, unprocessed } from './simulation/scripts.ts';
 import { consumerName, type Sent } from './simulation/setup.ts';
 import { World } from './simulation/world.ts';
 
@@ -156,20 +157,3 @@ describe('the replay of an unreadable record', () => {
     }),
   );
 });
-
-/** Lets the consumer store the messages as dead letters, fixes the application, and requests their replay. */
-async function replay(world: World, all: ReadonlyArray<Partial<Sent>>): Promise<Sent[]> {
-  const letters = all.map(traits => world.send({ defect: 'rejected', ...traits }));
-  await world.until('dead letters are stored', () => world.broker.unfinished());
-  world.fix();
-  world.replay();
-  return letters;
-}
-
-function times(length: number, traits: Partial<Sent>): Array<Partial<Sent>> {
-  return Array.from({ length }, () => traits);
-}
-
-function unprocessed({ rules }: World, letters: readonly Sent[]): Sent[] {
-  return letters.filter(sent => !rules.fateOf(sent).hasEffect);
-}

@@ -26,11 +26,18 @@ export const rawServers = [
 
 async function startRabbitmq(programs: string): Promise<RawServer> {
   const server = await RabbitmqServer.start(programs);
-  const connection = await connect(server.url, { noDelay: true });
+  const host = await rabbitmqAt(server.url);
+
+  return { ...host, stop: () => host.stop().finally(() => server.stop()) };
+}
+
+/** One virtual host of a running server. */
+export async function rabbitmqAt(url: string): Promise<RawServer> {
+  const connection = await connect(url, { noDelay: true });
   const channel = await connection.createConfirmChannel();
 
   return {
-    url: server.url,
+    url,
     async declare(name, deliveries = 21) {
       let rejected = 0;
       await channel.assertQueue(`${name}.dead`);
@@ -50,7 +57,7 @@ async function startRabbitmq(programs: string): Promise<RawServer> {
         rejected: () => rejected,
       };
     },
-    stop: () => connection.close().finally(() => server.stop()),
+    stop: () => connection.close(),
   };
 }
 

@@ -31,6 +31,9 @@ export abstract class Broker<L extends Link = Link> {
   abstract rebalance(): void;
   protected abstract connect(process: Process, intake: Intake<KafkaRecord>): L;
 
+  /** As if its stream were deleted and created again. */
+  restartPositions(): void {}
+
   sourceFor(process: Process): Source<KafkaRecord> {
     return {
       broker: 'the broker',

@@ -49,8 +49,7 @@ export class QueueBroker extends Broker<QueueLink> {
     if (link instanceof RedeliveringLink) this.parts.time.after(0, () => link.intake.reconnect(), link.process);
   }
 
-  /** As if the stream were deleted and created again. */
-  restartPositions(): void {
+  override restartPositions(): void {
     if (this.entries.length === 0) this.#published = 0;
   }
 

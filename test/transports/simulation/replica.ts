@@ -208,6 +208,7 @@ export class Replica implements Process {
     if (mishap === 'rejected' || mishap === 'unstorable') throw new PermanentError('The handler refused it.');
     if (mishap === 'crash') this.crash();
     if (mishap === 'slow') await time.sleep(slowMs);
+    if (mishap === 'hang') await time.sleep(120_000);
     while (mishap === 'hanging' && this.#world.defectOf(sent) === mishap && !this.hasEnded) await time.sleep(5000);
   }
 }

@@ -46,6 +46,8 @@ class Fate {
 /** Checks the manual's promises at each delivery, callback, commit and answer, and keeps the history of the run. */
 export class Rules {
   readonly history: string[] = [];
+  /** In the order of their commits. */
+  readonly effects: Sent[] = [];
   /** The first rule that was broken. Throwing it would only look like a failed handler to the consumer. */
   violation: string | null = null;
   /** A queue keeps the deliveries of a broken connection for a while, like those of a competing consumer. */
@@ -167,6 +169,7 @@ export class Rules {
     for (const sent of members) {
       this.check(!this.fateOf(sent).hasEffect, 'each effect happens once', sent.label);
       this.fateOf(sent).hasEffect = true;
+      this.effects.push(sent);
     }
   }
 

@@ -1,5 +1,4 @@
 import { Random } from '../../support/property.ts';
-import { QueueBroker } from './queue-broker.ts';
 import { brokerKinds, type Defect, type Sent, type Setback, type Setup } from './setup.ts';
 import { World } from './world.ts';
 
@@ -91,7 +90,7 @@ async function causeTrouble(world: World): Promise<void> {
     () => world.breakConnection(aReplica()),
     () => world.failToStore(random.integer(1, 3)),
     () => broker.rebalance(),
-    () => broker instanceof QueueBroker && broker.restartPositions(),
+    () => broker.restartPositions(),
     () => aReplica().crash(),
     () => aReplica().stop(),
     () => (aReplica().stop(), sendSome()),

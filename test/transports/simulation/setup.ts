@@ -33,8 +33,8 @@ export const defaultSetup: Setup = {
   maxFailures: 3,
 };
 
-/** What goes wrong in one call of the handler. A `slow` one outlasts a batch's `splitAfter` and a lease renewal. */
-export type Setback = 'fail' | 'snooze' | 'slow' | 'crash';
+/** What goes wrong in one call of the handler. A `slow` one outlasts a batch's `splitAfter` and a lease renewal, and a `hang` a lock's timeout. */
+export type Setback = 'fail' | 'snooze' | 'slow' | 'hang' | 'crash';
 
 /**
  * What is wrong with a message until the application is fixed.

@@ -1,0 +1,117 @@
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { jobEntities, messageBatchHandler } from '../../src/index.ts';
+import { latch } from '../executor/support/latch.ts';
+import { eventually } from '../processes/support/wait.ts';
+import { describeWith } from '../support/describe-with.ts';
+import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { Billing } from './support/billing.ts';
+import { rawServers, type RawServer } from './support/raw-queues.ts';
+
+// The database keeps the two apart, so one broker is enough. The simulation covers the timing of the announcement.
+const broker = rawServers.find(({ title }) => title === 'NATS')!;
+const statements: string[] = [];
+let server: RawServer;
+let orm: TestOrm;
+/** Two queues with one consumer name, so that each test decides which replica gets the live messages. */
+let replaying: Billing;
+let live: Billing;
+
+describeWith(broker.program, broker.find() !== null)('the lock on the key of a replay', () => {
+  beforeAll(async () => void (server = await broker.start(broker.find()!)));
+  afterAll(() => server.stop());
+
+  describe.each(drivers)('with %s', driver => {
+    beforeAll(async () => {
+      orm = await createOrm(driver, jobEntities, { onQuery: (text: string) => (statements.push(text), text) });
+    });
+    afterEach(() => Promise.all([replaying.stop(), live.stop()]));
+    afterAll(() => dropOrm(orm));
+
+    if (driver === 'sqlite') {
+      test('is not needed, and neither is an announcement', async () => {
+        await deadLetters({ paid: 'order:42' });
+        const rows: unknown[] = [];
+        await replaying.consume(async ({ em }) => void rows.push(...(await em.execute(allRows))));
+
+        await replaying.untilNoContent();
+        expect(rows).toEqual([{ message_id: 'paid' }]);
+      });
+      return;
+    }
+
+    test.each([1, 10])('makes live messages wait, in batches of %d, but not other keys', async size => {
+      await deadLetters({ paid: 'order:42' });
+      const release = await hold('paid');
+      const handled: string[] = [];
+      const handler = messageBatchHandler<TestOrm['em']>({ size }, async (_, batch) => {
+        handled.push(...batch.map(({ id }) => id));
+      });
+      await live.send(['refunded']);
+      await live.send(['beside'], 'order:41');
+      await untilLocking(() => live.consume(handler, { consumer: replaying.name }));
+      await live.send(['other'], 'order:43');
+
+      await eventually(() => handled.includes('other'));
+      expect(handled).not.toContain('refunded');
+      release();
+      await eventually(() => handled.length === 3);
+      expect(live.log.entries).toEqual([]);
+    });
+
+    test('makes a replay wait for a live message, which may roll back', async () => {
+      await deadLetters({ slow: 'order:1', paid: 'order:42' }, ['slow']);
+      const releaseSlow = await hold('slow');
+      const [running, release] = [latch(), latch()];
+      await live.send(['refunded']);
+      await live.start(() => (running.open(), release.opened.then(() => Promise.reject(new Error('x')))), {
+        consumer: replaying.name,
+      });
+      await running.opened;
+      await replaying.replay('paid');
+      await untilLocking(() => replaying.start());
+
+      expect(replaying.ids).toEqual([]);
+      release.open();
+      await eventually(() => replaying.ids.includes('paid'));
+      releaseSlow();
+    });
+
+    test('blocks no statement of other replays in a small table, and leaves no row', async () => {
+      const others = ['a', 'b', 'c', 'd', 'e', 'f'];
+      await deadLetters({ slow: 'order:1', ...Object.fromEntries(others.map(id => [id, id])) }, ['slow']);
+      const release = await hold('slow');
+      await replaying.replayAll();
+      await replaying.start();
+
+      await eventually(async () => Object.keys(await replaying.states()).length === 1);
+      expect(replaying.ids.toSorted()).toEqual(others);
+      release();
+      await eventually(async () => (await replaying.sql(allRows)).length === 0);
+    });
+  });
+});
+
+const allRows = 'select message_id from durable_inbox_content';
+
+/** Stores a dead letter for each id and key, and requests some replays. */
+async function deadLetters(keys: Record<string, string>, requested = Object.keys(keys)): Promise<void> {
+  [replaying, live] = [await new Billing(server, orm).declare(), await new Billing(server, orm).declare()];
+  for (const [id, key] of Object.entries(keys)) await replaying.send([id], key);
+  await replaying.reject(Object.keys(keys).length);
+  for (const id of requested) await replaying.replay(id);
+}
+
+/** Starts a replica, and returns the function that ends its replay of this message. */
+async function hold(held: string): Promise<() => void> {
+  const [running, release] = [latch(), latch()];
+  await replaying.start(id => id === held && (running.open(), release.opened));
+  await running.opened;
+
+  return release.open;
+}
+
+async function untilLocking(start: () => Promise<unknown>): Promise<void> {
+  statements.length = 0;
+  await start();
+  await eventually(() => statements.some(text => /insert into \S*content.*source = /s.test(text)));
+}
