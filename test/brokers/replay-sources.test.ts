@@ -31,7 +31,8 @@ describeWith('rabbitmq-server', programs !== null)('queues of one name in two vi
     orm = await createOrm('sqlite', jobEntities);
   }, 120_000);
   beforeEach(async () => {
-    [name, log] = [`billing-${++count}`, new Log()];
+    name = `billing-${++count}`;
+    log = new Log();
     jobs = new Jobs({ orm, logger: log });
     queues = await Promise.all(hosts.map(host => host.declare(name)));
   });

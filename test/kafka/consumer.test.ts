@@ -380,8 +380,9 @@ describeWithKafka('Kafka consumers', () => {
       const [service, other] = [await setting.service(), await setting.service()];
       const ids = idsOf(1, 6);
       await service.send(idsOf(3, 1, 'padding'));
-      for (const [index, id] of ids.entries())
+      for (const [index, id] of ids.entries()) {
         await (index % 2 ? other : service).send([id], { timestamp: String(1e12 + index) });
+      }
       await other.send(['alone/0']);
       const bad = await service.start(id => id.startsWith('padding') || reject(), {
         topics: [service.name, other.name],
