@@ -15,6 +15,8 @@ export interface Role {
   readonly hasSteps?: boolean;
   /** Whether the rolling restart of three replicas applies to it. */
   readonly hasReplicas?: boolean;
+  /** Whether its items are the deposits of `harness/accounts.ts`, which the faults during a replay need. */
+  readonly hasAccounts?: boolean;
   readonly name: string;
   /** False if `sample.slow.test.ts` names its cells instead. @default true */
   readonly isSampled?: boolean;

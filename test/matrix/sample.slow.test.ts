@@ -42,9 +42,12 @@ if (drivers.includes('postgresql')) {
   }, 600_000);
 
   test('a kill loses no dead letter while it is stored, and repeats or reorders no replay', async () => {
-    const cells = ['(storing dead letters of RabbitMQ quorum|replaying dead letters of NATS) on postgresql: SIGKILL$'];
+    const cells = [
+      '(storing dead letters of RabbitMQ quorum|replaying dead letters of NATS) on postgresql: SIGKILL$',
+      'replaying replicas of NATS on postgresql: during a replay: SIGKILL',
+    ];
 
-    expect(await runMatrix(cells)).toMatch(/^2 passed, 0 failed/m);
+    expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
   }, 300_000);
 
   test('watchers see the end of each job after the database was silent', async () => {

@@ -25,16 +25,6 @@ function storing(broker: QueueBroker): Role {
     name: `storing dead letters of ${broker.name}`,
     write: { verb: 'insert', table: 'durable_inbox_content' },
     flaws,
-    exemptions: {
-      ...role.exemptions,
-      ...(broker === kafka && {
-        'broker topic deleted and created again at once':
-          "replays are ordered by offset, so a key's dead letters from the new topic can pass those from the old one",
-      }),
-      ...(broker === rabbitmqQuorum && {
-        'clock jumps an hour back': "replays are ordered by the consumer's clock, so a later dead letter can go first",
-      }),
-    },
     // A message that is being stored holds no lease, and on SQLite no other callback runs meanwhile.
     signs: { ...role.signs!, takeover: /message_recovered|executors_lapsed/, blocked: /event_loop_blocked/ },
     add: async (cell, ids, flaw) => {
@@ -54,7 +44,8 @@ async function replayAll(cell: Cell): Promise<string[]> {
   ];
   // RabbitMQ's consumers know only the order of arrival, which is that of publishing if one process gets everything.
   const arrived = await cell.sql<{ id: string }>(
-    'select message_id as id from durable_inbox_content order by ordinal, message_id',
+    'select message_id as id from durable_inbox_content where consumer = ? order by ordinal, message_id',
+    [cell.receiver!.name],
   );
   const oldestFirst =
     cell.role.broker !== rabbitmqQuorum || cell.workers.length === 1 ? dead : arrived.map(({ id }) => id);
@@ -164,6 +155,7 @@ async function apply(app: App, unit: Unit<TestOrm['em']>, message: Message): Pro
 
 async function store(cell: Cell, id: string, flaw: Flaw | null): Promise<void> {
   const consumer = cell.receiver!.name;
+  const source = cell.role.broker === rabbitmqQuorum ? consumer : `${consumer}/${consumer}`;
   const document = flaw === 'edited' ? editedDocuments[numberOf(id) % editedDocuments.length] : documentOf(cell, id);
 
   await cell.jobs.unitOfWork.consume(messageOf(cell, id), consumer, () =>
@@ -172,7 +164,7 @@ async function store(cell: Cell, id: string, flaw: Flaw | null): Promise<void> {
   await cell.sql(
     `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, document)
      values (?, ?, ?, true, ?, ?, 'stored', ?)`,
-    [id, consumer, cell.role.broker === nats ? `${consumer}/${consumer}` : consumer, keyOf(id), numberOf(id), document],
+    [id, consumer, source, keyOf(id), numberOf(id), document],
   );
 }
 
@@ -181,7 +173,7 @@ function documentOf(cell: Cell, id: string): string {
 }
 
 /** A dead letter has failed only once it is stored, and a message is done only once its content is gone. */
-async function statesOf(cell: Cell, ofReceipts: Map<string, ItemState>): Promise<Map<string, ItemState>> {
+export async function statesOf(cell: Cell, ofReceipts: Map<string, ItemState>): Promise<Map<string, ItemState>> {
   const rows = await cell.sql<{ id: string; state: string }>(
     'select message_id as id, state from durable_inbox_content',
   );
