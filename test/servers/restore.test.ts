@@ -16,6 +16,7 @@ import { ConsumeMessage, HandleJob, type JobsModuleOptions } from '../../src/nes
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../brokers/support/rabbitmq-server.ts';
 import { codeIn, textOf } from '../docs/support/pages.ts';
+import { haveReplaysFinished, runCommand, sqlIn, stepsOf } from '../docs/support/procedures.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
@@ -24,10 +25,20 @@ import { decorate, Shop } from '../nestjs/shop.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
+import { withoutReplayNotice } from '../support/replay-notice.ts';
 import { until } from '../support/until.ts';
 import { dumpedDatabase, replicatedDatabase, type Defer } from './restore/backups.ts';
 import { page, resend, startKafka, startNats, startRabbitmq, type Broker } from './restore/brokers.ts';
-import { chargeCard, createApp, openApp, paymentsOf, startShop, untilSent, type App } from './restore/services.ts';
+import {
+  chargeCard,
+  createApp,
+  openApp,
+  paymentsInOrder,
+  paymentsOf,
+  startShop,
+  untilSent,
+  type App,
+} from './restore/services.ts';
 
 const hourMs = 3_600_000;
 const cleanUps: Array<() => unknown> = [];
@@ -239,6 +250,48 @@ function testRestores(start: () => Promise<Broker>): void {
     await shop.untilDone(billing, ['early']);
     expect(await paymentsOf(billing)).toEqual(['early', 'late']);
     expect(shop.announced()).toEqual(['early', 'late']);
+  });
+
+  test('replays that are repeated before the rewind leave each key in order', async () => {
+    const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
+    const original = await createApp(defer, database.url);
+    withoutReplayNotice(original.jobs);
+    const run = (app: App, command: string, ids: readonly string[]) =>
+      runCommand({ ...app, driver: 'postgresql' }, command.replace('billing ID…', [shop.consumer, ...ids].join(' ')));
+    const broken = new Set(['a/1', 'b/1', 'a/2', 'mistake']);
+    const running = await shop.startBilling(original, orderId => {
+      if (broken.has(orderId)) throw new PermanentError('a bad deployment');
+    });
+    await shop.place([...broken]);
+    await until(() => original.log.of('message_rejected').length === broken.size);
+    const restore = await database.backUp();
+    broken.clear();
+    await run(original, 'messages discard --consumer billing ID…', [shop.idOf('mistake')]);
+    await run(original, 'messages replay --consumer billing ID…', ['a/1', 'b/1', 'a/2'].map(shop.idOf));
+    await shop.untilDone(original, ['a/2', 'b/1']);
+    await shop.place(['a/3', 'b/2']);
+    await shop.untilDone(original, ['a/3', 'b/2']);
+    await running.stop();
+    await shop.place(['a/4', 'b/3']);
+
+    const [query] = sqlIn(stepsOf(page, 'Restore a backup').join());
+    const saved = await original.orm.em.fork().execute<Array<{ action: string; target: string }>>(query!);
+    const idsOf = (wanted: string) => saved.flatMap(({ action, target }) => (action === wanted ? target : []));
+    const billing = await openApp(defer, await restore());
+    const discard = codeIn(stepsOf(page, 'Repeat replays and discards').join())[0]!;
+    await shop.skipWaiting();
+    const replaying = await shop.startBilling(billing);
+    await run(billing, discard, idsOf('discard_message'));
+    await run(billing, discard.replace('discard', 'replay'), idsOf('replay_message'));
+    await until(() => haveReplaysFinished(billing, shop.consumer));
+    await replaying.stop();
+    await shop.rewind();
+    await shop.startBilling(billing);
+    await shop.untilDone(billing, ['a/3', 'a/4', 'b/2', 'b/3']);
+
+    const all = ['a/1', 'a/2', 'a/3', 'a/4', 'b/1', 'b/2', 'b/3'];
+    const byKey = (await paymentsInOrder(billing)).toSorted((one, other) => one[0]!.localeCompare(other[0]!));
+    expect([byKey, shop.charged(), shop.announced()]).toEqual([all, all, all]);
   });
 
   // On Kafka, the offsets then stay at the failing record, and their metadata skips the finished ones behind it.

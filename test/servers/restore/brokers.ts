@@ -1,5 +1,6 @@
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
+import * as amqp from 'amqplib';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -30,6 +31,8 @@ export interface Broker {
   subscribe(consumer: string, name: string): Promise<object>;
   /** Runs the manual's sample that makes this broker redeliver. */
   rewind(request: Rewind): Promise<void>;
+  /** Only for a broker that can't skip waiting messages with a rewind. */
+  purge?(consumer: string): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -40,8 +43,17 @@ interface Rewind {
   readonly sender: TestOrm;
 }
 
-export function startRabbitmq(): Promise<Broker> {
-  return startTopicServer('RabbitMQ', (_, { name, since, sender }) => resend(sender, name, since));
+export async function startRabbitmq(): Promise<Broker> {
+  const broker = await startTopicServer('RabbitMQ', (_, { name, since, sender }) => resend(sender, name, since));
+
+  return {
+    ...broker,
+    async purge(queue) {
+      const client = await amqp.connect(broker.url);
+      await (await client.createChannel()).purgeQueue(queue);
+      await client.close();
+    },
+  };
 }
 
 export function resend(orm: TestOrm, name: string, since: Date): Promise<void> {
@@ -65,11 +77,12 @@ async function startTopicServer(title: string, rewind: (url: string, request: Re
   const server = await start(find()!);
 
   return {
+    url: server.url,
     client: logger => brokerAt(server.url, logger) as Client,
     subscribe: (consumer, name) => server.bind(consumer, name).then(() => sourceAt(server.url, consumer)),
     rewind: request => rewind(server.url, request),
     stop: () => server.stop(),
-  } satisfies Broker;
+  } satisfies Broker & { url: string };
 }
 
 export async function startKafka(): Promise<Broker> {

@@ -53,8 +53,12 @@ export async function createApp(defer: Defer, url: string): Promise<App> {
   return app;
 }
 
-export async function paymentsOf({ orm }: App): Promise<string[]> {
-  return (await orm.em.fork().find(Payment, {})).map(({ orderId }) => orderId).sort();
+export async function paymentsOf(app: App): Promise<string[]> {
+  return (await paymentsInOrder(app)).sort();
+}
+
+export async function paymentsInOrder({ orm }: App): Promise<string[]> {
+  return (await orm.em.fork().findAll(Payment, { orderBy: { id: 'asc' } })).map(({ orderId }) => orderId);
 }
 
 export function untilSent({ jobs }: App): Promise<void> {
@@ -82,7 +86,8 @@ export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | '
     { defineMessage, messageHandler, z, Payment, chargeCard },
     'book',
   );
-  const placed = defineMessage<{ orderId: string }>()({ name, key: ({ orderId }) => orderId });
+  // `a/1` and `a/2` share a key.
+  const placed = defineMessage<{ orderId: string }>()({ name, key: ({ orderId }) => orderId.split('/')[0]! });
 
   const app = await createApp(defer, await emptyDatabase(defer));
   const announced: string[] = [];
@@ -105,6 +110,8 @@ export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | '
     announced: () => announced.toSorted(),
     charged: () => [...charges.values()].sort(),
     rewind: () => broker.rewind({ consumer, name, since, sender: app.orm }),
+    skipWaiting: () =>
+      broker.purge?.(consumer) ?? broker.rewind({ consumer, name, since: new Date(Date.now() + 1), sender: app.orm }),
 
     async place(orderIds: readonly string[]) {
       const messages = orderIds.map(orderId => placed.create({ orderId }, { id: `${prefix}:${orderId}` }));

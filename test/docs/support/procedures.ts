@@ -1,0 +1,61 @@
+import { expect } from '@jest/globals';
+import type { Jobs } from '../../../src/index.ts';
+import { Operator } from '../../cli/support/operator.ts';
+import type { TestJobs } from '../../support/builders.ts';
+import { closeOrm, dbNameOf, openOrm, type Driver, type TestOrm } from '../../support/orm.ts';
+import { textOf } from './pages.ts';
+
+export interface Target {
+  readonly driver: Driver;
+  readonly orm: TestOrm;
+  readonly jobs: Pick<Jobs, 'inbox'>;
+}
+
+/** The text between a heading and the next one. */
+export function sectionOf(page: string, heading: string): string {
+  const section = textOf(page)
+    .split(/^#{2,} /m)
+    .find(text => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`${page} has no heading "${heading}".`);
+
+  return section;
+}
+
+/** The items of a section's numbered list. */
+export function stepsOf(page: string, heading: string): string[] {
+  return sectionOf(page, heading).match(/^\d+\. .*(\n+ .*)*/gm) ?? [];
+}
+
+/** The SQL blocks of a text, also those that are indented in a list. */
+export function sqlIn(text: string): string[] {
+  return [...text.matchAll(/```sql\n([^`]+)```/g)].map(([, code]) => code!);
+}
+
+/** Runs a script on one connection, and continues after an error, as a database's console does. Returns the errors. */
+export async function runScript({ driver, orm }: Omit<Target, 'jobs'>, script: string): Promise<unknown[]> {
+  const entities = orm.config.get('entities');
+  const client = await openOrm(driver, entities, { dbName: dbNameOf(orm), pool: { min: 1, max: 1 } });
+  const errors: unknown[] = [];
+  for (const statement of script.split(';').filter(text => text.trim() !== '')) {
+    await client.em.execute(statement).catch(error => errors.push(error));
+  }
+  await closeOrm(client);
+
+  return errors;
+}
+
+/** Types a command of the CLI, confirms it, and expects it to succeed. */
+export async function runCommand(target: Target, command: string): Promise<void> {
+  const on = { ...target, clock: { now: () => Date.now() * 1000 } } as unknown as TestJobs;
+  const operator = new Operator(on, { isShared: true });
+  const { code, out, err } = await operator.types(...command.split(' '), '--yes', '--database', 'shop');
+  expect(code === 0 ? '' : out + err).toBe('');
+}
+
+/** The query with which the guide shows that a consumer's replays have finished. */
+export async function haveReplaysFinished({ orm }: Pick<Target, 'orm'>, consumer: string): Promise<boolean> {
+  const [query] = sqlIn(sectionOf('docs/dead-messages.md', 'Replay after a bad deployment'));
+  const [row] = await orm.em.fork().execute<object[]>(query!.replace('billing', consumer));
+
+  return Number(Object.values(row!)[0]) === 0;
+}

@@ -1,0 +1,93 @@
+// Runs the SQL of docs/upgrading.md, "From 1.4", for two tenants whose virtual hosts have a queue of the same name.
+import { afterAll, beforeAll, expect } from '@jest/globals';
+import { connect } from 'amqplib';
+import { jobEntities, Jobs } from '../../src/index.ts';
+import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
+import { bodyOf, fail } from '../brokers/support/billing.ts';
+import { RabbitmqServer } from '../brokers/support/rabbitmq-server.ts';
+import { haveReplaysFinished, runScript, sectionOf, sqlIn } from '../docs/support/procedures.ts';
+import { Log } from '../executor/support/log.ts';
+import { hasCommit, libraryAt } from '../matrix/harness/libraries.ts';
+import { spawnNode } from '../support/child.ts';
+import { describeWith, testIf } from '../support/describe-with.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, type Driver } from '../support/orm.ts';
+import { withoutReplayNotice } from '../support/replay-notice.ts';
+import { until } from '../support/until.ts';
+
+const release = '1f7c1628';
+const defaultHost = '%2f';
+const programs = RabbitmqServer.find();
+const [upgrade, rollback] = sqlIn(sectionOf('docs/upgrading.md', 'From 1.4'));
+
+describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
+  let server: RabbitmqServer;
+  beforeAll(async () => {
+    server = await RabbitmqServer.start(programs!);
+    await server.control('add_vhost', 'acme');
+    await server.control('set_permissions', '--vhost', 'acme', 'guest', '.*', '.*', '.*');
+  });
+  afterAll(() => server.stop());
+
+  testIf(hasCommit(release)).each(drivers)(
+    'on %s, its dead letters go to their tenant after an upgrade, and it replays newer ones after a rollback',
+    async driver => {
+      const orm = await createOrm(driver, jobEntities, { file: true });
+      const logger = new Log();
+      const jobs = withoutReplayNotice(new Jobs({ orm, logger, notifications: false }));
+      const target = { driver, orm };
+      const consume = (tenant: string, handle: (id: string) => unknown) =>
+        rabbitmq({ url: `${server.url}/${tenant}`, logger }).consume(
+          jobs,
+          { queue: 'billing', keepDeadLetters: true },
+          async (_, { id }) => void handle(id),
+        );
+      const reject = async (ids: readonly string[]) => {
+        await send('acme', ids);
+        const consumer = await consume('acme', fail);
+        await until(async () => (await jobs.inbox.get(ids.at(-1)!, 'billing')) !== null);
+        await consumer.stop();
+      };
+      const replayAll = () => jobs.inbox.replayAll({ consumers: ['billing'] }, { limit: 'all' });
+
+      await send(defaultHost, ['other']);
+      await runRelease(driver, dbNameOf(orm), 'reject', 1, defaultHost);
+      await send('acme', ['m-2', 'm-1']);
+      await runRelease(driver, dbNameOf(orm), 'reject', 2);
+      await reject(['m-0']);
+      const ofDefaultHost = upgrade!.replace('acme', '/').replace("'m-1', 'm-2'", "'other'");
+      expect(await runScript(target, upgrade + ofDefaultHost)).toEqual([]);
+      await replayAll();
+      const handled: string[] = [];
+      const consumers = [];
+      for (const tenant of [defaultHost, 'acme']) {
+        consumers.push(await consume(tenant, id => handled.push(`${tenant} ${id}`)));
+      }
+      await until(() => haveReplaysFinished(target, 'billing'));
+      await Promise.all(consumers.map(consumer => consumer.stop()));
+      expect(handled).toEqual([`${defaultHost} other`, 'acme m-2', 'acme m-1', 'acme m-0']);
+
+      await reject(['m-5', 'm-4', 'm-3']);
+      expect(await runScript(target, rollback!)).toEqual([]);
+      await replayAll();
+      expect(await runRelease(driver, dbNameOf(orm), 'handle', 3)).toBe('m-5,m-4,m-3');
+      await dropOrm(orm);
+    },
+  );
+
+  async function send(tenant: string, ids: readonly string[]): Promise<void> {
+    const client = await connect(`${server.url}/${tenant}`);
+    const channel = await client.createConfirmChannel();
+    await channel.assertQueue('billing');
+    for (const id of ids) channel.sendToQueue('billing', Buffer.from(bodyOf(id)), { headers: { 'ordering-key': 'k' } });
+    await channel.waitForConfirms();
+    await client.close();
+  }
+
+  async function runRelease(driver: Driver, dbName: string, mode: 'reject' | 'handle', total: number, tenant = 'acme') {
+    const args = [libraryAt(release), driver, dbName, `${server.url}/${tenant}`, mode, String(total)];
+    const program = spawnNode('test/released/replay-with-1.4.ts', args);
+    expect([(await program.exited).code, program.stderr()]).toEqual([0, '']);
+
+    return program.stdout().trim();
+  }
+});
