@@ -1,7 +1,7 @@
 /*
  * Storing and replaying dead letters on PostgreSQL, beside live messages with the same callback and consumer options.
  *
- *   npm run bench -- dead-letters [--rounds 6] [--scale 1]
+ *   npm run bench -- dead-letters [--only rates|during-replay|heap] [--rounds 6] [--scale 1]
  */
 import os from 'node:os';
 import { parseArgs } from 'node:util';
@@ -18,17 +18,30 @@ import { withRig } from './messaging/dead-letter-rig.mjs';
 import { format, quartiles, table } from './report/table.mjs';
 
 const { values } = parseArgs({
-  options: { rounds: { type: 'string', default: '6' }, scale: { type: 'string', default: '1' } },
+  options: {
+    only: { type: 'string' },
+    rounds: { type: 'string', default: '6' },
+    scale: { type: 'string', default: '1' },
+  },
 });
+const parts = { rates: measureRates, 'during-replay': measureDuringReplay, heap: measureHeap };
+if (values.only !== undefined && !Object.hasOwn(parts, values.only)) {
+  throw new Error(`--only must be one of ${Object.keys(parts).join(', ')}, got "${values.only}".`);
+}
 const [rounds, scale] = [positiveInteger(values, 'rounds'), positiveNumber(values, 'scale')];
 const scaled = count => Math.ceil(count * scale);
 const workloads = [
   { title: `${scaled(100)} keys`, count: scaled(600), keys: scaled(100) },
   { title: 'one key', count: scaled(100), keys: 1 },
 ];
+const liveWorkloads = [
+  { title: 'singly', count: scaled(600), keys: scaled(100), letters: scaled(400) },
+  { title: 'in batches', count: scaled(3000), keys: scaled(100), letters: scaled(400), hasBatches: true },
+];
 /** The larger one comes first, because the code that V8 compiles meanwhile would otherwise count as growth. */
 const heapSizes = [scaled(20_000), scaled(2000)];
 const goal = 0.5;
+const liveGoal = 0.6;
 /** Less than the ids of the further dead letters would take. */
 const maxHeapGrowthMiB = 0.75;
 
@@ -39,8 +52,7 @@ const { brokers, stop } = await startBrokers();
 const server = await startServer();
 
 try {
-  await measureRates();
-  await measureHeap();
+  for (const name of values.only ? [values.only] : Object.keys(parts)) await parts[name]();
   console.log(`Node ${process.version}, load average (1 min) at the end: ${os.loadavg()[0].toFixed(1)}`);
 } finally {
   await Promise.all([stop(), server.stop()]);
@@ -50,7 +62,7 @@ async function measureRates() {
   const rows = [];
   for (const broker of brokers) {
     for (const workload of workloads) {
-      const [{ live }, { store, replay }] = await withRig(server, library, broker, rig => play(rig, workload));
+      const [{ live }, { store, replay }] = await withRig(server, library, { broker }, rig => play(rig, workload));
       const ratios = pairedRatios(replay, live);
       const rates = [live, store, replay].map(series => format(median(series)));
 
@@ -82,9 +94,52 @@ async function play(rig, { count, keys }) {
   return playRounds(sides, [side => side()], played => played < rounds);
 }
 
+/** An idle replay shows what the key locks cost. At full speed, replays also take their share of the slots and the CPU. */
+async function measureDuringReplay() {
+  const rows = [];
+  for (const { title, hasBatches, ...workload } of liveWorkloads) {
+    const setup = { broker: brokers.at(-1), hasBatches };
+    const [usual, idle, full] = await withRig(server, library, setup, rig => playDuringReplay(rig, workload));
+
+    for (const [beside, { live, replay }] of Object.entries({
+      'one idle replay': idle,
+      'replays at full speed': full,
+    })) {
+      const shares = pairedRatios(live, usual.live);
+      rows.push([
+        `${title}, beside ${beside}`,
+        ...[usual.live, live].map(series => format(median(series))),
+        quartiles(shares),
+        median(shares) >= liveGoal ? 'reached' : 'missed',
+        replay ? format(median(replay)) : '',
+      ]);
+      console.error(rows.at(-1).join(', '));
+    }
+  }
+  const head = [
+    'usual live',
+    'live during the replay',
+    'share of the usual',
+    `goal of ${liveGoal}`,
+    'replayed meanwhile',
+  ];
+  console.log(`${table(['Messages per second', ...head], rows, 1)}\n`);
+}
+
+async function playDuringReplay(rig, { count, keys, letters }) {
+  const sides = [
+    async () => ({ live: await rig.live(count, keys) }),
+    async () => ({ live: await rig.liveBesideIdleReplay(count, keys) }),
+    () => rig.liveBesideReplays(count, keys, letters),
+  ];
+
+  for (const warmUp of sides) await warmUp();
+  return playRounds(sides, [side => side()], played => played < rounds);
+}
+
 async function measureHeap() {
   const rows = [];
-  await withRig(server, library, brokers.at(-1), async rig => {
+  await withRig(server, library, { broker: brokers.at(-1) }, async rig => {
     for (const count of heapSizes) {
       await rig.store(count, Math.ceil(count / 10));
       const request = await peakHeapDuring(() => rig.request(count));

@@ -1,13 +1,16 @@
 import { randomUUID } from 'node:crypto';
+import { withoutReplayNotice } from '../../test/support/replay-notice.ts';
 import { inFreshDatabase } from '../database/databases.mjs';
 import { openApplication, purchase, Purchase } from '../host/application.mjs';
 import { range } from '../measure/numbers.mjs';
 
 const logger = { info() {}, warn() {}, error: console.error };
 const publishSize = 500;
+const deadPrefix = 'dead-';
+const content = JSON.stringify('x'.repeat(298));
 
 /** Calls `work` with a rig on a fresh database and an empty queue. @throws if effects are missing or content is left */
-export function withRig(server, library, broker, work) {
+export function withRig(server, library, { broker, hasBatches = false }, work) {
   return inFreshDatabase(server.url, 'dead_letters', async url => {
     const database = { database: 'postgresql', url, connections: 10, isLongLived: true };
     const orm = await openApplication(database, { entities: library.jobEntities });
@@ -15,7 +18,7 @@ export function withRig(server, library, broker, work) {
 
     try {
       await orm.schema.create();
-      const rig = new Rig(library, orm, opened);
+      const rig = new Rig(library, orm, opened, hasBatches);
       const result = await work(rig);
       await rig.check();
       return result;
@@ -32,13 +35,16 @@ class Rig {
   #orm;
   #jobs;
   #opened;
+  #hasBatches;
   #published = 0;
 
-  constructor(library, orm, opened) {
+  constructor(library, orm, opened, hasBatches) {
     this.#library = library;
     this.#orm = orm;
-    this.#jobs = new library.Jobs({ orm, logger });
+    // No rate includes the delay before ordered replays, and there is no other replica to wait for.
+    this.#jobs = withoutReplayNotice(new library.Jobs({ orm, logger }));
     this.#opened = opened;
+    this.#hasBatches = hasBatches;
   }
 
   async live(count, keys) {
@@ -46,11 +52,14 @@ class Rig {
     return this.#consume(count);
   }
 
-  async store(count, keys) {
-    await this.#publish(count, keys);
-    return this.#consume(count, () => {
+  async store(count, keys, keyPrefix) {
+    await this.#publish(count, keys, { idPrefix: deadPrefix, keyPrefix });
+    const fail = () => {
       throw new this.#library.PermanentError('a bad deployment');
-    });
+    };
+
+    // The members of a failed batch run again, so they would be counted twice.
+    return this.#consume(count, fail, false);
   }
 
   async request(count) {
@@ -62,6 +71,25 @@ class Rig {
     return this.#consume(count, onMessage);
   }
 
+  /** Live messages beside replays of the same keys, which run as fast as they can. */
+  async liveBesideReplays(count, keys, letters) {
+    await this.store(letters, keys);
+    await this.request(letters);
+    await this.#publish(count, keys);
+
+    return this.#consumeBoth({ live: count, replay: letters }, () => {});
+  }
+
+  /** Live messages beside one replay of another key, which does no work but keeps the locks on until they have ended. */
+  async liveBesideIdleReplay(count, keys) {
+    await this.store(1, 1, 'idle');
+    await this.request(1);
+    await this.#publish(count, keys);
+
+    const { live } = await this.#consumeBoth({ live: count, replay: 1 }, liveEnded => liveEnded);
+    return live;
+  }
+
   async check() {
     const em = this.#orm.em.fork();
     const [effects, left] = [await em.count(Purchase), await em.count(this.#library.InboxContent)];
@@ -70,13 +98,13 @@ class Rig {
     }
   }
 
-  async #publish(count, keys) {
+  async #publish(count, keys, { idPrefix = '', keyPrefix = 'order' } = {}) {
     const metadata = { destination: 'bench', correlationId: null, traceParent: null, traceState: null };
 
     for (let sent = 0; sent < count; sent += publishSize) {
       const outgoing = range(Math.min(publishSize, count - sent)).map(n => {
-        const message = { id: randomUUID(), name: 'bench', version: '1', content: 'x'.repeat(300) };
-        return { ...message, ...metadata, key: `order:${(sent + n) % keys}`, document: JSON.stringify(message) };
+        const message = { id: idPrefix + randomUUID(), name: 'bench', version: '1', content };
+        return { ...message, ...metadata, key: `${keyPrefix}:${(sent + n) % keys}`, document: JSON.stringify(message) };
       });
       await this.#opened.transport.publish(outgoing, new AbortController().signal);
     }
@@ -84,17 +112,57 @@ class Rig {
   }
 
   /** The time runs from the first callback to the last, so it excludes the connection and the wait for the first poll. */
-  async #consume(count, onMessage = () => {}) {
-    const { transport, source } = this.#opened;
+  async #consume(count, onMessage = () => {}, hasBatches = this.#hasBatches) {
     const finished = Promise.withResolvers();
     let [calls, began] = [0];
 
-    const consumer = await transport.consume(this.#jobs, { ...source, keepDeadLetters: true }, async ({ em }) => {
+    const consumer = await this.#start(hasBatches, ({ em }) => {
       began ??= performance.now();
-      if (++calls === count) finished.resolve((count - 1) / ((performance.now() - began) / 1000));
+      if (++calls === count) finished.resolve(perSecond(count - 1, began));
       onMessage();
       purchase(em, calls);
     });
     return finished.promise.finally(() => consumer.stop());
   }
+
+  /** The time runs only while both kinds do: from when both have begun, until either has ended. */
+  async #consumeBoth(counts, duringReplay) {
+    const calls = { live: 0, replay: 0 };
+    const ended = { live: Promise.withResolvers(), replay: Promise.withResolvers() };
+    let [first, rates] = [];
+
+    const consumer = await this.#start(this.#hasBatches, async ({ em }, { id }) => {
+      const kind = id.startsWith(deadPrefix) ? 'replay' : 'live';
+      const nth = ++calls[kind];
+      if (calls.live > 0 && calls.replay > 0) first ??= { ...calls, at: performance.now() };
+      if (kind === 'replay') await duringReplay(ended.live.promise);
+      purchase(em, nth);
+      if (nth < counts[kind]) return;
+
+      const rateOf = each => perSecond(calls[each] - first[each], first.at);
+      rates ??= first ? { live: rateOf('live'), replay: rateOf('replay') } : 'apart';
+      ended[kind].resolve();
+    });
+    await Promise.all([ended.live.promise, ended.replay.promise]).finally(() => consumer.stop());
+    if (rates === 'apart') throw new Error('Live messages and replays never ran together. Raise --scale.');
+
+    return rates;
+  }
+
+  #start(hasBatches, handle) {
+    const { defineMessage, messageBatchHandler } = this.#library;
+    const { transport, source } = this.#opened;
+    const handleAll = async (unit, messages) => {
+      for (const message of messages) await handle(unit, message);
+    };
+    const handler = hasBatches
+      ? messageBatchHandler(defineMessage()({ name: 'bench', key: null }), {}, handleAll)
+      : async (unit, message) => handle(unit, message);
+
+    return transport.consume(this.#jobs, { ...source, keepDeadLetters: true }, handler);
+  }
+}
+
+function perSecond(count, since) {
+  return count / ((performance.now() - since) / 1000);
 }
