@@ -159,11 +159,14 @@ export class PostgresqlInstance implements DatabaseInstance {
   }
 
   async #trigger(when: string, body: string): Promise<Restore> {
+    const define = (steps: string) =>
+      `create or replace function fault() returns trigger language plpgsql as $$ begin ${steps} end $$`;
     await this.#pool.query(`
-      create function fault() returns trigger language plpgsql as $$ begin ${body} return null; end $$;
+      ${define(`${body} return null;`)};
       create trigger fault ${when} execute function fault()`);
 
-    return async () => void (await this.#pool.query('drop function fault cascade'));
+    // Dropping the trigger would wait for each callback that has read the table, and time stands still meanwhile.
+    return async () => void (await this.#pool.query(define('return coalesce(new, old);')));
   }
 }
 
