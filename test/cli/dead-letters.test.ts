@@ -208,6 +208,14 @@ forEachDriver(driver => {
       expect(await queued()).toHaveLength(6);
     });
 
+    test('warns if an unstored letter is newer than a stored one with a key, which holding back cannot order', async () => {
+      await add({ id: 'old', received: -2 * hour }, { id: 'paid', stored: 'stored', key: 'order:42', received: -hour });
+      expect((await operator.types(...replay)).out).not.toContain('redeliver them first');
+
+      await add({ id: 'new' });
+      expect((await operator.types(...replay)).out).toContain('redeliver them first');
+    });
+
     test('counts the held-back letters in its result', async () => {
       await add({ id: 'foreign' }, { id: 'later', stored: 'stored', key: 'order:42' });
 

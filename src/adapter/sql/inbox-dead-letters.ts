@@ -239,7 +239,7 @@ export function orderedPositions(t: Tables, consumer: string, ids: readonly stri
   `;
 }
 
-/** Counts the stored dead letters up to `until` that the filter leaves out, and that precede an ordinal of their key. */
+/** Counts the stored dead letters up to `until` that the filter leaves out, and that may precede an ordinal of their key. */
 export function countOlderStored(
   { inbox, content, syntax }: Tables,
   filter: InboxFilter,
@@ -253,7 +253,7 @@ export function countOlderStored(
       select count(*) from ${content} c ${syntax.useIndex('durable_inbox_content_key')}
       where c.ordering_key = newest.column1
         and (c.consumer = ${consumer} and c.state = 'stored' and c.ordered
-          and c.ordinal < ${syntax.cast(new Raw('newest.column2'), 'bigint')}) is true
+          and c.ordinal <= ${syntax.cast(new Raw('newest.column2'), 'bigint')}) is true
         and (
           select 1 from ${inbox} r ${syntax.useIndex('primary')}
           where ${isReceiptOfContent} and (${isListed} and r.finished_at <= ${until} and not ${meetsFilter(filter)}) is true

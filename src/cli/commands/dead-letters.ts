@@ -3,6 +3,7 @@ import {
   countHeldBack,
   countOvertaken,
   deadLetterPages,
+  interleavedWarning,
   keyFilterNote,
   leftOutWarnings,
   previewSelection,
@@ -55,7 +56,7 @@ const resetWarning =
   "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
-  '  RabbitMQ: move it from the dead letter queue back to its queue.',
+  '  RabbitMQ: move it from the dead letter queue back to its queue, but no copy that is older than you keep receipts.',
   "  NATS: recreate the durable consumer with the same name, `deliver_policy: 'by_start_time'` and an `opt_start_time` before the failure, but no earlier than you keep receipts.",
   "  Kafka: stop the group's consumers, and reset its offsets to a time before the failure, but no earlier than you keep receipts.",
 ].join('\n');
@@ -76,6 +77,7 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
   ]);
   if (unstored > 0) output.line(styled('yellow', '! '), resetWarning);
   for (const warning of [
+    ...(preview.isInterleaved ? [interleavedWarning] : []),
     ...heldBackWarnings(preview),
     ...(await leftOutWarnings(jobs.inbox, preview.typed, preview)),
   ]) {

@@ -18,6 +18,7 @@ import {
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
   countHeldBack,
+  interleavedWarning,
   keyFilterNote,
   leftOutWarnings,
   previewSelection,
@@ -123,6 +124,7 @@ async function orderWarnings({ authorized }: Context, selection: Selection): Pro
     `${numberText(count, isMore)} stored dead letter${count === 1 ? '' : 's'} with a key`;
 
   return [
+    selection.isInterleaved && interleavedWarning,
     held > 0 && `${stored(held)} will stay held back. ${heldBackAdvice}`,
     mayBeHeld > 0 &&
       `${stored(mayBeHeld)} will be held back, unless this outbox has the older ones that aren’t stored. ${heldBackAdvice}`,

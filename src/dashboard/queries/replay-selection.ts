@@ -16,7 +16,11 @@ export function kindOf({ stored }: Pick<DeadLetteredMessage, 'stored'>): DeadLet
 
 /** Whether a replay would queue it, in the order of its key. */
 function isOrdered({ stored }: DeadLetteredMessage): boolean {
-  return stored !== undefined && kindOf({ stored }) === 'stored' && stored.key !== null && stored.isOrdered !== false;
+  return stored !== undefined && kindOf({ stored }) === 'stored' && hasOrder(stored);
+}
+
+function hasOrder({ key, isOrdered }: NonNullable<DeadLetteredMessage['stored']>): boolean {
+  return key !== null && isOrdered !== false;
 }
 
 /** `at` is when it was received, in ms. */
@@ -47,6 +51,8 @@ export interface SelectionPreview {
   readonly ordered: readonly Arrival[];
   /** The unstored ones, if this database's outbox can resend none of them. */
   readonly mayWait: Waiting;
+  /** Whether an unstored one follows a stored one with a key, and so could overtake it. Holding back can't prevent that. */
+  readonly isInterleaved: boolean;
   /** The most recent few. Not masked. */
   readonly sample: readonly DeadLetteredMessage[];
   /** Add it to the filter of the change, to exclude the messages that are dead-lettered after the preview. */
@@ -65,6 +71,8 @@ export async function previewSelection(
   const sample: DeadLetteredMessage[] = [];
   const ordered: Arrival[] = [];
   const mayWait = new Map<string, number>();
+  const newestUnstored = new Map<string, number>();
+  const replaying: Arrival[] = [];
   let [matched, isMore] = [0, false];
   for await (const page of deadLetterPages(inbox, filter)) {
     isMore = matched >= upTo;
@@ -73,7 +81,11 @@ export async function previewSelection(
       counts[kindOf(letter)]++;
       const arrival = arrivalOf(letter);
       if (isOrdered(letter)) ordered.push(arrival);
-      if (letter.stored === undefined && !isBehind(mayWait, arrival)) mayWait.set(arrival.consumer, arrival.at);
+      if (letter.stored?.isReplaying && hasOrder(letter.stored)) replaying.push(arrival);
+      if (letter.stored !== undefined) continue;
+
+      if (!isBehind(mayWait, arrival)) mayWait.set(arrival.consumer, arrival.at);
+      newestUnstored.set(arrival.consumer, Math.max(newestUnstored.get(arrival.consumer) ?? 0, arrival.at));
     }
     sample.push(...page.slice(0, sampleSize - sample.length));
     matched += page.length;
@@ -81,8 +93,12 @@ export async function previewSelection(
 
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
   const before = new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1);
-  return { matched, isMore, counts, ordered, mayWait, sample, before };
+  const isInterleaved = [...ordered, ...replaying].some(({ consumer, at }) => at < (newestUnstored.get(consumer) ?? 0));
+  return { matched, isMore, counts, ordered, mayWait, isInterleaved, sample, before };
 }
+
+export const interleavedWarning =
+  'Some unstored messages are newer than stored ones, and could run before them. To keep the order, don’t replay yet: redeliver them first, so that the consumer stores them.';
 
 /** Counts the stored messages that a replay holds back for any of the waiting ones. */
 export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ...waiting: readonly Waiting[]): number {
@@ -94,9 +110,11 @@ type FindOvertaken = (
   messages: readonly Arrival[],
 ) => Promise<ReadonlyArray<{ stored: number; unselectedUnstored: number }>>;
 
+type InboxWithOrder = Pick<Inbox, 'list'> & { readonly [findOvertaken]?: FindOvertaken };
+
 /** Says which older dead letters the selection leaves out, and its ordered ones would overtake. */
 export async function leftOutWarnings(
-  inbox: Inbox & { readonly [findOvertaken]?: FindOvertaken },
+  inbox: InboxWithOrder,
   filter: InboxFilter,
   { ordered, isMore }: SelectionPreview,
 ): Promise<string[]> {
@@ -120,18 +138,11 @@ export async function leftOutWarnings(
 }
 
 /** Counts the older stored dead letters of the same consumer and key that a replay of only `letter` would overtake. */
-export async function countOvertaken(inbox: Pick<Inbox, 'list'>, letter: DeadLetteredMessage): Promise<number> {
-  if (!isOrdered(letter)) return 0;
+export async function countOvertaken(inbox: InboxWithOrder, letter: DeadLetteredMessage): Promise<number> {
+  const filter = { consumers: [letter.consumer], ids: [letter.id] };
+  const overtaken = isOrdered(letter) ? await inbox[findOvertaken]?.(filter, [arrivalOf(letter)]) : undefined;
 
-  // Messages that arrive together share `receivedAt`. If they also failed together, either may be the older one.
-  const isOlder = ({ id, receivedAt, deadLetteredAt }: DeadLetteredMessage) =>
-    id !== letter.id && (+receivedAt - +letter.receivedAt || +deadLetteredAt - +letter.deadLetteredAt) <= 0;
-  let count = 0;
-  for await (const page of deadLetterPages(inbox, { consumers: [letter.consumer], keys: [letter.stored!.key!] })) {
-    count += page.filter(other => isOrdered(other) && isOlder(other)).length;
-  }
-
-  return count;
+  return overtaken?.[0]?.stored ?? 0;
 }
 
 const maxExaminedForKeys = 1000;
