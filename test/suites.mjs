@@ -168,6 +168,7 @@ const onMysql = {
       'conformance/mikro-orm',
       'entities/values',
       'outages/(rotated-password|tcp-keepalive)',
+      'brokers/replay-locks',
       'unit-of-work/services',
     ),
   },

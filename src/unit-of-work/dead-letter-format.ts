@@ -44,10 +44,7 @@ export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes
   return document;
 }
 
-export function withPlace(document: string, place: DeadLetterPlace | undefined): string {
-  if (place === undefined) return document;
-
-  const { lane, position, sentAt } = place;
+export function withPlace(document: string, { lane, position, sentAt }: DeadLetterPlace): string {
   return `{"place":${JSON.stringify({ lane, position, sentAt })},${document.slice(1)}`;
 }
 
@@ -61,11 +58,6 @@ export function placeIn(head: string): DeadLetterPlace | undefined {
 
 export function laneOf(source: string, partition = ''): string {
   return sha256(`${source}\0${partition}`).slice(0, 12);
-}
-
-/** How the documents of a lane begin. */
-export function headOf(lane: string): string {
-  return `{"place":{"lane":"${lane}"`;
 }
 
 export function envelopeOf(receipt: Omit<Message, 'content'>, document: string): Envelope {

@@ -16,16 +16,17 @@ interface Letter extends DeadLetterPlace {
 }
 
 interface Insertion {
-  readonly row: NewContentRow;
+  readonly row: Pick<NewContentRow, 'consumer' | 'source' | 'ordering_key'>;
   readonly letter: Letter;
-  /** The sources under which version 1.4.0 may have stored the letters of this lane. */
-  readonly sources: readonly string[];
+  /** Whether it is from Kafka, whose timestamps are those of the producers. */
+  readonly isPartition: boolean;
   readonly now: Micros;
 }
 
 /** A letter passes at most this many of other lanes, because each one that it passes may have to move. */
 const maxPassed = 200;
 const movedPerStatement = 500;
+const producerSkewMicros = 1_000_000;
 
 /**
  * Returns the ordinal of a new letter, after moving the later letters of its key out of the way. While a key has one
@@ -50,12 +51,12 @@ export async function insertIntoOrder(run: Run, tables: Tables, insertion: Inser
 
 /** Returns the ordinal that the letter must follow, and the rows after that, the last first. Usually there are none. */
 async function neighboursOf(run: Run, tables: Tables, insertion: Insertion) {
-  const { row, letter, now } = insertion;
+  const { row, letter } = insertion;
 
   for (let limit = 1; ; limit *= maxPassed) {
     const rows = await run(newestOfKey(tables, row.consumer, row.ordering_key!, limit));
     const others = rows.map(each => letterOf(each, insertion));
-    const index = others.findIndex(other => !isLater(other, letter, now));
+    const index = others.findIndex(other => !isLater(other, insertion));
     if (index !== -1) return { previous: others[index]!.ordinal, later: rows.slice(0, index) };
     if (rows.length < limit) return { previous: -1, later: rows };
     if (limit > 1 && others.every(({ lane }) => lane !== letter.lane)) {
@@ -64,22 +65,27 @@ async function neighboursOf(run: Run, tables: Tables, insertion: Insertion) {
   }
 }
 
-function letterOf(row: PlaceRow, { letter, sources }: Insertion): Letter {
+function letterOf(row: PlaceRow, { letter, row: { source } }: Insertion): Letter {
   const ordinal = Number(row.ordinal);
-  // A row of version 1.4.0 has no place.
-  const place = placeIn(row.head) ?? { lane: sources.includes(row.source) ? letter.lane : '', position: ordinal };
+  // A row of version 1.4.0 has no place. On Kafka, its source doesn't even tell its topic.
+  const place = placeIn(row.head) ?? { lane: row.source === source ? letter.lane : '', position: ordinal };
 
   return { ...place, ordinal, receivedAt: Number(row.received_at) };
 }
 
 /** Whether the stored letter `other` comes after the new one. */
-function isLater(other: Letter, letter: Letter, now: Micros): boolean {
+function isLater(other: Letter, { letter, isPartition, now }: Insertion): boolean {
   const byTry = Math.sign(other.receivedAt - letter.receivedAt);
   const bySending = compareSending(other, letter);
 
   if (other.lane === letter.lane && other.position !== undefined && letter.position !== undefined) {
-    // Positions restart in a stream or topic that is created again. Either time alone may be from a wrong clock.
-    return (byTry !== 0 && byTry === bySending ? byTry : other.position - letter.position) > 0;
+    // Positions restart in a stream or topic that is created again. Both times then contradict them. On Kafka, they also
+    // do for an unreadable record with an early timestamp, which is tried at once, so there the gap must be larger.
+    const [first, second] = byTry < 0 ? [other, letter] : [letter, other];
+    const isProven = !isPartition || (second.sentAt ?? 0) > first.receivedAt + producerSkewMicros;
+    const hasRestarted = byTry !== 0 && byTry === bySending && isProven;
+
+    return (hasRestarted ? byTry : other.position - letter.position) > 0;
   }
   // A try in the future was recorded before the clock was set back.
   return other.receivedAt <= now && (bySending || byTry || other.ordinal - letter.ordinal) > 0;

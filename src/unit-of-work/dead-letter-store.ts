@@ -24,8 +24,6 @@ import {
   type ClaimedRow,
   type Claims,
   type DueRow,
-  type LegacySource,
-  type NewContentRow,
   type NextRow,
   type Owner,
 } from '../adapter/sql/replays.ts';
@@ -38,7 +36,7 @@ import { sha256 } from '../core/basics/text.ts';
 import { withPriority } from '../core/loops/connection-priority.ts';
 import { checkedDelivery, type Delivery } from '../core/messages/message.ts';
 import type { Claimed, DeadLetter, DeadLetterAccess, ReplaySources, Stored } from './broker-call.ts';
-import { documentOf, envelopeOf, headOf, laneOf, placeIn, withPlace } from './dead-letter-format.ts';
+import { documentOf, envelopeOf, laneOf, placeIn, withPlace } from './dead-letter-format.ts';
 import { insertIntoOrder } from './dead-letter-order.ts';
 import { Announcements } from './key-lock-store.ts';
 
@@ -70,6 +68,7 @@ export class DeadLetterStore implements DeadLetterAccess {
   readonly #consumer: string;
   readonly #owner: Owner;
   readonly #sources: ReplaySources;
+  readonly #lane: string;
   readonly #token = randomUUID();
   /** Where the next scan continues, so that it doesn't pass the same blocked messages again. */
   #scanAfter: DueRow | null = null;
@@ -85,12 +84,10 @@ export class DeadLetterStore implements DeadLetterAccess {
     this.#clock = clock;
     this.#maxBytes = maxBytes;
     this.#consumer = consumer;
-    this.#owner = {
-      consumer,
-      legacy: sources.legacyAddress === undefined ? undefined : legacyOf(sources.legacyAddress),
-    };
+    this.#owner = { consumer, legacySource: sources.legacyAddress && storedKey(sources.legacyAddress) };
+    this.#lane = laneOf(addresses[0] ?? '');
     this.#sources = { ...sources, addresses: addresses.map(storedKey) };
-    this.announcements = hasOneWriter ? undefined : new Announcements(this.#session, clock, consumer);
+    this.announcements = hasOneWriter ? undefined : new Announcements(this.#session, consumer);
   }
 
   async check(): Promise<void> {
@@ -154,7 +151,7 @@ export class DeadLetterStore implements DeadLetterAccess {
 
   async hasLegacyLetters(address: string): Promise<boolean> {
     const { read, tables } = this.#session;
-    return (await read(anyLegacyContent(tables, this.#consumer, legacyOf(address)))).length > 0;
+    return (await read(anyLegacyContent(tables, this.#consumer, storedKey(address)))).length > 0;
   }
 
   async scan(limit: number, withOrdered: boolean): ReturnType<DeadLetterAccess['scan']> {
@@ -229,39 +226,48 @@ export class DeadLetterStore implements DeadLetterAccess {
     // The receipt has the time of an earlier delivery, but only to the millisecond.
     const arrivedAt = Math.min(letter.arrivedAt, receivedAt + 1000);
     const sentAt = position !== undefined ? letter.sentAt : letter.isRedelivery ? undefined : arrivedAt;
-    const place = { lane: laneOf(letter.source, letter.partition), position, sentAt };
-    const ordinal = letter.ordinal ?? position ?? arrivedAt;
-    const row: NewContentRow = {
+    const [known] = await run(readStored(tables, this.#consumer, message.id));
+    const place = (known && placeIn(known.head)) ?? { lane: laneOf(letter.source, letter.partition), position, sentAt };
+    const row = {
       message_id: message.id,
       consumer: this.#consumer,
       source: storedKey(letter.source),
       ordering_key: key === null ? null : storedKey(key),
       ordered: letter.isOrdered,
-      ordinal,
       state: letter.unreadable && letter.delivery === undefined ? 'unreadable' : 'stored',
       document: withPlace(document, place),
-    };
+    } as const;
+    const wanted = { ...place, ordinal: place.position ?? arrivedAt, receivedAt };
+    const insertion = { row, letter: wanted, isPartition: letter.partition !== undefined, now: this.#after(0) };
 
-    const [known] = await run(readStored(tables, this.#consumer, message.id));
-    if (known !== undefined) {
-      await run(refreshContent(tables, { ...row, document: withPlace(document, placeIn(known.head)) }));
-      return known.state === 'queued' && known.source !== row.source ? 'moved' : 'stored';
+    if (known === undefined) {
+      const ordinal = letter.ordinal ?? (row.ordered ? await insertIntoOrder(run, tables, insertion) : wanted.ordinal);
+      await run(insertContent(tables, { ...row, ordinal }));
+      return 'stored';
     }
 
-    const sources = [row.source, this.#owner.legacy?.source ?? row.source];
-    const insertion = { row, letter: { ...place, ordinal, receivedAt }, sources, now: this.#after(0) };
-    const needsOrder = row.ordered && letter.ordinal === undefined;
+    // It keeps its place in the order, unless a corrected `key` has put it into another.
+    const hasNewKey = row.ordered && !(known.ordered && known.ordering_key === row.ordering_key);
     await run(
-      insertContent(tables, needsOrder ? { ...row, ordinal: await insertIntoOrder(run, tables, insertion) } : row),
+      refreshContent(tables, hasNewKey ? { ...row, ordinal: await insertIntoOrder(run, tables, insertion) } : row),
     );
-    return 'stored';
+    return known.state === 'queued' && known.source !== row.source ? 'moved' : 'stored';
   }
 
-  #canClaim({ source, is_next, is_legacy }: NextRow): boolean {
+  #canClaim({ source, is_next, legacy_head }: NextRow): boolean {
     const { addresses, matches } = this.#sources;
-    return (
-      Number(is_next) === 1 && (Number(is_legacy) === 1 || addresses.includes(source) || matches?.(source) === true)
-    );
+    const isOwn = legacy_head === null ? addresses.includes(source) || matches?.(source) : this.#mayBeOwn(legacy_head);
+
+    return Number(is_next) === 1 && isOwn === true;
+  }
+
+  /**
+   * Only version 1.4.0 stores no place. A row that has one belongs to the default virtual host, unless it is from this
+   * queue or from Kafka, and was given the bare name for a rollback.
+   */
+  #mayBeOwn(head: string): boolean {
+    const place = placeIn(head);
+    return place === undefined || place.lane === this.#lane || place.position !== undefined;
   }
 
   #claims(ids: readonly string[]): Claims {
@@ -286,10 +292,6 @@ function withPoolPriority(session: Session): Statements {
     write: command => withPriority(() => session.write(command)),
     atomically: work => withPriority(() => session.atomically(work)),
   };
-}
-
-function legacyOf(address: string): LegacySource {
-  return { source: storedKey(address), exactHead: headOf(laneOf(address)) };
 }
 
 function idsOf(rows: ReadonlyArray<{ readonly message_id: string }>): string[] {

@@ -3,6 +3,7 @@ import {
   isCancelledStatement,
   isLockTimeout,
   isPermissionDenied,
+  isSetTransactionTooLate,
   isTransient,
 } from '../adapter/sql/database-errors.ts';
 import {
@@ -13,12 +14,14 @@ import {
   renewAnnouncement,
 } from '../adapter/sql/key-locks.ts';
 import type { Session } from '../adapter/sql/session.ts';
-import { microsOfMs, type Clock } from '../core/basics/clock.ts';
 import { isJobsError } from '../core/basics/errors.ts';
 import { sha256 } from '../core/basics/text.ts';
 import type { AnnouncementAccess } from './broker-call.ts';
 
 type Statements = Pick<Session, 'tables' | 'read' | 'write'>;
+
+/** A frozen process keeps its locks, and the messages that wait for them must not keep their slots and connections. */
+const lockWaitSeconds = 2;
 
 /** Rolls a message's transaction back before its callback. The try is `busy`, and counts no failure. */
 export class KeyBusyError extends Error {}
@@ -26,31 +29,38 @@ export class KeyBusyError extends Error {}
 /**
  * Makes the session's transaction wait for all others that have locked one of these keys.
  *
- * @throws KeyBusyError if the database ends the wait
+ * @throws KeyBusyError if that takes too long
  */
 export async function lockKeys(session: Statements, consumer: string, keys: readonly string[]): Promise<void> {
   const names = keys.map(key => sha256(JSON.stringify([consumer, key])));
+  const [insert, erase] = lockNames(session.tables, names);
   try {
-    for (const statement of lockNames(session.tables, names)) await session.write(statement);
+    await session.write(session.tables.syntax.withLockTimeout(lockWaitSeconds, insert));
+    await session.write(erase);
   } catch (error) {
     const isBusy = isLockTimeout(error) || isCancelledStatement(error) || isTransient(error);
     throw isBusy ? new KeyBusyError('Another transaction has locked the ordering key.', { cause: error }) : error;
   }
 }
 
+/** Whether a try may have failed only because of its locks: a tenant's role can't take them, or they precede `set transaction`. */
+export function isCausedByLocks(error: unknown, hasCallbackBegun: boolean): boolean {
+  return hasCallbackBegun ? isSetTransactionTooLate(error) : isPermissionDenied(error);
+}
+
 /** The announcements of one consumer name. */
 export class Announcements implements AnnouncementAccess {
   readonly #session: Statements;
-  readonly #clock: Clock;
   readonly #consumer: string;
+  /** When this process first saw each one with its current count of renewals. */
+  #seenAt = new Map<string, number>();
 
-  constructor(session: Statements, clock: Clock, consumer: string) {
+  constructor(session: Statements, consumer: string) {
     this.#session = session;
-    this.#clock = clock;
     this.#consumer = consumer;
   }
 
-  async exist(): Promise<boolean> {
+  async exist(expiresAfterMs: number): Promise<boolean> {
     const { read, write, tables } = this.#session;
     const rows = await read(readAnnouncements(tables, this.#consumer)).catch((error: unknown) => {
       // Without the table, no replay can run, and a lock would fail every message.
@@ -58,22 +68,28 @@ export class Announcements implements AnnouncementAccess {
       throw error;
     });
 
-    const expired = rows.flatMap(row => (Number(row.due_at) < this.#clock.now() ? row.message_id : []));
+    // The replicas' clocks may differ, so only this process's own can tell that an owner has stopped renewing.
+    const now = performance.now();
+    const versions = rows.map(row => `${row.message_id} ${row.ordinal}`);
+    this.#seenAt = new Map(versions.map(version => [version, this.#seenAt.get(version) ?? now]));
+    const expired = rows.flatMap((row, index) =>
+      now - this.#seenAt.get(versions[index]!)! > expiresAfterMs ? row.message_id : [],
+    );
     if (expired.length > 0) await write(deleteAnnouncements(tables, expired));
     return rows.length > 0;
   }
 
-  async add(forMs: number): Promise<string> {
+  async add(): Promise<string> {
     const { write, tables } = this.#session;
     const id = randomUUID();
-    await write(insertAnnouncement(tables, id, this.#consumer, this.#clock.now() + microsOfMs(forMs)));
+    await write(insertAnnouncement(tables, id, this.#consumer));
 
     return id;
   }
 
-  async renew(id: string, forMs: number): Promise<boolean> {
+  async renew(id: string): Promise<boolean> {
     const { write, tables } = this.#session;
-    return (await write(renewAnnouncement(tables, id, this.#clock.now() + microsOfMs(forMs)))).length > 0;
+    return (await write(renewAnnouncement(tables, id))).length > 0;
   }
 
   async delete(id: string): Promise<void> {

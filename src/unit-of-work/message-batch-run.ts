@@ -198,8 +198,8 @@ export class MessageBatchRun<Em extends EntityManager> {
     const startedAt = clock.now();
     let isReleased = false;
     const transact = () =>
-      this.#single.process(receipt, call, async ({ error, isLeaseLost }) => {
-        if (!signal?.aborted) {
+      this.#single.process(receipt, call, async ({ error, isLeaseLost, isKeyBusy }) => {
+        if (!signal?.aborted && !isKeyBusy) {
           const hasTimedOut = call.controller.signal.aborted && !isLeaseLost;
           const split = { members: members.length, startedAt, error, hasTimedOut };
           const { size } = members[0]!.batching!;

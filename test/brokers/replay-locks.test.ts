@@ -1,11 +1,22 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { EntitySchema } from '@mikro-orm/core';
 import { jobEntities, messageBatchHandler } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import { Billing } from './support/billing.ts';
+import { Billing, type Options } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
+
+const Account = new EntitySchema<{ id: number; balance: number; note: string | null; seenBy: string | null }>({
+  name: 'Account',
+  properties: {
+    id: { type: 'integer', primary: true },
+    balance: { type: 'integer' },
+    note: { type: 'string', nullable: true },
+    seenBy: { type: 'string', nullable: true },
+  },
+});
 
 // The database keeps the two apart, so one broker is enough. The simulation covers the timing of the announcement.
 const broker = rawServers.find(({ title }) => title === 'NATS')!;
@@ -22,7 +33,9 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
 
   describe.each(drivers)('with %s', driver => {
     beforeAll(async () => {
-      orm = await createOrm(driver, jobEntities, { onQuery: (text: string) => (statements.push(text), text) });
+      orm = await createOrm(driver, [...jobEntities, Account], {
+        onQuery: (text: string) => (statements.push(text), text),
+      });
     });
     afterEach(() => Promise.all([replaying.stop(), live.stop()]));
     afterAll(() => dropOrm(orm));
@@ -55,7 +68,7 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       expect(handled).not.toContain('refunded');
       release();
       await eventually(() => handled.length === 3);
-      expect(live.log.entries).toEqual([]);
+      expect(live.log.troubles).toEqual([]);
     });
 
     test('makes a replay wait for a live message, which may roll back', async () => {
@@ -76,6 +89,80 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       releaseSlow();
     });
 
+    test.each([false, true])(
+      'reloads what `requestContext` has loaded, and keeps its changes (%s)',
+      async isChanged => {
+        await orm.em.fork().upsert(Account, { id: 1, balance: 0, note: 'overdue', seenBy: null });
+        const seen: unknown[] = [];
+        await deadLetters({ paid: 'order:42' }, ['paid'], {
+          unitOfWork: {
+            async requestContext({ em }, next) {
+              const account = await em.findOneOrFail(Account, 1);
+              if (isChanged) account.seenBy = 'hook';
+              // As by the previous holder of the lock.
+              await orm.em
+                .fork()
+                .nativeUpdate(Account, 1, { balance: account.balance + 1, note: seen.length ? null : 'x' });
+              seen.push(account.balance + 1);
+              return next();
+            },
+          },
+        });
+        await replaying.consume(async ({ em }) => void seen.push({ ...(await em.findOneOrFail(Account, 1)) }));
+
+        await replaying.untilNoContent();
+        expect(seen.at(-1)).toMatchObject({ balance: 2, ...(isChanged ? { seenBy: 'hook' } : { note: null }) });
+      },
+    );
+
+    // MySQL can't limit the wait of one statement.
+    (driver === 'mysql' ? () => {} : test)('frees the slot of a message whose key stays locked', async () => {
+      await deadLetters({ paid: 'order:42' });
+      const release = await hold('paid');
+      await live.send(['refunded']);
+      await live.send(['other'], 'order:43');
+      await live.start(undefined, { consumer: replaying.name, concurrency: 1 });
+
+      await eventually(() => live.ids.includes('other'), 20_000);
+      release();
+      await eventually(() => live.ids.includes('refunded'));
+      expect(live.log.troubles).toEqual([]);
+    });
+
+    if (driver === 'postgresql') {
+      test("leaves the transaction's `lock_timeout` unchanged", async () => {
+        await deadLetters({ paid: 'order:42' });
+        const rows: unknown[] = [];
+        await replaying.consume(async ({ em }) => void rows.push(...(await em.execute('show lock_timeout'))));
+
+        await replaying.untilNoContent();
+        expect(rows).toEqual([{ lock_timeout: '0' }]);
+      });
+
+      test('is left out, with a warning, for a handler that sets its isolation level', async () => {
+        await deadLetters({ paid: 'order:42' }, ['paid'], { unitOfWork: { maxFailures: 0 } });
+        await replaying.consume(
+          async ({ em }) => void (await em.execute('set transaction isolation level serializable')),
+        );
+
+        await replaying.untilNoContent();
+        expect(replaying.log.of('replay_may_overlap')).toMatchObject([{ name: 'order.changed' }]);
+      });
+
+      test("is left out, with a warning, if the transaction's role may not insert its row", async () => {
+        await deadLetters({ paid: 'order:42' }, ['paid'], { unitOfWork: { maxFailures: 0 } });
+        await replaying.sql(`
+          create function refuse() returns trigger language plpgsql as 'begin raise insufficient_privilege; end';
+          create trigger refuse before insert on durable_inbox_content
+            for each row when (new.state = 'unreadable') execute function refuse()
+        `);
+        await replaying.start();
+
+        await replaying.untilNoContent().finally(() => replaying.sql('drop function refuse cascade'));
+        expect(replaying.log.of('replay_may_overlap')).toMatchObject([{ name: 'order.changed' }]);
+      });
+    }
+
     test('blocks no statement of other replays in a small table, and leaves no row', async () => {
       const others = ['a', 'b', 'c', 'd', 'e', 'f'];
       await deadLetters({ slow: 'order:1', ...Object.fromEntries(others.map(id => [id, id])) }, ['slow']);
@@ -94,8 +181,8 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
 const allRows = 'select message_id from durable_inbox_content';
 
 /** Stores a dead letter for each id and key, and requests some replays. */
-async function deadLetters(keys: Record<string, string>, requested = Object.keys(keys)): Promise<void> {
-  [replaying, live] = [await new Billing(server, orm).declare(), await new Billing(server, orm).declare()];
+async function deadLetters(keys: Record<string, string>, requested = Object.keys(keys), options?: Options) {
+  [replaying, live] = [await new Billing(server, orm, options).declare(), await new Billing(server, orm).declare()];
   for (const [id, key] of Object.entries(keys)) await replaying.send([id], key);
   await replaying.reject(Object.keys(keys).length);
   for (const id of requested) await replaying.replay(id);

@@ -57,6 +57,34 @@ describeWith('rabbitmq-server', programs !== null)('queues of one name in two vi
     expect((await replayedAt(server.url)).toSorted()).toEqual(['0', '1']);
   });
 
+  test.each(['a redelivery', 'a move from another queue'])(
+    "a dead letter that %s has given the bare name isn't taken for one of version 1.4.0",
+    async how => {
+      await deadLetters();
+      const execute = (set: string, value: string) =>
+        orm.em
+          .fork()
+          .execute(`update durable_inbox_content set ${set} where message_id = '0' and consumer = ?`, [value, name]);
+      if (how !== 'a redelivery') {
+        await execute(`document = replace(document, '"lane":"', ?)`, '"lane":"old');
+      } else {
+        await execute('document = ?', JSON.stringify({ content: '{"of":"0"}', key: null }));
+        await queues[0]!.send(bodyOf('0'));
+        await start(hosts[0]!.url, async () => {});
+        await eventually(() => queues[0]!.rejected() === 2).then(stopAll);
+      }
+
+      expect(await replayedAt(hosts[1]!.url)).toEqual(['1']);
+    },
+  );
+
+  test('after a rollback and another upgrade, the bare name is still its own', async () => {
+    await deadLetters();
+    await orm.em.fork().execute('update durable_inbox_content set source = ? where consumer = ?', [name, name]);
+
+    expect(await replayedAt(hosts[1]!.url)).toEqual(['1']);
+  });
+
   test('an object names the same virtual host as a URL', async () => {
     await deadLetters();
     const { hostname, port } = new URL(server.url);

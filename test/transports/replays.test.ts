@@ -28,6 +28,32 @@ describe('the notice', () => {
       expect(unprocessed(world, letters)).toEqual([]);
     }));
 
+  test("isn't repeated, and no poll is awaited, while a key's replays alternate with another source", () =>
+    new World().run(async world => {
+      const letters = await replay(world, times(3, { key: 'a' }));
+      query(sql`update ${tables.content} set source = 'other' where message_id = 'm1'`);
+      await world.until('the first is replayed', () => unprocessed(world, letters.slice(0, 1)));
+      await world.time.sleep(6000);
+      query(sql`delete from ${tables.content} where message_id = 'm1'`);
+      world.rules.fateOf(letters[1]!).isDiscarded = true;
+      await world.time.sleep(1200);
+
+      expect(unprocessed(world, letters)).toEqual([letters[1]]);
+    }));
+
+  test('starts no replay while the announcement is not renewed', () =>
+    new World().run(async world => {
+      const letters = await replay(world, [{ key: 'a' }, { key: 'a' }]);
+      letters[0]!.setbacks.push('slow');
+      await world.until('the replay starts', () => (world.rules.running().length > 0 ? [] : letters));
+      world.onStatement = text => {
+        if (text.includes('ordinal + 1')) throw new Error('The disk is full.');
+      };
+      await world.time.sleep(33_000);
+
+      expect(unprocessed(world, letters)).toEqual([letters[1]]);
+    }));
+
   test('is repeated if the announcement was deleted as expired', () =>
     new World({ concurrency: 1 }).run(async world => {
       const letters = await replay(world, [{ key: 'a' }, { key: 'b' }]);
@@ -71,6 +97,16 @@ describe('a live message', () => {
     }),
   );
 
+  test('takes no lock after a deployment has ended the announcement', () =>
+    new World().run(async world => {
+      const [letter] = await replay(world, [{ key: 'a' }]);
+      await world.time.sleep(6000);
+      world.discard(letter!);
+      await world.deploy();
+
+      expect(await isLocking(world)).toBe(false);
+    }));
+
   test('takes no lock once the announcement of a crashed process has expired', () =>
     new World({ replicas: 2 }).run(async world => {
       const [letter] = await replay(world, [{ key: 'a' }]);
@@ -80,7 +116,7 @@ describe('a live message', () => {
       await world.time.sleep(10_000);
       expect(await isLocking(world)).toBe(true);
 
-      await world.time.sleep(80_000);
+      await world.time.sleep(90_000);
       expect(await isLocking(world)).toBe(false);
     }));
 
@@ -99,27 +135,30 @@ describe('a live message', () => {
     }),
   );
 
-  test('counts no failure, and pauses nothing, while its lock times out', () =>
+  test('counts no failure while its key is locked, and is reported after a lease', () =>
     new World({ broker: 'partitioned', maxFailures: 0 }).run(async world => {
       const letters = await replay(world, [{ key: 'a' }]);
       letters[0]!.setbacks.push('hang');
       await world.time.sleep(16_000);
       const live = world.send({ key: 'a' });
-      await world.time.sleep(100_000);
-      expect(unprocessed(world, [live])).toEqual([live]);
+      await world.time.sleep(55_000);
+      expect([world.logged('message_not_handled'), world.replicas[0]!.problems]).toEqual([[], []]);
+      await world.time.sleep(40_000);
+      expect(world.logged('message_not_handled')).toMatchObject([{ messageId: live.id }]);
+      expect(world.replicas[0]!.problems).toEqual(['consumer_blocked']);
 
       await world.time.sleep(30_000);
-      expect(unprocessed(world, [live])).toEqual([]);
-      expect(world.logged('message_not_handled')).toEqual([]);
+      expect([unprocessed(world, [live]), world.replicas[0]!.problems]).toEqual([[], []]);
     }));
 
   test("doesn't start if its consumer stops while it waits for the lock", () =>
     new World({ broker: 'partitioned' }).run(async world => {
       const letters = await replay(world, [{ key: 'a' }]);
       letters[0]!.setbacks.push('slow');
-      await world.time.sleep(16_000);
+      await world.until('the replay starts', () => (world.rules.running().length > 0 ? [] : letters));
+      await world.time.sleep(world.rules.running()[0]!.startedAt + 24_000 - world.time.now);
       const live = world.send({ key: 'a' });
-      await world.time.sleep(1000);
+      await world.time.sleep(500);
       await world.deploy();
 
       expect(unprocessed(world, [...letters, live])).toEqual([live]);

@@ -15,7 +15,8 @@ interface Letter {
   readonly partition?: string;
   readonly position?: number;
   readonly isRedelivery?: boolean;
-  /** Stored by version 1.4.0, under the bare name. */
+  readonly isOrdered?: boolean;
+  /** Stored by version 1.4.0. */
   readonly isLegacy?: boolean;
 }
 
@@ -69,6 +70,34 @@ describe.each(drivers)('the order of stored dead letters with %s', driver => {
         { id: 'first', position: 1, sentAt: 90, triedAt: 10 },
         { id: 'second', position: 2, sentAt: 5, triedAt: 11 },
       ],
+    ],
+    [
+      "follows a partition's offsets, although an unreadable record with an early timestamp is tried first",
+      [
+        { id: 'second', partition: '0', position: 2, sentAt: 1, triedAt: 505 },
+        { id: 'first', partition: '0', position: 1, sentAt: 600, triedAt: 520 },
+      ],
+    ],
+    [
+      'puts the records of a topic that was created again behind the old ones',
+      [
+        { id: 'second', partition: '0', position: 0, sentAt: 5000, triedAt: 5001 },
+        { id: 'first', partition: '0', position: 9, sentAt: 1, triedAt: 2 },
+      ],
+    ],
+    [
+      "doesn't compare offsets with a Kafka record of version 1.4.0, whose topic is unknown",
+      [
+        { id: 'first', source: 'shop', position: 9, triedAt: 10, isLegacy: true },
+        { id: 'second', partition: '0', position: 0, sentAt: 5, triedAt: 20 },
+      ],
+    ],
+    [
+      'includes the messages that get their key from a redelivery',
+      [false, true].flatMap(isOrdered => [
+        { id: 'first', partition: '0', position: 9, sentAt: 1, triedAt: 3, isOrdered },
+        { id: 'second', partition: '1', position: 0, sentAt: 2, triedAt: 3, isOrdered },
+      ]),
     ],
     [
       'follows the first deliveries of a queue, although competing consumers try them in another order',
@@ -148,7 +177,7 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
     const { id, source = 'shop/topic', partition, position, sentAt, triedAt, isRedelivery = false } = letter;
     if (letter.isLegacy) {
       const columns = 'message_id, consumer, source, ordering_key, ordered, ordinal, state, document';
-      const row = `?, ?, 'shop', 'a', true, ?, 'stored', '{"content":"{}","key":"a"}'`;
+      const row = `?, ?, '${source}', 'a', true, ?, 'stored', '{"content":"{}","key":"a"}'`;
       return execute(`insert into durable_inbox_content (${columns}) values (${row})`, [id, consumer, position]);
     }
 
@@ -156,7 +185,7 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
       sentAt: sentAt === undefined ? undefined : micros(sentAt),
       arrivedAt: micros(letter.arrivedAt ?? triedAt),
     };
-    const keyed = { message: messageOf(letter), key: 'a', isOrdered: true };
+    const keyed = { message: messageOf(letter), key: 'a', isOrdered: letter.isOrdered ?? true };
     return store.store({ ...keyed, source, partition, position, isRedelivery, ...times });
   };
   if (atOnce) await Promise.all(letters.map(keep));
@@ -166,7 +195,7 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
     'select message_id, ordinal from durable_inbox_content where consumer = ? order by ordinal',
     [consumer],
   );
-  expect(new Set(rows.map(row => row.ordinal)).size).toBe(letters.length);
+  expect(new Set(rows.map(row => row.ordinal)).size).toBe(rows.length);
   return rows.map(row => row.message_id);
 }
 

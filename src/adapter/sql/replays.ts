@@ -6,16 +6,10 @@ import { names, sqlNull, unionAll, type Assignments } from './syntax.ts';
 import { namesOf, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
-/** Finds the rows that version 1.4.0 has stored under `source`, without those for which it is the exact one. */
-export interface LegacySource {
-  readonly source: string;
-  /** How the documents of the latter begin. */
-  readonly exactHead: string;
-}
-
 export interface Owner {
   readonly consumer: string;
-  readonly legacy: LegacySource | undefined;
+  /** The less exact source under which version 1.4.0 has stored its dead letters. */
+  readonly legacySource: string | undefined;
 }
 
 /** The messages that one consumer has claimed under its fencing token. */
@@ -26,7 +20,11 @@ export interface Claims {
 }
 
 export type NewContentRow = Omit<TableRows['content'], 'due_at' | 'token'>;
-export type NextRow = TableRow<'content', 'message_id' | 'source'> & Readonly<Record<'is_next' | 'is_legacy', Numeric>>;
+export type NextRow = TableRow<'content', 'message_id' | 'source'> & {
+  readonly is_next: Numeric;
+  /** Set for a row with the owner's `legacySource`. */
+  readonly legacy_head: string | null;
+};
 export type DueRow = NextRow & TableRow<'content', 'due_at' | 'ordinal' | 'ordering_key'>;
 export type PlaceRow = TableRow<'content', 'message_id' | 'source' | 'ordinal'> & {
   readonly head: string;
@@ -84,8 +82,8 @@ export function lockListedReceipt(t: Tables, { messageId, consumer, name, versio
 }
 
 export function readStored(t: Tables, consumer: string, id: string) {
-  return sql<TableRow<'content', 'source' | 'state'> & { readonly head: string }>`
-    select source, state, ${head} as head
+  return sql<TableRow<'content', 'source' | 'state' | 'ordering_key' | 'ordered'> & { readonly head: string }>`
+    select source, state, ordering_key, ordered, ${head} as head
     from ${t.content} ${t.syntax.useIndex('primary')} where ${isContentOf(t, [consumer], [id])}
   `;
 }
@@ -99,18 +97,23 @@ export function insertContent(t: Tables, row: NewContentRow): Command {
   });
 }
 
-/** A redelivery brings the result of the current `read`. It neither moves the message nor cancels its replay. */
-export function refreshContent(t: Tables, { message_id, consumer, ordinal: _, state: __, ...set }: NewContentRow) {
+/** A redelivery brings the result of the current `read`, and doesn't cancel a requested replay. */
+export function refreshContent(
+  t: Tables,
+  row: Omit<NewContentRow, 'ordinal'> & { readonly ordinal?: number },
+): Command {
+  const { message_id, consumer, state: _, ...set } = row;
   const where = sql`${isContentOf(t, [consumer], [message_id])} and (state in ('stored', 'queued')) is true`;
 
   return updateContent(t, where, set);
 }
 
-/** The last dead letters in a key's order, the last first. */
+/** The last ordered dead letters of a key, the last first. */
 export function newestOfKey(t: Tables, consumer: string, key: string, limit: number) {
   const pages = ['stored', 'queued', 'running'].map(state => {
     return sql`select * from (
       select message_id, consumer, source, ordinal, ${head} as head ${rowsOfKey(t, state, { key, consumer })}
+        and o.ordered
       ${t.syntax.lastFirst('o.state', 'o.ordinal')} limit ${t.syntax.limit(limit)}
     ) as page`;
   });
@@ -127,16 +130,16 @@ export function moveContent(t: Tables, consumer: string, ids: readonly string[],
   return updateContent(t, isContentOf(t, [consumer], ids), { ordinal: sql`ordinal + ${distance}` });
 }
 
-export function anyLegacyContent(t: Tables, consumer: string, legacy: LegacySource): Statement {
-  return sql`select 1 as found from ${t.content} where consumer = ${consumer} and ${isLegacy(legacy)} = 1 limit 1`;
+export function anyLegacyContent({ content }: Tables, consumer: string, source: string): Statement {
+  return sql`
+    select 1 as found from ${content}
+    where consumer = ${consumer} and source = ${source} and substr(document, 1, 9) <> '{"place":'
+    limit 1
+  `;
 }
 
-/** The nested `case` reads only the documents of that source. */
-function isLegacy(legacy: LegacySource | undefined): Statement {
-  if (legacy === undefined) return sql`0`;
-
-  const isExact = sql`substr(document, 1, ${new Raw(String(legacy.exactHead.length))}) = ${legacy.exactHead}`;
-  return sql`(case when source = ${legacy.source} then case when ${isExact} then 0 else 1 end else 0 end)`;
+function legacyHead(source: string | undefined): Statement {
+  return source === undefined ? sqlNull : sql`case when source = ${source} then ${head} end`;
 }
 
 /** Whether another replay of the key of `c` is running, or is queued before it. Equal ordinals have no order. */
@@ -170,16 +173,22 @@ function rowsOfKey({ content, syntax }: Tables, state: string, { key, consumer }
  * Reads the next due messages, and marks those that can be claimed: expired claims, and the first queued message of each
  * key. Filtering instead would let one statement read a whole blocked backlog.
  */
-export function dueReplays(t: Tables, { consumer, legacy }: Owner, now: Micros, after: DueRow | null, limit: number) {
+export function dueReplays(
+  t: Tables,
+  { consumer, legacySource }: Owner,
+  now: Micros,
+  after: DueRow | null,
+  limit: number,
+) {
   const order = ['due_at', 'ordinal', 'message_id'];
   const position =
     after && t.syntax.compare(order, '>', [Number(after.due_at), Number(after.ordinal), after.message_id]);
   const statement = sql<DueRow>`
-    select message_id, source, is_legacy, due_at, ordinal,
+    select message_id, source, legacy_head, due_at, ordinal,
       case when state = 'running' or not ${isBlocked(t)} then 1 else 0 end as is_next,
       case when ordered then ordering_key end as ordering_key
     from (
-      select message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at, ${isLegacy(legacy)} as is_legacy
+      select message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at, ${legacyHead(legacySource)} as legacy_head
       from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
       where consumer = ${consumer} and due_at <= ${now} ${position ? sql`and ${position}` : sql``}
       order by ${names(order)}
@@ -192,13 +201,13 @@ export function dueReplays(t: Tables, { consumer, legacy }: Owner, now: Micros, 
 }
 
 /** The first queued message of each key. It is next if it is due and none is running. This passes no blocked messages. */
-export function nextReplays(t: Tables, { consumer, legacy }: Owner, now: Micros, storedKeys: readonly string[]) {
+export function nextReplays(t: Tables, { consumer, legacySource }: Owner, now: Micros, storedKeys: readonly string[]) {
   const firstOf = (key: string) => sql<NextRow>`
-    select message_id, source, is_legacy,
+    select message_id, source, legacy_head,
       case when due_at <= ${now} and (select 1 ${ofKey(t, 'running', { key, consumer })} limit 1) is null then 1 else 0 end
         as is_next
     from (
-      select message_id, source, due_at, ${isLegacy(legacy)} as is_legacy ${ofKey(t, 'queued', { key, consumer })}
+      select message_id, source, due_at, ${legacyHead(legacySource)} as legacy_head ${ofKey(t, 'queued', { key, consumer })}
       limit 1
     ) as head
   `;

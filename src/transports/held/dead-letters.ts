@@ -2,14 +2,14 @@ import { isUtf8 } from 'node:buffer';
 import { sha256 } from '../../core/basics/text.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Message } from '../../core/messages/message.ts';
-import type { DeadLetter, Envelope } from '../../unit-of-work/broker-call.ts';
+import type { DeadLetter, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
 import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import { snapshotOf } from '../../unit-of-work/dead-letter-format.ts';
 import type { DeliveryHandle, Source, StreamPlace } from '../source.ts';
 import { DeadLetterKeeper, type KeeperParts, type Unreadable } from './dead-letter-keeper.ts';
 import type { Received } from './held-message.ts';
 import type { HeldMessages } from './held-messages.ts';
-import { KeyLocks, type OnBegin } from './key-locks.ts';
+import { KeyLocks } from './key-locks.ts';
 import { findSharedSource, type ReplayOwner } from './replay-rivals.ts';
 import { Replays } from './replays.ts';
 
@@ -22,7 +22,7 @@ interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'o
   readonly read: (delivery: Delivery) => Received | null;
   /** Throws what the consumer's `key` option throws. */
   readonly keyOf: (delivery: Delivery) => string | null;
-  readonly attempt: (envelope: Envelope, onBegin?: OnBegin) => Promise<TryResult>;
+  readonly attempt: (envelope: Envelope, locking?: KeyLocking) => Promise<TryResult>;
 }
 
 const tableCheckMs = 5000;
@@ -95,7 +95,7 @@ export class DeadLetters<Delivery> {
   }
 
   #attemptReplay(envelope: Envelope): Promise<TryResult> {
-    return this.#parts.attempt(envelope, envelope.key === null ? undefined : this.locks?.forReplay(envelope.key));
+    return this.#parts.attempt(envelope, this.locks?.forReplay(envelope));
   }
 
   #asUnreadable(delivery: Delivery): Unreadable {

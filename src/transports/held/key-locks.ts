@@ -1,5 +1,6 @@
 import { sleep, withTimeout } from '../../core/loops/waiting.ts';
-import type { AnnouncementAccess, BrokerCall, DeadLetterAccess, Envelope } from '../../unit-of-work/broker-call.ts';
+import type { AnnouncementAccess, DeadLetterAccess, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
+import { KeyBusyError } from '../../unit-of-work/key-lock-store.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 interface KeyLocksParts {
@@ -8,8 +9,6 @@ interface KeyLocksParts {
   readonly status: ConsumerStatus;
   readonly stopping: AbortSignal;
 }
-
-export type OnBegin = NonNullable<BrokerCall['onBegin']>;
 
 /** The times in this file are those of the process's monotonic clock. */
 interface Announcement {
@@ -23,12 +22,21 @@ interface UnlockedTry {
   replaysAt?: number;
 }
 
+/** The tries of one key that have found it locked, one after the other. */
+interface Wait {
+  readonly since: number;
+  lastAt: number;
+  isReported?: true;
+}
+
 const pollMs = 5000;
 /** How long a poll that finds no announcement spares live messages their locks. It must be shorter than the notice. */
 const trustMs = 7500;
 /** How long after a renewal a replay may start. The announcement lasts a lease longer, so it outlasts the replay's own. */
 const freshMs = 15_000;
 const pollTimeoutMs = 60_000;
+/** Longer than a try's wait for a lock on MySQL. A message without a try for this long has left this process. */
+const forgetWaitMs = 70_000;
 
 /**
  * Keeps a replay apart from the live messages of its key. They may run in different processes, so both lock the key in
@@ -41,6 +49,9 @@ const pollTimeoutMs = 60_000;
 export class KeyLocks {
   readonly #parts: KeyLocksParts;
   readonly #unlocked = new Set<UnlockedTry>();
+  readonly #waits = new Map<string, Wait>();
+  /** The names of the messages whose transactions can't have a lock. They run without one until the replays end. */
+  readonly #unlockable = new Set<string>();
   #own: Announcement | undefined;
   /** When the last poll began that found no announcement. */
   #quietAt = -Infinity;
@@ -59,11 +70,7 @@ export class KeyLocks {
   }
 
   get #isQuiet(): boolean {
-    return !this.#isAnnounced && this.#own === undefined && performance.now() < this.#quietAt + trustMs;
-  }
-
-  get #announcementMs(): number {
-    return freshMs + this.#parts.store.leaseMs;
+    return !this.#isAnnounced && performance.now() < this.#quietAt + trustMs;
   }
 
   /** Polls, and renews this replica's announcement, until `ended` is aborted. Never rejects. */
@@ -82,12 +89,20 @@ export class KeyLocks {
   async poll(): Promise<void> {
     const { announcements, store } = this.#parts;
     const beganAt = performance.now();
-    const isAnnounced = await announcements.exist();
-    if (beganAt < this.#quietAt) return;
+    const isAnnounced = await announcements.exist(freshMs + store.leaseMs);
+    // The answer to a poll that has timed out is outdated.
+    if (performance.now() - beganAt >= pollTimeoutMs) return;
 
     this.#isAnnounced = isAnnounced;
-    if (isAnnounced) for (const each of this.#unlocked) each.replaysAt ??= this.#quietAt + store.noticeMs;
-    else this.#quietAt = beganAt;
+    for (const [key, { lastAt }] of this.#waits) {
+      if (!isAnnounced || beganAt > lastAt + forgetWaitMs) this.#endWait(key);
+    }
+    if (isAnnounced) {
+      for (const each of this.#unlocked) each.replaysAt ??= this.#quietAt + store.noticeMs;
+    } else {
+      this.#quietAt = beganAt;
+      this.#unlockable.clear();
+    }
   }
 
   /** Begins the notice, unless this replica has an announcement. */
@@ -95,7 +110,7 @@ export class KeyLocks {
     if (this.#own !== undefined) return;
 
     const renewedAt = performance.now();
-    const id = await this.#parts.announcements.add(this.#announcementMs);
+    const id = await this.#parts.announcements.add();
     this.#own = { id, renewedAt, noticeEndsAt: performance.now() + this.#parts.store.noticeMs };
   }
 
@@ -107,21 +122,21 @@ export class KeyLocks {
   }
 
   /** Runs a try of live messages, whose transaction locks their keys if a replay can run. */
-  async aroundLive<T>(members: readonly Envelope[], attempt: (onBegin?: OnBegin) => Promise<T>): Promise<T> {
+  async aroundLive<T>(members: readonly Envelope[], attempt: (locking?: KeyLocking) => Promise<T>): Promise<T> {
     const keyed = members.filter(({ key }) => key !== null);
     if (keyed.length === 0) return attempt();
 
     const unlocked: UnlockedTry = {};
-    try {
-      return await attempt(async lock => {
-        if (this.#isQuiet) {
-          this.#unlocked.add(unlocked);
-          return true;
-        }
+    const locking = this.#lockingOf(keyed, () => true);
+    const onBegin: KeyLocking['onBegin'] = async lock => {
+      if (!this.#isQuiet) return locking.onBegin(lock);
 
-        await lock(keyed.map(({ key }) => key!));
-        return !this.#parts.stopping.aborted;
-      });
+      this.#unlocked.add(unlocked);
+      return true;
+    };
+
+    try {
+      return await attempt({ ...locking, onBegin });
     } finally {
       this.#unlocked.delete(unlocked);
       if (performance.now() >= (unlocked.replaysAt ?? Infinity)) {
@@ -131,11 +146,59 @@ export class KeyLocks {
   }
 
   /** The announcement may have expired while the replay waited for a slot or for the lock. */
-  forReplay(key: string): OnBegin {
-    return async lock => {
-      await lock([key]);
-      return this.noticeLeftMs === 0 && !this.#parts.stopping.aborted;
+  forReplay(replay: Envelope): KeyLocking | undefined {
+    return replay.key === null ? undefined : this.#lockingOf([replay], () => this.noticeLeftMs === 0);
+  }
+
+  #lockingOf(members: readonly Envelope[], mayStart: () => boolean): KeyLocking {
+    const { status, stopping } = this.#parts;
+    const names = () => members.map(({ message }) => message.name);
+    let isLocking = false;
+
+    return {
+      onBegin: async lock => {
+        isLocking = !names().some(name => this.#unlockable.has(name));
+        if (isLocking) await this.#watchWait(members, lock(members.map(({ key }) => key!)));
+
+        return mayStart() && !stopping.aborted;
+      },
+      onRefused: error => {
+        for (const name of isLocking ? names() : []) {
+          if (!this.#unlockable.has(name)) status.lockRefused(name, error);
+          this.#unlockable.add(name);
+        }
+        return isLocking;
+      },
     };
+  }
+
+  /** Reports a key that stays locked for longer than a lease. A batch doesn't learn which one, and is split. */
+  async #watchWait(members: readonly Envelope[], locked: Promise<void>): Promise<void> {
+    const since = performance.now();
+    try {
+      await locked;
+      for (const { key } of members) this.#endWait(key!);
+    } catch (error) {
+      if (error instanceof KeyBusyError && members.length === 1) this.#extendWait(members[0]!, since);
+      throw error;
+    }
+  }
+
+  #extendWait({ message, key }: Envelope, since: number): void {
+    const { status, store } = this.#parts;
+    const wait = this.#waits.get(key!) ?? { since, lastAt: since };
+    this.#waits.set(key!, wait);
+    wait.lastAt = performance.now();
+    if (wait.isReported || wait.lastAt - wait.since < store.leaseMs) return;
+
+    wait.isReported = true;
+    status.keyLocked(wait, message.id);
+  }
+
+  #endWait(key: string): void {
+    const wait = this.#waits.get(key);
+    this.#waits.delete(key);
+    if (wait?.isReported) this.#parts.status.blocked(wait, null);
   }
 
   async #renew(): Promise<void> {
@@ -143,7 +206,7 @@ export class KeyLocks {
     if (own === undefined) return;
 
     const beganAt = performance.now();
-    if (await this.#parts.announcements.renew(own.id, this.#announcementMs)) own.renewedAt = beganAt;
+    if (await this.#parts.announcements.renew(own.id)) own.renewedAt = beganAt;
     else if (this.#own === own) this.#own = undefined;
   }
 }

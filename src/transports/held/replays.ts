@@ -16,6 +16,8 @@ const pollMs = 5000;
 const longestPauseMs = 60_000;
 /** How long the announcement waits for a key's retry, or its replays on another replica. That spares them a new notice. */
 const lingerMs = 12_000;
+/** The pause between scans meanwhile, because a key's replays may alternate between two sources. */
+const shortPollMs = 250;
 const sweepMs = 3_600_000;
 const stepTimeoutMs = 60_000;
 const returnTimeoutMs = 3000;
@@ -36,7 +38,9 @@ export class Replays {
   readonly #answers = new Map<Claimed, Answer>();
   /** The keys whose next message may be due. */
   readonly #freedKeys = new Set<string>();
+  /** The next scan is due at `#scanAt`, or while the announcement lingers already at `#earlyScanAt`. */
   #scanAt = 0;
+  #earlyScanAt = 0;
   /** How long the current scan has spent on blocked messages. */
   #blockedMs = 0;
   /** Whether the current scan, and the last complete one, have passed ordered replays that wait for the notice. */
@@ -98,6 +102,10 @@ export class Replays {
     return this.#parts.locks?.noticeLeftMs ?? 0;
   }
 
+  get #nextScanAt(): number {
+    return this.#earlyScanAt < this.#lingerUntil ? Math.min(this.#earlyScanAt, this.#scanAt) : this.#scanAt;
+  }
+
   get #needsAnnouncement(): boolean {
     const isExpected = this.#hasPassed || this.#isWaiting || performance.now() < this.#lingerUntil;
     const claims = [...this.#open.values(), ...this.#answers.keys()];
@@ -107,7 +115,7 @@ export class Replays {
 
   #idleMs(stopping: AbortSignal): number {
     const canClaim = this.#hasRoom && !stopping.aborted;
-    const claimAt = this.#freedKeys.size > 0 ? 0 : this.#scanAt;
+    const claimAt = this.#freedKeys.size > 0 ? 0 : this.#nextScanAt;
     const dueAt = Math.min(canClaim ? claimAt : Infinity, this.#open.size > 0 ? this.#renewAt : Infinity);
 
     return Math.min(Math.max(Math.ceil(dueAt - performance.now()), 0), pollMs);
@@ -150,7 +158,7 @@ export class Replays {
     // After an outage, a scan finds their replays again.
     if (this.#noticeLeftMs > 0) this.#freedKeys.clear();
     // A due scan gets half of the room, so that keys with long backlogs don't starve the others.
-    const isScanDue = performance.now() >= this.#scanAt;
+    const isScanDue = performance.now() >= this.#nextScanAt;
     const keys = [...this.#freedKeys].slice(0, isScanDue ? Math.floor(room / 2) : room);
     const { ids, hasMore } = await store.nextOf(keys);
     if (hasMore) this.#lingerUntil = performance.now() + lingerMs;
@@ -169,24 +177,27 @@ export class Replays {
     const withOrdered = this.#noticeLeftMs === 0;
     const { ids, hasMore, hasOrdered } = await store.scan(limit, withOrdered);
     if (hasMore && ids.length === 0) this.#blockedMs += performance.now() - startedAt;
-    if (hasMore && hasOrdered) this.#lingerUntil = performance.now() + lingerMs;
+    if (hasMore && hasOrdered && withOrdered) this.#lingerUntil = performance.now() + lingerMs;
     if (hasOrdered && !withOrdered) {
       this.#hasPassed = true;
       await locks!.announce();
     }
 
-    this.#scanAt = hasMore ? 0 : performance.now() + this.#endScan();
+    if (hasMore) this.#scanAt = 0;
+    else this.#endScan();
     return ids;
   }
 
-  /** Returns the pause until the next scan. After a long blocked backlog it is ten times as long, to spare the database. */
-  #endScan(): number {
-    const pauseMs = Math.min(Math.max(pollMs, 10 * this.#blockedMs), longestPauseMs);
+  /** After a pass through a long blocked backlog, it pauses for ten times as long, to spare the database. */
+  #endScan(): void {
+    const now = performance.now();
+    const restMs = Math.min(10 * this.#blockedMs, longestPauseMs);
     this.#isWaiting = this.#hasPassed;
     this.#hasPassed = false;
     this.#blockedMs = 0;
 
-    return this.#isWaiting ? Math.min(this.#noticeLeftMs, pollMs) : pauseMs;
+    this.#scanAt = now + (this.#isWaiting ? Math.min(this.#noticeLeftMs, pollMs) : Math.max(restMs, pollMs));
+    this.#earlyScanAt = now + Math.max(restMs, shortPollMs);
   }
 
   #deliver(claimed: Claimed): void {

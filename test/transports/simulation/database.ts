@@ -24,7 +24,7 @@ await dropOrm(orm);
 const prepared = new Map();
 /** The names that open transactions have locked. */
 const locked = new Set<unknown>();
-const lockTimeoutMs = 50_000;
+const lockTimeoutMs = 2000;
 
 export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
   if (!prepared.has(text)) prepared.set(text, sqlite.prepare(text));
