@@ -23,23 +23,20 @@ type Statements = Pick<Session, 'tables' | 'read' | 'write'>;
 /** A frozen process keeps its locks, and the messages that wait for them must not keep their slots and connections. */
 const lockWaitSeconds = 2;
 
-/** Rolls a message's transaction back before its callback. The try is `busy`, and counts no failure. */
-export class KeyBusyError extends Error {}
-
 /**
- * Makes the session's transaction wait for all others that have locked one of these keys.
- *
- * @throws KeyBusyError if that takes too long
+ * Makes the session's transaction wait for all others that have locked one of these keys. Returns false if that takes too
+ * long. The transaction must then be rolled back.
  */
-export async function lockKeys(session: Statements, consumer: string, keys: readonly string[]): Promise<void> {
+export async function lockKeys(session: Statements, consumer: string, keys: readonly string[]): Promise<boolean> {
   const names = keys.map(key => sha256(JSON.stringify([consumer, key])));
   const [insert, erase] = lockNames(session.tables, names);
   try {
     await session.write(session.tables.syntax.withLockTimeout(lockWaitSeconds, insert));
     await session.write(erase);
+    return true;
   } catch (error) {
-    const isBusy = isLockTimeout(error) || isCancelledStatement(error) || isTransient(error);
-    throw isBusy ? new KeyBusyError('Another transaction has locked the ordering key.', { cause: error }) : error;
+    if (isLockTimeout(error) || isCancelledStatement(error) || isTransient(error)) return false;
+    throw error;
   }
 }
 
@@ -60,7 +57,7 @@ export class Announcements implements AnnouncementAccess {
     this.#consumer = consumer;
   }
 
-  async exist(expiresAfterMs: number): Promise<boolean> {
+  async exist(now: number, expiresAfterMs: number): Promise<boolean> {
     const { read, write, tables } = this.#session;
     const rows = await read(readAnnouncements(tables, this.#consumer)).catch((error: unknown) => {
       // Without the table, no replay can run, and a lock would fail every message.
@@ -68,8 +65,6 @@ export class Announcements implements AnnouncementAccess {
       throw error;
     });
 
-    // The replicas' clocks may differ, so only this process's own can tell that an owner has stopped renewing.
-    const now = performance.now();
     const versions = rows.map(row => `${row.message_id} ${row.ordinal}`);
     this.#seenAt = new Map(versions.map(version => [version, this.#seenAt.get(version) ?? now]));
     const expired = rows.flatMap((row, index) =>

@@ -126,7 +126,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           const claimed = await store.claim(ids);
           const keys = claimed.map(({ key }) => key!);
           expect((await store.nextOf(keys)).ids).toEqual([]);
-          await store.announcements?.exist(60_000);
+          await store.announcements?.exist(0, 60_000);
           await store.renew(ids);
           await store.requeue(ids, 0);
           await store.abandon(ids);

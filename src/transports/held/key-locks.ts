@@ -1,6 +1,5 @@
 import { sleep, withTimeout } from '../../core/loops/waiting.ts';
 import type { AnnouncementAccess, DeadLetterAccess, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
-import { KeyBusyError } from '../../unit-of-work/key-lock-store.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 interface KeyLocksParts {
@@ -89,7 +88,7 @@ export class KeyLocks {
   async poll(): Promise<void> {
     const { announcements, store } = this.#parts;
     const beganAt = performance.now();
-    const isAnnounced = await announcements.exist(freshMs + store.leaseMs);
+    const isAnnounced = await announcements.exist(beganAt, freshMs + store.leaseMs);
     // The answer to a poll that has timed out is outdated.
     if (performance.now() - beganAt >= pollTimeoutMs) return;
 
@@ -158,9 +157,9 @@ export class KeyLocks {
     return {
       onBegin: async lock => {
         isLocking = !names().some(name => this.#unlockable.has(name));
-        if (isLocking) await this.#watchWait(members, lock(members.map(({ key }) => key!)));
+        const isFree = !isLocking || (await this.#watchWait(members, lock(members.map(({ key }) => key!))));
 
-        return mayStart() && !stopping.aborted;
+        return isFree && mayStart() && !stopping.aborted;
       },
       onRefused: error => {
         for (const name of isLocking ? names() : []) {
@@ -173,15 +172,13 @@ export class KeyLocks {
   }
 
   /** Reports a key that stays locked for longer than a lease. A batch doesn't learn which one, and is split. */
-  async #watchWait(members: readonly Envelope[], locked: Promise<void>): Promise<void> {
+  async #watchWait(members: readonly Envelope[], locking: Promise<boolean>): Promise<boolean> {
     const since = performance.now();
-    try {
-      await locked;
-      for (const { key } of members) this.#endWait(key!);
-    } catch (error) {
-      if (error instanceof KeyBusyError && members.length === 1) this.#extendWait(members[0]!, since);
-      throw error;
-    }
+    const isLocked = await locking;
+    if (isLocked) for (const { key } of members) this.#endWait(key!);
+    else if (members.length === 1) this.#extendWait(members[0]!, since);
+
+    return isLocked;
   }
 
   #extendWait({ message, key }: Envelope, since: number): void {
