@@ -23,8 +23,8 @@ export interface UnitCall extends Omit<UnitRequest<unknown>, 'em'> {
   readonly origins: readonly EntityManager[];
   /** Called if the application's function fails before the transaction, which counts against a message. */
   readonly onRefused?: () => void;
-  /** Runs in the transaction, before the callback. Resolves with whether it has locked ordering keys. */
-  readonly onBegin?: ((session: Session) => Promise<boolean>) | undefined;
+  /** Runs in the transaction, before the callback. */
+  readonly onBegin?: ((session: Session, hasLoadedEntities: () => boolean) => Promise<void>) | undefined;
   /** For a batch: after `ms`, `controller` is aborted, and the transaction is rolled back without awaiting its callback. */
   readonly timeLimit?: { readonly ms: number; readonly controller: AbortController } | undefined;
 }

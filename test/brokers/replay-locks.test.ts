@@ -8,14 +8,9 @@ import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { Billing, type Options } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
 
-const Account = new EntitySchema<{ id: number; balance: number; note: string | null; seenBy: string | null }>({
+const Account = new EntitySchema<{ id: number; balance: number }>({
   name: 'Account',
-  properties: {
-    id: { type: 'integer', primary: true },
-    balance: { type: 'integer' },
-    note: { type: 'string', nullable: true },
-    seenBy: { type: 'string', nullable: true },
-  },
+  properties: { id: { type: 'integer', primary: true }, balance: { type: 'integer' } },
 });
 
 // The database keeps the two apart, so one broker is enough. The simulation covers the timing of the announcement.
@@ -89,31 +84,21 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       releaseSlow();
     });
 
-    test.each([false, true])(
-      'reloads what `requestContext` has loaded, and keeps its changes (%s)',
-      async isChanged => {
-        await orm.em.fork().upsert(Account, { id: 1, balance: 0, note: 'overdue', seenBy: null });
-        const seen: unknown[] = [];
-        await deadLetters({ paid: 'order:42' }, ['paid'], {
-          unitOfWork: {
-            async requestContext({ em }, next) {
-              const account = await em.findOneOrFail(Account, 1);
-              if (isChanged) account.seenBy = 'hook';
-              // As by the previous holder of the lock.
-              await orm.em
-                .fork()
-                .nativeUpdate(Account, 1, { balance: account.balance + 1, note: seen.length ? null : 'x' });
-              seen.push(account.balance + 1);
-              return next();
-            },
-          },
-        });
-        await replaying.consume(async ({ em }) => void seen.push({ ...(await em.findOneOrFail(Account, 1)) }));
+    test.each([
+      ['warns once if `requestContext` has loaded an entity, which may be stale', false, 1],
+      ["doesn't warn if it has used a fork", true, 0],
+    ])('%s', async (_, isForked, warnings) => {
+      await orm.em.fork().upsert(Account, { id: 1, balance: 0 });
+      await deadLetters({ placed: 'order:42', paid: 'order:42' }, undefined, {
+        unitOfWork: {
+          requestContext: ({ em }, next) => (isForked ? em.fork() : em).findOneOrFail(Account, 1).then(next),
+        },
+      });
+      await replaying.start();
 
-        await replaying.untilNoContent();
-        expect(seen.at(-1)).toMatchObject({ balance: 2, ...(isChanged ? { seenBy: 'hook' } : { note: null }) });
-      },
-    );
+      await replaying.untilNoContent();
+      expect(replaying.log.of('replay_may_overlap')).toHaveLength(warnings);
+    });
 
     // MySQL can't limit the wait of one statement.
     (driver === 'mysql' ? () => {} : test)('frees the slot of a message whose key stays locked', async () => {

@@ -98,7 +98,7 @@ export async function previewSelection(
 }
 
 export const interleavedWarning =
-  'Some unstored messages are newer than stored ones, and could run before them. To keep the order, don’t replay yet: redeliver them first, so that the consumer stores them.';
+  'Some unstored messages are newer than stored ones, and could run before them. To keep the order, redeliver them first, so that a consumer with keepDeadLetters stores them, and replay afterwards.';
 
 /** Counts the stored messages that a replay holds back for any of the waiting ones. */
 export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ...waiting: readonly Waiting[]): number {

@@ -55,6 +55,7 @@ export class KeyLocks {
   /** When the last poll began that found no announcement. */
   #quietAt = -Infinity;
   #isAnnounced = false;
+  #hasWarnedOfEntities = false;
 
   constructor(parts: KeyLocksParts) {
     this.#parts = parts;
@@ -101,6 +102,7 @@ export class KeyLocks {
     } else {
       this.#quietAt = beganAt;
       this.#unlockable.clear();
+      this.#hasWarnedOfEntities = false;
     }
   }
 
@@ -127,8 +129,8 @@ export class KeyLocks {
 
     const unlocked: UnlockedTry = {};
     const locking = this.#lockingOf(keyed, () => true);
-    const onBegin: KeyLocking['onBegin'] = async lock => {
-      if (!this.#isQuiet) return locking.onBegin(lock);
+    const onBegin: KeyLocking['onBegin'] = async transaction => {
+      if (!this.#isQuiet) return locking.onBegin(transaction);
 
       this.#unlocked.add(unlocked);
       return true;
@@ -155,9 +157,15 @@ export class KeyLocks {
     let isLocking = false;
 
     return {
-      onBegin: async lock => {
+      onBegin: async transaction => {
         isLocking = !names().some(name => this.#unlockable.has(name));
-        const isFree = !isLocking || (await this.#watchWait(members, lock(members.map(({ key }) => key!))));
+        const keys = members.map(({ key }) => key!);
+        const isFree = !isLocking || (await this.#watchWait(members, transaction.lock(keys)));
+        // A reload could not repeat those reads: their filters, schema or role may have changed since.
+        if (isLocking && !this.#hasWarnedOfEntities && transaction.hasLoadedEntities()) {
+          this.#hasWarnedOfEntities = true;
+          status.loadedBeforeLock();
+        }
 
         return isFree && mayStart() && !stopping.aborted;
       },

@@ -92,7 +92,7 @@ async function transact(
   try {
     // The round trip of `BEGIN`.
     await connections.atomically(async () => signal.throwIfAborted());
-    await onBegin?.({ tables, write: writeLocks } as never);
+    await onBegin?.({ tables, write: writeLocks } as never, () => false);
     signal.throwIfAborted();
     const transaction: Transaction = { signal, hasLocks: locks.length > 0 };
     await work(transaction);
