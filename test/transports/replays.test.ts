@@ -181,6 +181,18 @@ describe('a live message', () => {
   );
 });
 
+test('replays get a fifth of the slots beside a backlog of live messages, and otherwise half', () =>
+  new World({ concurrency: 10, poolSize: 40 }).run(async world => {
+    const replaysRunning = () => world.rules.running().filter(({ isReplay }) => isReplay).length;
+    for (const letter of await replay(world, times(20, {}))) letter.setbacks.push('slow');
+    for (let left = 30; left > 0; left--) world.send({ setbacks: ['slow'] });
+    await world.time.sleep(30_000);
+    expect(replaysRunning()).toBe(2);
+
+    await world.time.sleep(80_000);
+    expect(replaysRunning()).toBe(5);
+  }));
+
 describe("the order of a key's replays", () => {
   test.each(brokerKinds)('survives a takeover from a replica that still holds the messages (%s)', broker =>
     new World({ broker, replicas: 2, isExclusive: broker !== 'partitioned', concurrency: 1 }).run(async world => {

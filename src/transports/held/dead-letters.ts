@@ -15,7 +15,7 @@ import { Replays } from './replays.ts';
 
 interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'onMoved'>, ReplayOwner {
   readonly source: Source<Delivery>;
-  readonly held: Pick<HeldMessages, 'add'>;
+  readonly held: Pick<HeldMessages, 'add' | 'hasBacklog'>;
   readonly concurrency: number;
   readonly stopping: AbortSignal;
   /** Returns null for a delivery that the source doesn't accept, and throws for an unreadable one. */
@@ -38,10 +38,17 @@ export class DeadLetters<Delivery> {
   #lastArrival = 0;
 
   constructor(parts: DeadLettersParts<Delivery>) {
-    const { source, store, status, concurrency, stopping } = parts;
+    const { source, store, status, held, concurrency, stopping } = parts;
     const { announcements } = store;
     const locks = (this.locks = announcements && new KeyLocks({ store, announcements, status, stopping }));
-    this.#replays = new Replays({ store, locks, status, concurrency, take: (...given) => this.#takeReplay(...given) });
+    this.#replays = new Replays({
+      store,
+      locks,
+      status,
+      held,
+      concurrency,
+      take: (...given) => this.#takeReplay(...given),
+    });
     this.#parts = { ...parts, isOnlyCopy: source.partitions !== undefined, onMoved: () => this.#replays.scanNow() };
   }
 

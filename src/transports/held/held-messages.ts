@@ -95,6 +95,11 @@ export class HeldMessages {
     return this.#firstTries === 0 && !this.isPaused;
   }
 
+  /** Whether more new messages are ready than the slots can take. */
+  get hasBacklog(): boolean {
+    return this.#firstTries > this.#concurrency;
+  }
+
   /** How many messages run or are ready for their first try. The slots count a batch as one. */
   get #firstTries(): number {
     return this.#slots.firstTries - this.#batches.active + this.#batches.members;

@@ -70,7 +70,7 @@ export class KeyLocks {
   }
 
   get #isQuiet(): boolean {
-    return !this.#isAnnounced && performance.now() < this.#quietAt + trustMs;
+    return !this.#isAnnounced && this.#own === undefined && performance.now() < this.#quietAt + trustMs;
   }
 
   /** Polls, and renews this replica's announcement, until `ended` is aborted. Never rejects. */

@@ -7,6 +7,7 @@ import type { KeyLocks } from './key-locks.ts';
 interface ReplaysParts {
   readonly store: DeadLetterAccess;
   readonly locks: KeyLocks | undefined;
+  readonly held: { readonly hasBacklog: boolean };
   readonly concurrency: number;
   readonly status: ConsumerStatus;
   readonly take: (envelope: Envelope, handle: DeliveryHandle) => void;
@@ -30,7 +31,6 @@ const maxClaims = 200;
  */
 export class Replays {
   readonly #parts: ReplaysParts;
-  readonly #window: number;
   readonly #wakeUp = new WakeUp();
   /** The unanswered claims, by message id. */
   readonly #open = new Map<string, Claimed>();
@@ -52,7 +52,6 @@ export class Replays {
 
   constructor(parts: ReplaysParts) {
     this.#parts = parts;
-    this.#window = Math.min(2 * parts.concurrency, maxClaims);
   }
 
   /** Claims until `stopping` is aborted, and renews until `drained` resolves. Never rejects. */
@@ -91,6 +90,12 @@ export class Replays {
 
   get #renewEveryMs(): number {
     return this.#parts.store.leaseMs / 3;
+  }
+
+  /** How many claims it holds at most. A backlog of live messages keeps most of the slots. */
+  get #window(): number {
+    const { concurrency, held } = this.#parts;
+    return Math.min(held.hasBacklog ? Math.ceil(concurrency / 5) : 2 * concurrency, maxClaims);
   }
 
   /** Waiting until half of the window is free lets more messages share each statement. */
