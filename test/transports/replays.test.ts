@@ -183,14 +183,18 @@ describe('a live message', () => {
 
 test('replays get a fifth of the slots beside a backlog of live messages, and otherwise half', () =>
   new World({ concurrency: 10, poolSize: 40 }).run(async world => {
-    const replaysRunning = () => world.rules.running().filter(({ isReplay }) => isReplay).length;
+    const mostAtOnce = async (seconds: number) => {
+      let most = 0;
+      for (let left = seconds; left > 0; left--) {
+        await world.time.sleep(1000);
+        most = Math.max(most, world.rules.running().filter(({ isReplay }) => isReplay).length);
+      }
+      return most;
+    };
     for (const letter of await replay(world, times(20, {}))) letter.setbacks.push('slow');
-    for (let left = 30; left > 0; left--) world.send({ setbacks: ['slow'] });
-    await world.time.sleep(30_000);
-    expect(replaysRunning()).toBe(2);
+    for (let left = 60; left > 0; left--) world.send({ setbacks: ['slow'] });
 
-    await world.time.sleep(80_000);
-    expect(replaysRunning()).toBe(5);
+    expect([await mostAtOnce(90), await mostAtOnce(150)]).toEqual([2, 5]);
   }));
 
 describe("the order of a key's replays", () => {
