@@ -165,6 +165,23 @@ describe('a live message', () => {
     }));
 
   test.each([
+    ['is reported if the polls fail for a part of its run', 15_000, 1],
+    ['is reported if the polls fail until its end', 40_000, 1],
+    ['is not reported if it is slow while the polls find no announcement', 0, 0],
+  ])('%s', (_, failingMs, warnings) =>
+    new World().run(async world => {
+      world.send({ key: 'a', setbacks: ['slow'] });
+      await world.time.sleep(1000);
+      world.onStatement = text => {
+        if (text.includes('due_at >= 0') && world.time.now < failingMs) throw new Error('The pool is full.');
+      };
+      await world.time.sleep(30_000);
+
+      expect(world.logged('replay_may_overlap')).toHaveLength(warnings);
+    }),
+  );
+
+  test.each([
     ['is reported if it outlasts the notice without a lock', 1000, [{ messageId: 'm1', key: 'a' }]],
     ['is not reported if it ends during the notice', 18_000, []],
   ])('%s', (_, headStartMs, warnings) =>

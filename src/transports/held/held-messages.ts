@@ -95,7 +95,7 @@ export class HeldMessages {
     return this.#firstTries === 0 && !this.isPaused;
   }
 
-  /** Whether more new messages are ready than the slots can take. */
+  /** Whether more than `concurrency` messages are on their first try or ready for it, singly or in batches. */
   get hasBacklog(): boolean {
     return this.#firstTries > this.#concurrency;
   }

@@ -1,5 +1,6 @@
 import { sleep, withTimeout } from '../../core/loops/waiting.ts';
 import type { AnnouncementAccess, DeadLetterAccess, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
+import type { TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 interface KeyLocksParts {
@@ -9,6 +10,9 @@ interface KeyLocksParts {
   readonly stopping: AbortSignal;
 }
 
+/** The result of one message or of a batch. */
+export type Tried = TryResult | ReadonlyArray<TryResult | undefined>;
+
 /** The times in this file are those of the process's monotonic clock. */
 interface Announcement {
   readonly id: string;
@@ -17,7 +21,7 @@ interface Announcement {
 }
 
 interface UnlockedTry {
-  /** Set once an announcement is seen: the earliest time at which its replays can start. */
+  /** Set once a poll finds an announcement, or is so late that it may have missed one: when its replays can start. */
   replaysAt?: number;
 }
 
@@ -73,6 +77,11 @@ export class KeyLocks {
     return !this.#isAnnounced && this.#own === undefined && performance.now() < this.#quietAt + trustMs;
   }
 
+  /** No replay can start sooner, even if the polls since the last quiet one are missing. */
+  get #earliestReplayAt(): number {
+    return this.#quietAt + Math.max(this.#parts.store.noticeMs, trustMs);
+  }
+
   /** Polls, and renews this replica's announcement, until `ended` is aborted. Never rejects. */
   async run(ended: AbortSignal): Promise<void> {
     const step = () => this.poll().then(() => this.#renew());
@@ -97,9 +106,9 @@ export class KeyLocks {
     for (const [key, { lastAt }] of this.#waits) {
       if (!isAnnounced || beganAt > lastAt + forgetWaitMs) this.#endWait(key);
     }
-    if (isAnnounced) {
-      for (const each of this.#unlocked) each.replaysAt ??= this.#quietAt + store.noticeMs;
-    } else {
+    const replaysAt = this.#earliestReplayAt;
+    if (isAnnounced || performance.now() >= replaysAt) for (const each of this.#unlocked) each.replaysAt ??= replaysAt;
+    if (!isAnnounced) {
       this.#quietAt = beganAt;
       this.#unlockable.clear();
       this.#hasWarnedOfEntities = false;
@@ -123,7 +132,11 @@ export class KeyLocks {
   }
 
   /** Runs a try of live messages, whose transaction locks their keys if a replay can run. */
-  async aroundLive<T>(members: readonly Envelope[], attempt: (locking?: KeyLocking) => Promise<T>): Promise<T> {
+  async aroundLive<T extends Tried>(
+    members: readonly Envelope[],
+    attempt: (locking?: KeyLocking) => Promise<T>,
+  ): Promise<T> {
+    const { status } = this.#parts;
     const keyed = members.filter(({ key }) => key !== null);
     if (keyed.length === 0) return attempt();
 
@@ -137,12 +150,16 @@ export class KeyLocks {
     };
 
     try {
-      return await attempt({ ...locking, onBegin });
+      const tried = await attempt({ ...locking, onBegin });
+      // An outage delays the polls too, but a try that it has rolled back loses no update.
+      const hasCommitted = [tried].flat().some(result => result?.outcome === 'processed');
+      const isLate =
+        this.#unlocked.has(unlocked) && performance.now() >= (unlocked.replaysAt ?? this.#earliestReplayAt);
+      if (hasCommitted && isLate) for (const { message, key } of keyed) status.replayMayOverlap(message.id, key!);
+
+      return tried;
     } finally {
       this.#unlocked.delete(unlocked);
-      if (performance.now() >= (unlocked.replaysAt ?? Infinity)) {
-        for (const { message, key } of keyed) this.#parts.status.replayMayOverlap(message.id, key!);
-      }
     }
   }
 

@@ -95,7 +95,7 @@ export class Replays {
   /** How many claims it holds at most. A backlog of live messages keeps most of the slots. */
   get #window(): number {
     const { concurrency, held } = this.#parts;
-    return Math.min(held.hasBacklog ? Math.ceil(concurrency / 5) : 2 * concurrency, maxClaims);
+    return Math.min(held.hasBacklog ? Math.max(Math.ceil(concurrency / 5), 2) : 2 * concurrency, maxClaims);
   }
 
   /** Waiting until half of the window is free lets more messages share each statement. */

@@ -140,16 +140,7 @@ export class Rules {
   }
 
   ended(callback: Callback): void {
-    const { process, members } = callback;
     this.#callbacks.delete(callback);
-    if (!this.#overlapped.delete(callback)) return;
-
-    // The warning follows the commit. A process without the database can't know of the replay.
-    this.#time.after(2000, () => {
-      if (process.hasEnded || process.hasLostDatabase) return;
-
-      for (const sent of members) if (sent.key !== null) this.#checkLogged(process, 'replay_may_overlap', sent);
-    });
   }
 
   /** A record that was ready or running when its partition was revoked still finishes that one try. */
@@ -164,7 +155,9 @@ export class Rules {
     this.check(holder.lateTries <= records, 'a record is not retried after its partition was revoked', sent.label);
   }
 
-  committed({ process, members }: Callback): void {
+  committed(callback: Callback): void {
+    const { process, members } = callback;
+    if (this.#overlapped.delete(callback)) this.#time.after(2000, () => this.#checkOverlapLogged(callback));
     this.note(process, `commits ${labelsOf(members)}`);
     for (const sent of members) {
       this.check(!this.fateOf(sent).hasEffect, 'each effect happens once', sent.label);
@@ -301,6 +294,13 @@ export class Rules {
     const isKept = this.#isDone(sent) || (isListed && (!this.#mustBeStored(sent) || this.#isStored(sent)));
     this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
     this.#checkLogged(process, 'message_near_delivery_limit', sent);
+  }
+
+  /** The warning follows the commit's reply. */
+  #checkOverlapLogged({ process, members }: Callback): void {
+    if (process.hasEnded || process.hasLostDatabase) return;
+
+    for (const sent of members) if (sent.key !== null) this.#checkLogged(process, 'replay_may_overlap', sent);
   }
 
   #checkLogged({ log }: Process, event: string, { id, label }: Sent): void {
