@@ -23,6 +23,7 @@ interface Announcement {
 interface UnlockedTry {
   /** Set once a poll finds an announcement, or is so late that it may have missed one: when its replays can start. */
   replaysAt?: number;
+  hasSeenAnnouncement?: boolean;
 }
 
 /** The tries of one key that have found it locked, one after the other. */
@@ -107,7 +108,10 @@ export class KeyLocks {
       if (!isAnnounced || beganAt > lastAt + forgetWaitMs) this.#endWait(key);
     }
     const replaysAt = this.#earliestReplayAt;
-    if (isAnnounced || performance.now() >= replaysAt) for (const each of this.#unlocked) each.replaysAt ??= replaysAt;
+    for (const each of isAnnounced || performance.now() >= replaysAt ? this.#unlocked : []) {
+      each.replaysAt ??= replaysAt;
+      each.hasSeenAnnouncement ||= isAnnounced;
+    }
     if (!isAnnounced) {
       this.#quietAt = beganAt;
       this.#unlockable.clear();
@@ -151,11 +155,11 @@ export class KeyLocks {
 
     try {
       const tried = await attempt({ ...locking, onBegin });
-      // An outage delays the polls too, but a try that it has rolled back loses no update.
-      const hasCommitted = [tried].flat().some(result => result?.outcome === 'processed');
+      // An outage delays the polls too, and mostly rolls the try back. A lost reply to its COMMIT looks the same.
+      const mayHarm = unlocked.hasSeenAnnouncement || [tried].flat().some(result => result?.outcome === 'processed');
       const isLate =
         this.#unlocked.has(unlocked) && performance.now() >= (unlocked.replaysAt ?? this.#earliestReplayAt);
-      if (hasCommitted && isLate) for (const { message, key } of keyed) status.replayMayOverlap(message.id, key!);
+      if (mayHarm && isLate) for (const { message, key } of keyed) status.replayMayOverlap(message.id, key!);
 
       return tried;
     } finally {
