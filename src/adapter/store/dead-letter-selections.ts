@@ -6,7 +6,6 @@ import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
 import { deleteContent } from '../sql/inbox-content.ts';
 import {
-  contentStates,
   countDeadLettered,
   deadLetteredWithin,
   discardReceipts,
@@ -21,6 +20,7 @@ import {
   type ReceiptKey,
 } from '../sql/inbox-dead-letters.ts';
 import type { Run } from '../sql/statement.ts';
+import { contentStates } from '../sql/stored-documents.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { StoreDeps } from './store-deps.ts';

@@ -12,15 +12,8 @@ import type {
 import type { MessageQuery } from '../../core/input/message-search.ts';
 import { contentOf } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
-import {
-  contentKeys,
-  contentStates,
-  listDeadLettered,
-  overdueConsumers,
-  overdueReplays,
-  readDocument,
-  type ReceiptKey,
-} from '../sql/inbox-dead-letters.ts';
+import { listDeadLettered, overdueConsumers, overdueReplays, type ReceiptKey } from '../sql/inbox-dead-letters.ts';
+import { hasFailedAgain } from '../sql/inbox-content.ts';
 import {
   discardedError,
   readReceipts,
@@ -30,6 +23,7 @@ import {
   stuckReceipts,
 } from '../sql/inbox.ts';
 import { readMessage } from '../sql/outbox.ts';
+import { contentKeys, contentStates, readDocument } from '../sql/stored-documents.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
 import { queueReplays, selectForDiscard, selectForReplay } from './dead-letter-selections.ts';
@@ -81,7 +75,8 @@ export class MikroOrmInboxQueries implements InboxQueries {
     return new Map(
       rows.map(row => {
         const original = row.from_key === null ? null : parseDocument(`{${row.from_key}`).key;
-        return [keyOf(row), toStored(row.state, original ?? row.ordering_key, Boolean(row.ordered))];
+        const stored = toStored(row.state, original ?? row.ordering_key, Boolean(row.ordered));
+        return [keyOf(row), hasFailedAgain(row) ? Object.freeze({ ...stored, hasFailedAgain: true }) : stored];
       }),
     );
   }
