@@ -62,3 +62,94 @@ export function parseIsoTimestamp(text: string): Date | null {
 
   return isRealDay && !Number.isNaN(at.getTime()) ? at : null;
 }
+
+export interface TimeContext {
+  /** In milliseconds. */
+  readonly now: number;
+  /** Whether a duration or a time of day counts forwards or backwards from `now`. */
+  readonly direction: 1 | -1;
+  /** The IANA zone of a time without an offset. Undefined: the zone of the process. */
+  readonly timeZone: string | undefined;
+  /** Whether a time of day may have seconds. */
+  readonly allowsSeconds?: boolean;
+}
+
+export interface ParsedTime {
+  readonly at: Date;
+  /**
+   * - `local`: a time in the given zone.
+   * - `skipped`, `repeated`: a local time during a clock change. `at` uses the offset before the change, as `Date` does.
+   * - `other`: any other timestamp that `Date` accepts, usually one with an offset.
+   */
+  readonly kind: 'duration' | 'local' | 'skipped' | 'repeated' | 'other';
+}
+
+/** Parses a duration (`30m`, `2 hours`), a time of day (`13:40`), a date (`2026-12-24`) or an ISO 8601 timestamp. */
+export function parseTime(text: string, context: TimeContext): ParsedTime | null {
+  const ms = parseDuration(text);
+  if (Number.isNaN(ms)) {
+    return nearestTimeOfDay(text, context) ?? timestampOf(text, context.timeZone);
+  }
+
+  const at = new Date(Math.max(0, context.now + context.direction * ms));
+  return Number.isNaN(at.getTime()) ? null : { at, kind: 'duration' };
+}
+
+const dayMs = 86_400_000;
+
+function nearestTimeOfDay(text: string, { now, direction, timeZone, allowsSeconds }: TimeContext): ParsedTime | null {
+  const [, hour, minute, second] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
+  if (hour === undefined || (second !== undefined && !allowsSeconds)) {
+    return null;
+  }
+
+  const wall = new Date(now + offsetAt(now, timeZone)).setUTCHours(Number(hour), Number(minute), Number(second ?? 0), 0); // prettier-ignore
+  const today = inZone(wall, timeZone);
+  return Math.sign(today.at.getTime() - now) === -direction ? inZone(wall + direction * dayMs, timeZone) : today;
+}
+
+function timestampOf(text: string, timeZone: string | undefined): ParsedTime | null {
+  const isDate = /^\d{4}-\d\d-\d\d$/.test(text);
+  const isLocal = isDate || /^[\d-]{10}(T|\s+)\d\d?:\d\d(:\d\d(\.\d+)?)?(\s+[AP]M)?$/i.test(text);
+  const utcSuffix = /T/i.test(text) ? 'Z' : ' UTC';
+  const at = parseIsoTimestamp(isLocal && !isDate ? text + utcSuffix : text);
+  if (at === null || !isLocal) {
+    return at && { at, kind: 'other' };
+  }
+
+  const time = inZone(at.getTime(), timeZone);
+  // A day has one start, even if the clocks change at midnight.
+  return isDate ? { ...time, kind: 'local' } : time;
+}
+
+/** @param wall what the zone's clocks show, as if it were UTC */
+function inZone(wall: number, timeZone: string | undefined): ParsedTime {
+  const candidates = [...new Set([-dayMs, dayMs].map(shift => wall - offsetAt(wall + shift, timeZone)))];
+  const [first, second] = candidates.filter(at => at + offsetAt(at, timeZone) === wall);
+  const kind = first === undefined ? 'skipped' : second === undefined ? 'local' : 'repeated';
+
+  return { at: new Date(first ?? candidates[0]!), kind };
+}
+
+/** How many milliseconds the zone's clocks are ahead of UTC. */
+function offsetAt(at: number, timeZone: string | undefined): number {
+  if (timeZone === undefined) {
+    return -new Date(at).getTimezoneOffset() * 60_000;
+  }
+  if (timeZone === 'UTC') {
+    return 0;
+  }
+
+  const text = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }).format(at);
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+-])(\d\d):(\d\d)(?::(\d\d))?/.exec(text) ?? [];
+  return (sign === '-' ? -1000 : 1000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
+}
+
+export function isTimeZone(timeZone: string): boolean {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone });
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -4,7 +4,14 @@ import { isMistyped, mistypedText } from '../components/confirmation.ts';
 import type { SelectionAction } from '../components/dead-letter-filter.ts';
 import { heldBackAdvice, mostHeldBack, selectionOf, selectionView } from '../pages/bulk-messages.ts';
 import type { Context } from '../pages/page.ts';
-import { activeFilters, deadLetterList, inboxFilterOf, waitingIn, waitingParameter } from '../queries/dead-letters.ts';
+import {
+  activeFilters,
+  deadLetterList,
+  inboxFilterOf,
+  limitedTo,
+  waitingIn,
+  waitingParameter,
+} from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { replaySelection } from '../queries/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
@@ -66,10 +73,10 @@ type Change = (
 /** Applies a change to the dead letters that a preview has shown, or else shows the preview. */
 function confirmed(action: SelectionAction, change: Change): Action['run'] {
   return async (context, form) => {
-    const [since, before] = ['since', 'until'].map(name => parseTimestamp(form.get(name) ?? undefined));
-    const filter = { ...(await inboxFilterOf(context)), ...(since && { since }), ...(before && { before }) };
+    const [since, until] = ['since', 'until'].map(name => parseTimestamp(form.get(name) ?? undefined));
+    const filter = limitedTo({ ...(await inboxFilterOf(context)), ...(since && { since }) }, until);
     const selection = await selectionOf(context, action, filter);
-    if (form.get('confirmed') !== 'yes' || before === undefined) {
+    if (form.get('confirmed') !== 'yes' || until === undefined) {
       return selectionView(context, selection);
     }
     if (isMistyped(form)) {
@@ -98,7 +105,7 @@ function confirmed(action: SelectionAction, change: Change): Action['run'] {
     const suffix = isWaiting ? '_waiting' : '';
     const bounds = {
       since: filter.since?.toISOString(),
-      until: before.toISOString(),
+      until: until.toISOString(),
       waiting: waitingParameter(waiting),
     };
     const nextStep = { page: 'bulk-messages', do: action, ...activeFilters(context.query), ...bounds } as const;

@@ -3,22 +3,28 @@ import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { activeFilters, deadLetterFields, type DeadLetterField } from '../queries/dead-letters.ts';
-import { field, filterChip, filterInput, inputWithSuggestions } from './form.ts';
+import { field, filterChip, filterInput, inputWithSuggestions, timeChip, zoneField } from './form.ts';
 
 export const filterLabels: Readonly<Record<DeadLetterField, string>> = {
   consumer: 'Consumer',
   name: 'Message name',
   key: 'Key',
   since: 'Failed since',
+  before: 'Failed before',
 };
 
 /** The filter form of the dead letters, and the active filters. */
-export function deadLetterFilterForm({ query, authorized }: Context, listed: readonly DeadLetteredMessage[]): Html {
+export function deadLetterFilterForm(context: Context, listed: readonly DeadLetteredMessage[]): Html {
+  const { query, authorized } = context;
   const active = activeFilters(query);
   const suggested = (name: 'consumer' | 'name') =>
     field({ label: filterLabels[name], input: inputWithSuggestions(name, query, listed.map(letter => letter[name])) }); // prettier-ignore
-  const hinted = (name: 'key' | 'since', hint: string) =>
+  const hinted = (name: 'key' | 'since' | 'before', hint: string) =>
     authorized.hasKeptDeadLetters() && field({ label: filterLabels[name], hint, input: filterInput(name, query) });
+  const chip = (name: DeadLetterField, text: string) =>
+    name === 'since' || name === 'before'
+      ? timeChip(context, name, filterLabels[name])
+      : filterChip(query, name, filterLabels[name], text);
 
   return html`<div class="row filters">
     <details class="drop">
@@ -26,13 +32,14 @@ export function deadLetterFilterForm({ query, authorized }: Context, listed: rea
       <form class="panel stack">
         <input type="hidden" name="page" value="messages" />
         <input type="hidden" name="view" value="received" />
-        ${suggested('consumer')} ${suggested('name')}
+        ${zoneField} ${suggested('consumer')} ${suggested('name')}
         ${hinted('key', 'The whole key, such as order:42. Finds only dead letters that were stored with it')}
-        ${hinted('since', 'For example 30m, 2h or 2026-12-24T14:00Z')}
+        ${hinted('since', 'For example 2h ago, 14:00 or 2026-12-24 14:00')}
+        ${hinted('before', 'For example 30m ago, 15:30 or 2026-12-25')}
         <button class="button primary">Apply</button>
       </form>
     </details>
-    ${deadLetterFields.map(name => active[name] && filterChip(query, name, filterLabels[name], active[name]))}
+    ${deadLetterFields.map(name => active[name] && chip(name, active[name]))}
   </div>`;
 }
 

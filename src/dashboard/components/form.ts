@@ -1,6 +1,9 @@
 import type { Access, ActionName } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkWith } from '../links.ts';
+import type { Context } from '../pages/page.ts';
+import { typedTime } from '../typed-times.ts';
+import { time } from './time.ts';
 
 interface ActionForm {
   readonly access: Access;
@@ -63,6 +66,9 @@ export function filterInput(name: string, query: URLSearchParams, attributes?: H
   return html`<input name="${name}" value="${query.get(name)}" maxlength="1000" autocomplete="off" ${attributes} />`;
 }
 
+/** Names the zone of the times typed into a filter form. The browser script sets it to the zone that the page shows. */
+export const zoneField = html`<input type="hidden" name="zone" value="UTC" />`;
+
 /** A free-text input with suggestions. Listing every possible value would require reading every row. */
 export function inputWithSuggestions(name: string, query: URLSearchParams, known: readonly string[]): Html {
   const choices = [...new Set(known)].sort().map(value => html`<option value="${value}"></option>`);
@@ -72,9 +78,24 @@ export function inputWithSuggestions(name: string, query: URLSearchParams, known
 
 /** An active filter, as a link that removes it. */
 export function filterChip(query: URLSearchParams, name: string, label: string, text: string): Html {
+  return chipOf(query, name, label, untrustedText(text));
+}
+
+/** An active time filter, which shows how its text was read. */
+export function timeChip(context: Context, name: string, label: string): Html {
+  return chipOf(context.query, name, label, filterTime(context, name));
+}
+
+/** The time in a query parameter. A duration is shown as one, because its instant moves with every refresh. */
+export function filterTime(context: Context, name: string): Html {
+  const { at, duration } = typedTime(context, context.query.get(name)!);
+  return duration === undefined ? time(at) : html`${untrustedText(duration)} ago`;
+}
+
+function chipOf(query: URLSearchParams, name: string, label: string, value: Content): Html {
   const href = linkWith(query, { [name]: null, cursor: null, told: null });
 
   return html`<a class="chip" href="${href}" title="Remove this filter"
-    ><span class="quiet">${label}</span> ${untrustedText(text)} <span aria-hidden="true">✕</span></a
+    ><span class="quiet">${label}</span> ${value} <span aria-hidden="true">✕</span></a
   >`;
 }

@@ -13,6 +13,7 @@ import {
   deadLetterList,
   displayedDeadLetters,
   inboxFilterOf,
+  limitedTo,
   waitingIn,
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
@@ -33,8 +34,8 @@ export const bulkMessagesPage: Page = {
   menu: null,
   show: async context => {
     const action = previewedAction(context, selectionVerbs);
-    const before = parseTimestamp(context.query.get('until') ?? undefined);
-    const filter = { ...(await inboxFilterOf(context)), ...(before && { before }) };
+    const until = parseTimestamp(context.query.get('until') ?? undefined);
+    const filter = limitedTo(await inboxFilterOf(context), until);
     return selectionView(context, await selectionOf(context, action, filter));
   },
 };
@@ -99,7 +100,7 @@ export async function selectionView(context: Context, selection: Selection, erro
         count,
         isMore,
         isPermanent: isDiscard,
-        // `since` may be a duration, whose start would move past the oldest messages.
+        // `since` may be a duration, whose start would move past the oldest messages. `until` likewise freezes `before`.
         fields: {
           since: filter.since?.toISOString(),
           until: before.toISOString(),
@@ -141,11 +142,11 @@ export const heldBackAdvice =
 
 const batchText = `Each confirmation changes up to ${numberText(maxBatchSize)} messages. The command line changes any number at once.`;
 
-function filterText(query: URLSearchParams, { since }: InboxFilter): Html {
+function filterText(query: URLSearchParams, filter: InboxFilter): Html {
   const active = activeFilters(query);
   const parts = deadLetterFields
     .filter(name => name in active)
-    .map(name => html` · ${filterLabels[name]} <strong>${name === 'since' ? time(since!) : untrustedText(active[name]!)}</strong>`); // prettier-ignore
+    .map(name => html` · ${filterLabels[name]} <strong>${name === 'since' || name === 'before' ? time(filter[name]!) : untrustedText(active[name]!)}</strong>`); // prettier-ignore
 
   return html`Inbox dead letters ${parts.length === 0 ? '· no filter' : parts}`;
 }

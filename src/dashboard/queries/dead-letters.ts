@@ -1,12 +1,12 @@
-import { parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
-import { invalidValue, NotFoundError } from '../http/http-errors.ts';
+import { NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import type { Context } from '../pages/page.ts';
+import { typedTime } from '../typed-times.ts';
 import { maskedForList, withKeys, type DeadLetter } from './messages.ts';
 import type { Waiting } from './replay-selection.ts';
 
-export const deadLetterFields = ['consumer', 'name', 'key', 'since'] as const;
+export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before'] as const;
 export type DeadLetterField = (typeof deadLetterFields)[number];
 
 /** The filters in a URL that have a value. */
@@ -22,9 +22,9 @@ export function deadLetterList(query: URLSearchParams): Query {
 
 /** @throws HttpError for a filter that can't be applied, because ignoring it would make a bulk action change more */
 export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
-  const { query, authorized, now } = context;
-  const { consumer, name, key, since } = activeFilters(query);
-  if ((key ?? since) !== undefined && !authorized.hasKeptDeadLetters()) {
+  const { query, authorized } = context;
+  const { consumer, name, key, since, before } = activeFilters(query);
+  if ((key ?? since ?? before) !== undefined && !authorized.hasKeptDeadLetters()) {
     throw new NotFoundError('The `jobs` option of this dashboard can’t filter by key or time. Pass the `Jobs` instance.'); // prettier-ignore
   }
 
@@ -32,8 +32,16 @@ export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
     ...(consumer !== undefined && { consumers: [consumer] }),
     ...(name !== undefined && { names: [name] }),
     ...(key !== undefined && { keys: (await isVisibleKey(context, key)) ? [key] : [] }),
-    ...(since !== undefined && { since: parseSince(since, now) }),
+    ...(since !== undefined && { since: typedTime(context, since).at }),
+    ...(before !== undefined && { before: typedTime(context, before).at }),
   };
+}
+
+/** Limits a filter to the upper bound of its preview, unless its own is earlier. */
+export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFilter {
+  return until === undefined || (filter.before !== undefined && filter.before < until)
+    ? filter
+    : { ...filter, before: until };
 }
 
 /** A masked key must match nothing, or a user could confirm a guess of the secret in it. */
@@ -61,13 +69,4 @@ export function waitingParameter(waiting: Waiting): string | null {
     new URLSearchParams([...waiting].map(([consumer, at]): [string, string] => [consumer, String(at)])).toString() ||
     null
   );
-}
-
-function parseSince(text: string, now: Date): Date {
-  const at = parseIsoTimestamp(text) ?? new Date(Math.max(now.getTime() - parseDuration(text), 0));
-  if (Number.isNaN(at.getTime())) {
-    throw invalidValue('time', text, 'Use a duration such as 30m or 2h, or ISO 8601, such as 2026-12-24T14:00Z.');
-  }
-
-  return at;
 }
