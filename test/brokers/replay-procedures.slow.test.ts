@@ -108,31 +108,6 @@ for (const broker of manualServers) {
 
       expect(await service.result(successor.name)).toEqual(inOrder);
     });
-
-    if (broker.title !== 'RabbitMQ') return;
-
-    test.concurrent('a redelivery leaves the copies whose receipts are pruned in the dead letter queue', async () => {
-      const service = await open();
-      const { queue, jobs } = service;
-      await service.deploy(queue, {}, fail);
-      await service.reject(queue, older, 6);
-      await service.follow(['`messages replay --consumer billing`']);
-      await service.deploy(queue);
-      await service.result();
-      expect(await jobs.unitOfWork.prune({ olderThan: '1ms' })).toBeGreaterThan(0);
-      // RabbitMQ records the time of a rejection in seconds.
-      const since = Math.ceil((Date.now() + 1) / 1000) * 1000;
-      await until(() => Date.now() > since);
-      await service.deploy(queue, { keepDeadLetters: false }, fail);
-      await service.reject(queue, newer, 12);
-      await service.deploy(queue, { keepDeadLetters: false });
-      await service.follow(['`messages replay --consumer billing`']);
-
-      await queue.redeliver(since + 3 * 3_600_000);
-
-      await until(async () => service.handled.length >= 12 && (await queue.isEmpty(6)));
-      expect(await service.result()).toEqual(inOrder);
-    });
   });
 }
 

@@ -19,8 +19,7 @@ export interface ManualQueue {
   readonly source: string;
   readonly options: object;
   send(body: string, headers: Record<string, string>): Promise<void>;
-  /** @param now the sample's present, in ms */
-  redeliver(now?: number): Promise<void>;
+  redeliver(): Promise<void>;
   /** Whether all messages are answered. RabbitMQ's client can't see unacknowledged ones, so it counts the rejected. */
   isEmpty(rejected: number): Promise<boolean>;
 }
@@ -52,8 +51,7 @@ async function startRabbitmq(programs: string): Promise<ManualServer> {
           channel.publish(name, 'order.placed', Buffer.from(body), { headers, persistent: true });
           await channel.waitForConfirms();
         },
-        redeliver: (now = Date.now()) =>
-          runSample(sample('docs/dead-messages.md', 'x-death'), { amqp, Date: { now: () => now } }),
+        redeliver: () => runSample(sample('docs/dead-messages.md', 'x-death'), { amqp }),
         isEmpty: async rejected => (await channel.checkQueue(`${name}.dead`)).messageCount === rejected,
       };
     },
