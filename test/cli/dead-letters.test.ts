@@ -273,6 +273,8 @@ forEachDriver(driver => {
         ['old', 'named', 'other'],
         ['named', 'old'],
       ],
+      [['--before', '1h'], ['old']],
+      [['--since', '3h', '--before', '150m'], []],
       [['--name', 'order.placed', '--key', 'order:42'], []],
     ])('%j selects %j', async (filter, ids) => {
       await add(
@@ -300,20 +302,23 @@ forEachDriver(driver => {
       expect(err).toContain('Pass one name per --consumer');
     });
 
-    test("changes only what it previewed, even if the consumer's clock differs", async () => {
-      await add({ id: 'previewed', stored: 'stored', failed: -hour });
-      const onAsk = () => add({ id: 'late', stored: 'stored', failed: -hour + 1000 }, { id: 'late too' });
-      await new Operator(on, { answers: ['y'], onAsk }).types(...command, '--database', 'shop');
+    test.each([[[]], [['--before', '1m']]])(
+      "changes only what it previewed, even if the consumer's clock differs: %j",
+      async filter => {
+        await add({ id: 'previewed', stored: 'stored', failed: -hour });
+        const onAsk = () => add({ id: 'late', stored: 'stored', failed: -hour + 1000 }, { id: 'late too' });
+        await new Operator(on, { answers: ['y'], onAsk }).types(...command, ...filter, '--database', 'shop');
 
-      expect(await changed()).toEqual(['previewed']);
-      expect(await listed()).toEqual(expect.arrayContaining(['late', 'late too']));
-    });
+        expect(await changed()).toEqual(['previewed']);
+        expect(await listed()).toEqual(expect.arrayContaining(['late', 'late too']));
+      },
+    );
 
     test('counts and changes more than one page, and shows its progress', async () => {
       await add(...many(450, { stored: 'stored' }));
       const { out, err } = await new Operator(on, { columns: 120 }).types(...command, ...confirmed);
 
-      expect(out).toMatch(/450 dead letters would.*and 447 more.*\n450 dead letters /s);
+      expect(out).toMatch(/450.* would.*and 447 more.*\n450 dead letters /s);
       expect(err).toContain('\r450');
       expect(await changed()).toHaveLength(450);
     });
@@ -326,7 +331,7 @@ forEachDriver(driver => {
     expect((await operator.types('messages', 'discard', 'stored')).err).toContain('add --consumer');
     expect(await operator.types(...discard, '--yes')).toMatchObject({
       code: 2,
-      out: expect.stringContaining('shop: 5 dead letters would be permanently discarded.'),
+      out: expect.stringContaining('(5) would be permanently discarded.'),
     });
     expect(await json(...discard, ...confirmed)).toEqual({ matched: 5, affected: 5 });
     expect(await listed()).toEqual(['other']);
@@ -334,7 +339,52 @@ forEachDriver(driver => {
     expect(await on.jobs.outbox.get('own')).toMatchObject({ state: 'pending' });
   });
 
+  test('a discard without an ID or a filter says that it takes everything', async () => {
+    await add({ id: 'a' }, { id: 'b', failed: -2 * hour });
+    const { code, out } = await operator.types(...discard);
+
+    expect(code).toBe(2);
+    expect(out).toMatch(/^shop: ALL dead letters of consumer billing \(2\) would be.*\n! No ID or filter is given/s);
+    expect((await operator.types(...discard, '--json')).err).toContain('No ID or filter');
+    for (const filter of [['a'], ['--before', '1h'], ['--name', 'order.paid']]) {
+      expect((await operator.types(...discard, ...filter)).out).not.toMatch(/ALL|No ID/);
+    }
+  });
+
   test.each([
+    ['resend', { state: 'pending' }],
+    ['discard', { stopCode: 'discarded' }],
+  ])('messages %s --before changes only the older outgoing messages', async (command, changed) => {
+    await add({ id: 'old', isOwn: true });
+    on.clock.advance(7_200_000);
+    await add({ id: 'new', isOwn: true });
+    await execute(`update durable_outbox_message set state = 'review', stop_code = 'refused', finished_at = null`);
+
+    expect(idsOf((await json('messages', '--before', '1h')).outgoing.messages)).toEqual(['old']);
+    expect(await json('messages', command, '--before', '1h', ...confirmed)).toMatchObject({ affected: 1 });
+    expect([await on.jobs.outbox.get('old'), await on.jobs.outbox.get('new')]).toMatchObject([
+      changed,
+      { state: 'review', stopCode: 'refused' },
+    ]);
+  });
+
+  test('a --before in the future leaves the outgoing messages that are added after the preview', async () => {
+    const addPending = (id: string) =>
+      on.jobs.outbox.addAndFlush(on.orm.em.fork(), { id, name: 'order.paid', version: '1', content: '{}' });
+    await addPending('previewed');
+    const onAsk = async () => {
+      await execute(`update durable_outbox_message set state = 'sent', finished_at = 1`);
+      on.clock.advance(1000);
+      await addPending('late');
+    };
+    await new Operator(on, { answers: ['shop'], onAsk }).types('messages', 'discard', '--before', '2200-01-01');
+
+    expect(await on.jobs.outbox.get('late')).toMatchObject({ state: 'pending' });
+  });
+
+  test.each([
+    [[...discard, '--before', ''], 'Invalid --before'],
+    [['messages', 'replay', 'm-1', 'billing', '--before', '1h'], '--before requires --consumer'],
     [[...discard, '--destination', 'mail'], '--destination is for outgoing'],
     [[...discard, '--reason', 'rejected'], '--reason is for outgoing'],
     [[...discard, '--limit', '1'], '--limit is for outgoing'],
@@ -468,7 +518,7 @@ forEachDriver(driver => {
       expect(idsOf((await json(...search)).received.messages)).toEqual(['own']);
     });
 
-    test('--since filters dead letters by their failure, and failing messages by their arrival', async () => {
+    test('--since and --before filter dead letters by their failure, and failing messages by their arrival', async () => {
       await add(
         { id: 'new', received: -2 * hour },
         { id: 'old', received: -2 * hour, failed: -2 * hour },
@@ -478,6 +528,8 @@ forEachDriver(driver => {
       const { received, failing } = await json('messages', '--since', '1h');
 
       expect([idsOf(received.messages), idsOf(failing.receipts)]).toEqual([['new'], ['new failing']]);
+      const older = await json('messages', '--before', '1h');
+      expect([idsOf(older.received.messages), idsOf(older.failing.receipts)]).toEqual([['old'], ['old failing']]);
     });
 
     test('--consumer filters dead letters and failing messages', async () => {

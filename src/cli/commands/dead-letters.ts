@@ -15,7 +15,7 @@ import type { BulkAnswer, DeadLetteredMessage, InboxFilter, ReplayAnswer } from 
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames } from '../options/job-filter.ts';
 import type { Options } from '../options/option.ts';
-import { parseTime } from '../options/parse-time.ts';
+import { earlierOf, periodOf } from '../options/period.ts';
 import { databaseLabel, formatCount, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import type { Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
@@ -32,6 +32,7 @@ const filterOptions: Options = {
   name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
   key: { value: 'KEY', isList: true, summary: 'Selects only dead letters that were stored with this key.' },
   since: { value: 'TIME', summary: 'Only messages dead-lettered since this time: 30m, 2h, 1d, 13:40 or 2026-12-24.' },
+  before: { value: 'TIME', summary: 'Only messages dead-lettered before this time, such as 30d.' },
 };
 
 export const replayMessages: Command = {
@@ -56,7 +57,7 @@ const resetWarning =
   "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
-  '  RabbitMQ: move it from the dead letter queue back to its queue, but no copy that is older than you keep receipts.',
+  '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. A copy that is older than you keep receipts takes effect again.',
   "  NATS: recreate the durable consumer with the same name, `deliver_policy: 'by_start_time'` and an `opt_start_time` before the failure, but no earlier than you keep receipts.",
   "  Kafka: stop the group's consumers, and reset its offsets to a time before the failure, but no earlier than you keep receipts.",
 ].join('\n');
@@ -119,18 +120,28 @@ function heldBackWarnings(preview: SelectionPreview): string[] {
   return count === 0 ? [] : [`${held}, unless this database's outbox has the older ones that aren't stored.`];
 }
 
+const unfilteredWarning = 'No ID or filter is given, so this discards EVERY dead letter of the consumer.';
+
 /** `messages discard --consumer`. */
 export async function discardDeadLetters(invocation: Invocation): Promise<ExitCode> {
   const { jobs, values, isJson, terminal } = invocation;
   const misplaced = ['destination', 'reason', 'limit'].find(option => values.has(option));
   if (misplaced !== undefined) {
-    throw usageError(`--${misplaced} is for outgoing messages. With --consumer, use IDs, --name, --key or --since.`);
+    throw usageError(
+      `--${misplaced} is for outgoing messages. With --consumer, use IDs, --name, --key, --since or --before.`,
+    );
   }
   const output = previewOutputOf(invocation);
   const { filter, preview } = await select(invocation);
   const { matched, counts } = preview;
 
-  await printPreview(invocation, preview, `${formatCount(matched, 'dead letter')} would be permanently discarded`);
+  const isUnfiltered = Object.keys(preview.typed).every(condition => condition === 'consumers');
+  const letters = formatCount(matched, 'dead letter');
+  const selected = isUnfiltered
+    ? `ALL dead letters of ${describeFilter(preview.typed, 0)} (${formatNumber(matched)})`
+    : letters;
+
+  await printPreview(invocation, preview, `${selected} would be permanently discarded`);
   printCounts(output, [
     [counts.stored, 'stored'],
     [counts.replaying, 'stored, with a replay requested'],
@@ -140,6 +151,7 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
 
   let run: BulkRun<BulkAnswer> = { result: { matched: 0, affected: 0 }, isStopped: false };
   if (matched > 0) {
+    if (isUnfiltered) output.line(styled('red', `! ${unfilteredWarning}`));
     output.line(styled('yellow', '! '), 'Their content and errors are erased, and a redelivery is skipped.');
     await confirm(invocation, 'delete');
     run = await withProgress(invocation, onProgress =>
@@ -157,17 +169,17 @@ function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
 
 /** Counts the selected dead letters. The returned filter excludes those that are dead-lettered afterwards. */
 async function select({ jobs, args, values, terminal }: Invocation) {
-  const [names, keys, since] = [values.list('name'), values.list('key'), values.text('since')];
+  const [names, keys] = [values.list('name'), values.list('key')];
   const typed: InboxFilter = {
     consumers: values.list('consumer')!,
     ...(args.length > 0 && { ids: args }),
     ...(names !== undefined && { names }),
     ...(keys !== undefined && { keys }),
-    ...(since !== undefined && { since: parseTime('since', since, terminal.now()) }),
+    ...periodOf(values, terminal.now()),
   };
   const preview = await previewSelection(jobs.inbox, typed);
 
-  return { filter: { ...typed, before: preview.before }, preview: { ...preview, typed } };
+  return { filter: { ...typed, before: earlierOf(preview.before, typed.before) }, preview: { ...preview, typed } };
 }
 
 async function printPreview(
@@ -197,7 +209,7 @@ async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilte
 }
 
 /** Describes every condition, so that a typo is noticed. */
-function describeFilter({ consumers, ids, names, keys, since }: InboxFilter, now: number): string {
+function describeFilter({ consumers, ids, names, keys, since, before }: InboxFilter, now: number): string {
   const listOf = (values: readonly string[]) => values.map(shellQuote).join(' or ');
 
   return [
@@ -206,6 +218,7 @@ function describeFilter({ consumers, ids, names, keys, since }: InboxFilter, now
     names && `name ${listOf(names)}`,
     keys && `key ${listOf(keys)}`,
     since && `dead-lettered since ${formatTime(since, now)}`,
+    before && `dead-lettered before ${formatTime(before, now)}`,
   ]
     .filter(part => part !== undefined)
     .join(', ');

@@ -3,7 +3,7 @@ import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
 
-export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since'>;
+export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since' | 'before'>;
 
 interface Bounds {
   readonly limit: number;
@@ -51,13 +51,13 @@ export async function listDeadLetters(
   return { list: both, hasUnknownKeys, isTooDeep };
 }
 
-/** Lists the failing receipts. `since` compares their time of arrival. */
+/** Lists the failing receipts. `since` and `before` compare their time of arrival. */
 export async function listFailing(
   jobs: Jobs,
-  { consumers, names, keys, since }: ReceivedFilter,
+  { consumers, names, keys, since, before }: ReceivedFilter,
   { limit, depth }: Bounds,
 ): Promise<Listed<FoundMessages | null>> {
-  const isFiltered = consumers !== undefined || keys !== undefined || since !== undefined;
+  const isFiltered = [consumers, keys, since, before].some(condition => condition !== undefined);
   const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
   const found = await findMessages(jobs, query, { redact: 'secrets' });
   if (found === null || !isFiltered) {
@@ -66,7 +66,9 @@ export async function listFailing(
 
   let receipts = found.receipts.filter(
     ({ consumer, receivedAt }) =>
-      (consumers?.includes(consumer) ?? true) && (since === undefined || receivedAt >= since),
+      (consumers?.includes(consumer) ?? true) &&
+      (since === undefined || receivedAt >= since) &&
+      (before === undefined || receivedAt < before),
   );
   let hasUnknownKeys = false;
   if (keys !== undefined) {
