@@ -15,6 +15,7 @@ export function linkTo(query: Query): string {
 /** Builds a URL from `query` with some parameters changed. Null removes a parameter. */
 export function linkWith(query: URLSearchParams, changes: Readonly<Record<string, string | null>>): string {
   const changed = new URLSearchParams(query);
+  changed.delete('opened');
   for (const [name, value] of Object.entries(changes)) {
     if (value === null) {
       changed.delete(name);
@@ -24,4 +25,13 @@ export function linkWith(query: URLSearchParams, changes: Readonly<Record<string
   }
 
   return `?${withGuard(changed).toString()}`;
+}
+
+/**
+ * When the page was opened, if this request is its auto-refresh. A page from a dashboard of 1.4 sends the time as
+ * `since`, which is a filter on the pages of messages.
+ */
+export function openedAtIn(query: URLSearchParams): string | null {
+  const isSinceFilter = ['messages', 'bulk-messages'].includes(query.get('page') ?? '');
+  return query.get('opened') ?? (isSinceFilter ? null : query.get('since'));
 }

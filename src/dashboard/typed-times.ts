@@ -86,5 +86,7 @@ function resolvedText(reader: Reader, page: PageName, text: string): string {
     return duration;
   }
 
-  return /^[\d-]{10}T[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text) ? text : at.toISOString();
+  // Every replica reads a date as UTC, but the list of dead letters must not pass one to its preview.
+  const isUtcDate = /^[\d-]{10}$/.test(text) && !reader.query.get('zone') && page !== 'messages';
+  return isUtcDate || /^[\d-]{10}T[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text) ? text : at.toISOString();
 }

@@ -118,7 +118,7 @@ for (const [name, answer] of Object.entries(errors)) {
   live(
     `errors of the ${name} double the interval up to a minute, until an answer comes`,
     async ({ page }) => {
-      await page.route(/since=/, answer);
+      await page.route(/opened=/, answer);
       for (const seconds of [5, 10, 20, 40, 60, 60]) await looksAfter(page, seconds * 1000);
       assert.match(await pollingText(page), /Connection lost, retrying/);
 
@@ -134,7 +134,7 @@ for (const [name, answer] of Object.entries(errors)) {
 live(
   'who is signed out is told so, and asks no more',
   async ({ page }) => {
-    await page.route(/since=/, route => route.fulfill({ status: 403 }));
+    await page.route(/opened=/, route => route.fulfill({ status: 403 }));
 
     await looksAfter(page, 5000);
 

@@ -121,7 +121,7 @@ test('a missing resource gets a not-found page', async () => {
 test.each<[Record<string, string>, string]>([
   [{ label: 'orderId:77' }, 'Invalid metadata filter "orderId:77". Use key=value'],
   [{ within: '2h' }, 'Invalid time range "2h". Use one of: 1h, 12h, 24h, 7d.'],
-  [{ before: '<b>\u202e' }, 'Invalid time "<b>[U+202E]". Use ISO 8601'],
+  [{ before: '<b>\u202e' }, 'Invalid time "<b>[U+202E]". Use a duration, time or date'],
   [{ view: 'x'.repeat(500) }, `Invalid view "${'x'.repeat(40)}…". Use one of: all,`],
 ])('an invalid filter is reported with its value and the fix: %#', async (filter, message) => {
   const { status, text } = await visitor.get({ page: 'jobs', ...filter });

@@ -1,4 +1,4 @@
-import { durationAdvice, parseDuration, parseIsoTimestamp } from '../../core/input/parse-time.ts';
+import { durationAdvice, parseDuration, parseTime as parseInZone } from '../../core/input/parse-time.ts';
 import { usageError } from '../cli-error.ts';
 
 /** Each option's direction from now, and the word for it that may accompany a duration. */
@@ -14,36 +14,14 @@ const timeOptions = { since: past, before: past, at: { direction: 1, word: /^in\
 export function parseTime(option: keyof typeof timeOptions, typed: string, now: number): Date {
   const { direction, word } = timeOptions[option];
   const text = typed.trim();
-  const ms = parseDuration(text.replace(word, ''));
-  const at = Number.isNaN(ms)
-    ? (nearestTimeOfDay(text, now, direction) ?? timestampOf(text))
-    : new Date(Math.max(0, now + direction * ms));
+  const bare = text.replace(word, '');
+  const time = parseInZone(Number.isNaN(parseDuration(bare)) ? text : bare, { now, direction, timeZone: undefined });
 
-  if (at === null || Number.isNaN(at.getTime())) {
+  if (time === null) {
     throw usageError(
       `Invalid --${option} "${typed}". Use a duration, time or date such as 30m, 2h, 1d, 13:40 or 2026-12-24. ${durationAdvice(text) ?? ''}`.trimEnd(),
     );
   }
 
-  return at;
-}
-
-function nearestTimeOfDay(text: string, now: number, direction: 1 | -1): Date | null {
-  const [, hour, minute] = /^([01]?\d|2[0-3]):([0-5]\d)$/.exec(text) ?? [];
-  if (hour === undefined) {
-    return null;
-  }
-
-  const at = new Date(now);
-  at.setHours(Number(hour), Number(minute), 0, 0);
-  if (Math.sign(at.getTime() - now) === -direction) {
-    at.setDate(at.getDate() + direction);
-  }
-
-  return at;
-}
-
-function timestampOf(text: string): Date | null {
-  // Date-only strings parse as UTC, so append a time to get local midnight.
-  return parseIsoTimestamp(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text);
+  return time.at;
 }

@@ -62,7 +62,8 @@
     const regions = new Map(find('[data-live]', fresh).map(region => [region.dataset.live, region]));
     for (const region of find('[data-live]')) {
       const next = regions.get(region.dataset.live);
-      if (next === undefined || isInUse(region)) continue;
+      // A region inside another one has been replaced with it.
+      if (next === undefined || !region.isConnected || isInUse(region)) continue;
 
       const before = region.querySelector('.state, .button')?.textContent;
       const selected = find(':checked', region).map(box => box.value);
@@ -77,6 +78,7 @@
       if (['state', 'news'].includes(region.dataset.live) && after && after !== before) announce(after);
     }
     addCopyButtons();
+    showSelection();
     if (find('[data-live^="job "]').some(row => !regions.has(row.dataset.live))) showListChangedLink();
   }
 
@@ -111,7 +113,7 @@
     }
 
     const url = new URL(location.href);
-    url.searchParams.set('since', openedAt);
+    url.searchParams.set('opened', openedAt);
     try {
       const response = await fetch(url, { headers: { accept: 'text/html' } });
       if (response.redirected || response.status === 401 || response.status === 403) {
@@ -175,38 +177,47 @@
     }
   }
 
-  function addSelectAll() {
+  const rowBoxes = () => find('.selection td.pick input');
+
+  /** A live update may replace the whole table, and with it the checkbox in its header and the count. */
+  function showSelection() {
     const head = find('.selection th.pick')[0];
     if (!head) return;
-    const all = Object.assign(document.createElement('input'), {
-      type: 'checkbox',
-      ariaLabel: 'Select all on this page',
-    });
-    head.append(all);
-    const boxes = () => find('.selection td.pick input');
-    all.addEventListener('change', () => boxes().forEach(box => (box.checked = all.checked)));
-    find('.selection')[0].addEventListener('change', () => {
-      const count = boxes().filter(box => box.checked).length;
-      all.checked = count === boxes().length;
-      find('[data-count]')[0].textContent = `${count} selected:`;
-    });
+    const all =
+      head.querySelector('input') ??
+      head.appendChild(
+        Object.assign(document.createElement('input'), { type: 'checkbox', ariaLabel: 'Select all on this page' }),
+      );
+    const count = rowBoxes().filter(box => box.checked).length;
+    all.checked = count > 0 && count === rowBoxes().length;
+    for (const label of find('[data-count]')) label.textContent = `${count} selected:`;
   }
+
+  document.addEventListener('change', ({ target }) => {
+    if (target.matches('.selection th.pick input')) rowBoxes().forEach(box => (box.checked = target.checked));
+    if (target.matches('.selection .pick input')) showSelection();
+  });
 
   document.addEventListener('DOMContentLoaded', () => {
     showTimes(document);
     addSettings();
     addCopyButtons();
-    addSelectAll();
+    showSelection();
     schedulePoll();
 
     // Remove the action's result from the URL, so that a reload doesn't show its notice again.
     const url = new URL(location.href);
-    for (const name of ['told', 'n', 'left']) url.searchParams.delete(name);
+    for (const name of ['told', 'n', 'left', 'opened']) url.searchParams.delete(name);
+    // The server may have chosen the view, and must not choose another one for an auto-refresh.
+    const view = find('[data-view]')[0]?.dataset.view;
+    if (view) url.searchParams.set('view', view);
     history.replaceState(null, '', url);
   });
 
   document.addEventListener('submit', ({ target }) => {
     if (target.method !== 'get') return;
+    const zone = setting('times') === 'local' ? Intl.DateTimeFormat().resolvedOptions().timeZone : 'UTC';
+    for (const field of find('[name=zone]', target)) field.value = zone ?? 'unknown';
     // Disabled fields aren't submitted, which keeps empty parameters out of the URL.
     for (const field of find('input, select', target)) field.disabled = field.value === '';
     setTimeout(() => find(':disabled', target).forEach(field => (field.disabled = false)));

@@ -6,11 +6,12 @@ import { actions } from '../actions/all-actions.ts';
 import { layout, type MenuEntry } from '../components/layout.ts';
 import { notice, numberText, type Notice } from '../components/elements.ts';
 import { html } from '../html.ts';
-import { linkTo, linkWith } from '../links.ts';
+import { linkTo, linkWith, openedAtIn } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { pages } from '../pages/all-pages.ts';
-import type { Context, Page, View } from '../pages/page.ts';
+import type { Context, View } from '../pages/page.ts';
 import { forgetStateCounts } from '../queries/state-counts.ts';
+import { withResolvedTimes } from '../typed-times.ts';
 import { hasGuard, needsGuard, withoutGuard } from '../version-guard.ts';
 import { BadRequestError, BusyError, ForbiddenError, HttpError, NotFoundError } from './http-errors.ts';
 import { isSameOrigin, readForm } from './request.ts';
@@ -57,10 +58,14 @@ export async function handleRequest({
       return redirectTo(redirectUrl(result));
     }
 
-    const page = pageIn(context);
+    const name = pageNameIn(context);
+    const page = pages[name];
+    const resolved = withResolvedTimes(context, name);
+    // The browser script takes a redirect of its auto-refresh for a sign-out.
+    const hasUnresolvedTimes = resolved.toString() !== query.toString() && openedAtIn(query) === null;
     // A page's forms and its auto-refresh use its URL, which a user or an application may have written.
-    if (hasGuard(searchParams) !== needsGuard(query)) {
-      return redirectTo(linkWith(query, {}));
+    if (hasUnresolvedTimes || hasGuard(searchParams) !== needsGuard(query)) {
+      return redirectTo(linkWith(resolved, {}));
     }
     const result = await semaphore.run(() => page.show(context));
     return 'to' in result ? redirectTo(linkTo(result.to)) : render({ above: page.description, ...result });
@@ -74,7 +79,7 @@ export async function handleRequest({
   }
 }
 
-function pageIn({ query, access }: Context): Page {
+function pageNameIn({ query, access }: Context): PageName {
   const name = query.get('page') ?? firstPage(access);
   if (!Object.hasOwn(pages, name)) {
     throw new NotFoundError();
@@ -83,7 +88,7 @@ function pageIn({ query, access }: Context): Page {
     throw new ForbiddenError();
   }
 
-  return pages[name as PageName];
+  return name as PageName;
 }
 
 function firstPage(access: Access): PageName {

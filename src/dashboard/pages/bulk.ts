@@ -48,7 +48,7 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
     status: error === undefined ? 200 : 422,
     body: html`<div class="stack">
       ${error !== undefined && notice({ kind: 'bad', text: error })}
-      ${list !== undefined && html`<p>${filterText(context.query, list)}</p>`}
+      ${list !== undefined && html`<p>${filterText(context, list)}</p>`}
       ${next && notice({ kind: 'plain', text: 'More jobs may match. The search continues after this batch.' })}
       <ul class="bare">
         ${consequences(name, counts).map(text => html`<li>${text}</li>`)}

@@ -1,6 +1,6 @@
 import type { DeadLetterGroup } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { periodStart, parseTimestamp, periods, scopeFields, scopeIn, subjectFilter } from '../queries/job-list.ts';
+import { periodStart, periods, scopeFields, scopeIn, subjectFilter, timeIn } from '../queries/job-list.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
@@ -22,7 +22,7 @@ export const failedPage: Page = {
     const subject = context.query.get('subject')?.trim() || null;
     const within = context.query.get('within');
     const finishedFrom = periodStart(within ?? undefined, context.now);
-    const finishedBefore = parseTimestamp(context.query.get('before') ?? undefined);
+    const finishedBefore = timeIn(context, 'before');
     const { groups, searchedTo } = await groupsOf(context, scope, {
       ...subjectFilter(context.query),
       ...(finishedFrom && { finishedFrom }),

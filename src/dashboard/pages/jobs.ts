@@ -11,7 +11,7 @@ import {
   type ListField,
 } from '../queries/job-list.ts';
 import { nullIfTooSlow } from '../queries/shared-query.ts';
-import { linkTo, linkWith } from '../links.ts';
+import { linkTo, linkWith, openedAtIn } from '../links.ts';
 import { empty, notice, stateBadge, table, type Column, type Notice } from '../components/elements.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
 import { filterForm } from '../components/job/job-filter.ts';
@@ -227,11 +227,11 @@ function checkbox(job: JobSnapshot): Content {
 }
 
 /**
- * A refresh link with the number of jobs created or finished since the page was opened (`since`, sent by auto-refresh).
+ * A refresh link with the number of jobs created or finished since the page was opened.
  * Inserting their rows instead would shift the rows that the user is reading.
  */
 function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content {
-  const since = new Date(query.get('since') ?? '');
+  const since = new Date(openedAtIn(query) ?? '');
   const count = jobs.filter(({ createdAt, finishedAt }) => (finishedAt ?? createdAt) > since).length;
   if (count === 0) {
     return null;

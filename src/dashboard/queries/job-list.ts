@@ -5,6 +5,7 @@ import type { ListFilter } from './list-filter.ts';
 import type { Context } from '../pages/page.ts';
 import { unquoted } from '../search/quoting.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
+import { typedTime } from '../typed-times.ts';
 
 interface JobView {
   readonly label: string;
@@ -123,7 +124,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
       ...(group !== undefined && { group }),
       ...subjectFilter(query),
       ...metadataFilter(param('label')),
-      ...periodFilter(view.order, param, now),
+      ...periodFilter(view.order, { query, now }),
     },
   };
 }
@@ -183,9 +184,11 @@ function metadataFilter(text: string | undefined): Pick<JobFilter, 'metadata'> {
 }
 
 /** Applies the time range to the finish time in views that are sorted by it, otherwise to the creation time. */
-function periodFilter(order: JobOrder, param: (field: ListField) => string | undefined, now: Date): Partial<JobFilter> {
-  const from = periodStart(param('within'), now) ?? parseTimestamp(param('from'));
-  const before = parseTimestamp(param('before'));
+function periodFilter(order: JobOrder, context: Pick<Context, 'query' | 'now'>): Partial<JobFilter> {
+  const within = context.query.get('within')?.trim() || undefined;
+  const [start, typed] = [periodStart(within, context.now), timeIn(context, 'from')];
+  const from = start === undefined || (typed !== undefined && typed > start) ? typed : start;
+  const before = timeIn(context, 'before');
   const [first, last] =
     order === 'ended' ? (['finishedFrom', 'finishedBefore'] as const) : (['createdFrom', 'createdBefore'] as const);
 
@@ -199,7 +202,17 @@ export function periodStart(period: string | undefined, now: Date): Date | undef
     : new Date(now.getTime() - periods[oneOf('time range', Object.keys(periods), period)]!.ms);
 }
 
-/** @throws BadRequestError unless the text is an ISO 8601 date or timestamp */
+/** @throws BadRequestError */
+export function timeIn(context: Pick<Context, 'query' | 'now'>, field: 'from' | 'before'): Date | undefined {
+  const text = context.query.get(field);
+  return text?.trim() ? typedTime(context, text).at : undefined;
+}
+
+/**
+ * Parses a time that the dashboard has written into a form or a link.
+ *
+ * @throws BadRequestError unless the text is an ISO 8601 date or timestamp
+ */
 export function parseTimestamp(text: string | undefined): Date | undefined {
   if (text === undefined) {
     return undefined;

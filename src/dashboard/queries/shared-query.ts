@@ -1,5 +1,6 @@
 import { QueryTooSlowError } from '../../index.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import { openedAtIn } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 
 interface CacheEntry<T> {
@@ -40,11 +41,11 @@ export function sharedQuery<T>(
 }
 
 /**
- * Only auto-refresh sends the URL parameter `since`. The parameter `told` (an action's result code) means that the user
- * just made a change, which a query in flight may have missed.
+ * The parameter `told` (an action's result code) means that the user just made a change, which a query in flight may
+ * have missed.
  */
 function isFreshFor({ query, now, receivedAt }: Context, { at, endedAt }: CacheEntry<unknown>): boolean {
-  return now.getTime() - at < ttlMs && (query.has('since') || (receivedAt < endedAt && !query.has('told')));
+  return now.getTime() - at < ttlMs && (openedAtIn(query) !== null || (receivedAt < endedAt && !query.has('told')));
 }
 
 /**

@@ -3,7 +3,7 @@ import { html, untrustedPlainText, untrustedText, type Content, type Html } from
 import { listFields, periods, type JobList, type ListField } from '../../queries/job-list.ts';
 import type { Context } from '../../pages/page.ts';
 import { guardPrefix } from '../../version-guard.ts';
-import { field, filterChip, filterInput, inputWithSuggestions } from '../form.ts';
+import { field, filterChip, filterInput, filterTime, inputWithSuggestions, timeChip } from '../form.ts';
 import { reasonText } from './job-summary.ts';
 
 /** The filter form, and the active filters, each with a link that removes it. */
@@ -18,11 +18,12 @@ export function filterForm(context: Context, list: JobList, jobs: readonly JobSn
       <summary class="button">Filter</summary>
       <form class="panel stack">${fieldsOf(context, list, jobs)}<button class="button primary">Apply</button></form>
     </details>
-    ${active.map(name => chip(query, name))}
+    ${active.map(name => (isTime(name) ? timeChip(context, name, labels[name]) : chip(query, name)))}
   </div>`;
 }
 
 const filterFields = listFields.filter(name => name !== 'view');
+const isTime = (name: ListField) => name === 'from' || name === 'before';
 
 const labels: Readonly<Record<ListField, string>> = {
   view: 'View',
@@ -43,11 +44,12 @@ const labels: Readonly<Record<ListField, string>> = {
 };
 
 /** Describes the active filters, for the confirmation page of a bulk action. */
-export function filterText(query: URLSearchParams, { view, scope }: JobList): Html {
+export function filterText(context: Context, { view, scope }: JobList): Html {
+  const { query } = context;
   const active = filterFields.filter(name => name !== 'scope' && query.get(name)?.trim());
 
   return html`${view.label} jobs ${scope === null ? 'in all scopes' : scope !== '' && html`in scope ${untrustedText(scope)}`}
-    ${active.length === 0 ? '· no filter' : active.map(name => html` · ${labels[name]} <strong>${untrustedText(valueOf(query, name))}</strong>`)}`; // prettier-ignore
+    ${active.length === 0 ? '· no filter' : active.map(name => html` · ${labels[name]} <strong>${isTime(name) ? filterTime(context, name) : untrustedText(valueOf(query, name))}</strong>`)}`; // prettier-ignore
 }
 
 function valueOf(query: URLSearchParams, name: ListField): string {
