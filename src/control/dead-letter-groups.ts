@@ -5,6 +5,7 @@ import { firstLineOf, sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { patternAfter } from '../core/input/dashboard-reads.ts';
+import { errorPattern } from '../core/input/error-pattern.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
@@ -216,18 +217,18 @@ function messageOf({ lastErrorMessage, lastError = null }: BriefJob & { readonly
   return lastErrorMessage ?? firstLineOf(lastError);
 }
 
-function hashOf(pattern: string | null): string | null {
+export function hashOf(pattern: string | null): string | null {
   return pattern === null ? null : sha256(JSON.stringify(pattern)).slice(0, 32);
 }
 
-/** Memoizes `patternOf`, because most errors with the same cause have the same message. */
-function memoized(patternOf: (message: string) => string): (message: string) => string {
-  const known = new Map<string, string>();
+/** Memoizes a function of an error, because most errors with the same cause have the same message. */
+export function memoized<T>(compute: (message: string) => T): (message: string) => T {
+  const known = new Map<string, T>();
 
   return message => {
-    const pattern = known.get(message) ?? patternOf(message);
-    known.set(message, pattern);
-    return pattern;
+    const result = known.get(message) ?? compute(message);
+    known.set(message, result);
+    return result;
   };
 }
 
@@ -256,47 +257,4 @@ function parsed(id: string): IdFields {
   }
 
   throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);
-}
-
-/** Only this many leading characters of an error message count for grouping. */
-const comparedLength = 300;
-
-const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
-
-const wordWithDigits = /[\p{L}\p{N}]*\p{N}[\p{L}\p{N}]*/gu;
-
-/** Matches adjacent placeholders, so that `10.0.0.7:5432` counts as one number. */
-const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
-
-/**
- * A word up to this length with one run of digits is a name, not an id, and keeps its letters: `S3Error` becomes
- * `S…Error`.
- */
-const longestName = 15;
-
-/** A number that `HTTP`, `status` or the like marks as an HTTP status code, which tells causes apart. */
-const statusCode =
-  /(?<=\b(?:HTTP(?:\/[\d.]{1,3}| error)?|status(?:[ _]?code)?|response code|responded with)["']?[ :=]{1,3})([1-5]\d\d)(?![\p{L}\p{N}]|[-.,:/]\p{N})/iu;
-
-/**
- * Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. HTTP status
- * codes stay.
- */
-export function errorPattern(message: string): string {
-  return message
-    .slice(0, comparedLength)
-    .replace(uuid, '…')
-    .split(statusCode)
-    .map((part, index) => (index % 2 === 1 ? part : withoutNumbers(part)))
-    .join('');
-}
-
-function withoutNumbers(text: string): string {
-  return text
-    .replace(wordWithDigits, word => (isName(word) ? word.replace(/\p{N}+/gu, '…') : '…'))
-    .replace(severalInARow, '…');
-}
-
-function isName(word: string): boolean {
-  return word.length <= longestName && /^\p{L}+\p{N}+\p{L}*$/u.test(word);
 }

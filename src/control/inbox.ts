@@ -6,20 +6,30 @@ import type {
   DeadLetteredMessage,
   InboxFilter,
   InboxQueries,
+  InboxScope,
   Overtaken,
   ReplayAnswer,
   StoredDeadLetter,
 } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
+import {
+  countDeadLetters,
+  findStartedReplays,
+  maxGrouped,
+  onlyReceipts,
+  summarizeInbox,
+  type ReceiptName,
+} from '../core/input/inbox-summary.ts';
 import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
 import { findOvertaken, holdsBack } from '../core/input/replay-order.ts';
-import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
+import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { maxTextLength } from './jobs/job-filter.ts';
+import { inboxGroupsOf, listMembers, scopeOfGroup, type InboxGroups } from './message-groups.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
 
 /** One page of dead-lettered messages. */
@@ -60,10 +70,25 @@ export interface KeptDeadLetters {
    * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
    *
+   * It also erases stored messages whose replay has started and waits for a retry. For those, `since` and `before` compare
+   * the time when they were received. `running` is present if it has left any because their handler is running.
+   *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    * @throws SchemaMissingError if there may be content that the database role can't delete
    */
-  discard(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
+  discard(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer & { readonly running?: number }>;
+}
+
+/** The method of `jobs.inbox` that groups dead letters. */
+export interface InboxGrouping {
+  /**
+   * Groups the most recent dead letters by consumer, name, and error without its numbers and ids. To act on a whole
+   * group, pass its `id` as `group` to another method.
+   *
+   * @param filter.newest how many of the most recent dead letters to examine: 1 to 10,000.
+   * @default 1000
+   */
+  groups(filter?: Omit<InboxFilter, 'group'> & { readonly newest?: number }): Promise<InboxGroups>;
 }
 
 interface InboxStores {
@@ -77,13 +102,28 @@ type ReplayOptions = BulkOptions & { readonly [holdsBack]?: (consumer: string, m
 
 type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
 
-export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLetters {
+export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLetters & InboxGrouping {
   return Object.freeze({
     list: (filter: InboxFilter = {}, page: MessagePageOptions = {}) => {
       return withInbox('inbox.list()', ({ inbox }) => {
-        const checked = checkedFilter(filter);
-        return messagePage(page, (after, limit) => inbox.list(checked, after, limit));
+        const scope = checkedFilter(filter);
+        return messagePage(page, (after, limit) => {
+          return scope.isMember ? listMembers(inbox, scope, after, limit) : inbox.list(scope, after, limit);
+        });
       });
+    },
+    groups: (options: InboxFilter & { readonly newest?: number } = {}) => {
+      return withInbox('inbox.groups()', ({ inbox }) => {
+        const { newest = 1000, ...filter } = checkKnown(options, [...conditions.filter(x => x !== 'group'), 'newest']);
+        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
+      });
+    },
+    [summarizeInbox]: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),
+    [countDeadLetters]: (filter: InboxFilter) => {
+      return withInbox('inbox.list()', ({ inbox }) => inbox.count(checkedFilter(filter)));
+    },
+    [findStartedReplays]: (filter: InboxFilter, latest: number | null = null) => {
+      return withInbox('inbox.list()', ({ inbox }) => inbox.startedReplays(checkedFilter(filter), latest));
     },
     [searchMessages]: (query: MessageQuery) => {
       return withInbox('inbox.list()', ({ inbox }) => {
@@ -151,28 +191,30 @@ async function changeAll(
   filter: InboxFilter,
   options: ReplayOptions,
   onChanged: (consumer: string, messageId: string) => void,
-): Promise<BulkAnswer> {
+): Promise<BulkAnswer & { readonly running?: number }> {
   const checked = checkedBulkFilter(filter);
   const { limit, preview, onProgress } = checkedBulk(options);
   const selection = await inbox.select(checked, action);
   const { matched, changeable } = selection;
   if (preview || changeable === 0) {
-    return { matched, affected: Math.min(changeable, limit) };
+    return { matched, affected: Math.min(changeable, limit), ...(selection.running && { running: selection.running }) };
   }
 
   // `outbox.discard()` records the same action.
   const recorded = { ...options, inbox: true };
-  const getActor = bulkActor(jobs, `${action}_message`, () => checked, recorded);
+  const { isMember: _, ...audited } = { ...checked, ...(filter.group !== undefined && { group: filter.group }) };
+  const getActor = bulkActor(jobs, `${action}_message`, () => audited, recorded);
   const isHeldBack = options[holdsBack];
   const order = action === 'replay' && isHeldBack === undefined ? await inbox.replayOrder(checked) : null;
-  let affected = 0;
-  for await (const { consumer, ids } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
-    const batch = { consumer, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
+  let [affected, running] = [0, 0];
+  for await (const { consumer, ids, isStarted } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
+    const batch = { consumer, isStarted, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
     if (batch.ids.length === 0) continue;
     await order?.add(batch);
     const changed = await selection.change(batch, await getActor());
     changed.forEach(id => onChanged(consumer, id));
     affected += changed.length;
+    if (isStarted) running += ids.length - changed.length;
     onProgress?.({ matched, affected });
     if (affected === limit) break;
     // SQLite is synchronous: yield to the event loop between batches.
@@ -180,7 +222,7 @@ async function changeAll(
   }
   (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
-  return { matched, affected };
+  return { matched, affected, ...(running > 0 && { running }) };
 }
 
 /** Names no key, because keys may be personal data. */
@@ -195,7 +237,7 @@ function warnOfOrder(logger: Logger, { consumer, stored, unstored }: Overtaken):
 }
 
 /** @throws InvalidOptionError for an unset variable or a missing `await`, which would widen the change */
-function checkedBulkFilter(filter: InboxFilter): InboxFilter {
+function checkedBulkFilter(filter: InboxFilter): InboxScope {
   if (Object.prototype.toString.call(filter) !== '[object Object]') {
     throw new InvalidOptionError('filter', 'be an object with conditions, or {} for all dead letters', filter);
   }
@@ -207,19 +249,29 @@ function checkedBulkFilter(filter: InboxFilter): InboxFilter {
   return checkedFilter(filter);
 }
 
-const conditions = ['consumers', 'names', 'ids', 'keys', 'since', 'before'] as const;
+const conditions = ['consumers', 'names', 'ids', 'keys', 'since', 'before', 'group'] as const;
 
 /** Returns a copy, because a bulk call reads the filter again for each batch. @throws InvalidOptionError */
-function checkedFilter(filter: InboxFilter): InboxFilter {
-  const { consumers, names, ids, keys, since, before } = checkKnown(filter, conditions);
+function checkedFilter(filter: InboxFilter & { readonly [onlyReceipts]?: readonly ReceiptName[] }): InboxScope {
+  const { consumers, names, ids, keys, since, before, group } = checkKnown(filter, conditions);
   Object.entries({ consumers, names, ids }).forEach(([field, values]) => checkedList(field, values));
   // A key may be any string: one that the database can't store is looked up by its hash.
   const areTexts = Array.isArray(keys) && keys.every(key => typeof key === 'string');
   checkedList('keys', areTexts ? keys.map(storable) : keys);
   Object.entries({ since, before }).forEach(([field, at]) => at !== undefined && checkedInstant(field, at));
 
-  const given = conditions.filter(field => filter[field] !== undefined);
   const copyOf = (value: readonly string[] | Date) => ('length' in value ? [...value] : new Date(value));
+  const given = Object.entries({ consumers, names, ids, keys, since, before });
+  const copy: InboxScope = Object.fromEntries(
+    given.flatMap(([field, value]) => (value ? [[field, copyOf(value)]] : [])),
+  );
+  const scope = group === undefined ? copy : scopeOfGroup({ ...copy, group });
+  const only = filter[onlyReceipts];
 
-  return Object.fromEntries(given.map(field => [field, copyOf(filter[field]!)]));
+  return only === undefined ? scope : { ...scope, isMember: isOneOf(only, scope) };
+}
+
+function isOneOf(receipts: readonly ReceiptName[], { isMember }: InboxScope): NonNullable<InboxScope['isMember']> {
+  const names = new Set(receipts.map(({ id, consumer }) => `${id}\0${consumer}`));
+  return letter => names.has(`${letter.id}\0${letter.consumer}`) && isMember?.(letter) !== false;
 }

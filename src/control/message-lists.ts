@@ -14,7 +14,10 @@ const defaultLimit = 50;
 const maxLimit = 200;
 const maxValues = 1000;
 
-type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }>;
+type Listed<S> = ReadonlyArray<{ readonly message: S; readonly position: MessagePosition }> & {
+  /** Where to continue after a list that is short, but not complete. */
+  readonly searchedTo?: MessagePosition | null;
+};
 
 /** Reads one page of messages, with the cursor of the next. */
 export async function messagePage<S>(
@@ -26,10 +29,11 @@ export async function messagePage<S>(
 
   const listed = await list(cursor === undefined ? null : positionOf(cursor), limit + 1);
   const page = listed.slice(0, limit);
+  const end = listed.length > limit ? page.at(-1)!.position : listed.searchedTo;
 
   return Object.freeze({
     messages: Object.freeze(page.map(({ message }) => message)),
-    next: listed.length > limit ? cursorOf(page.at(-1)!.position) : null,
+    next: end ? cursorOf(end) : null,
   });
 }
 

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { errorPattern } from '../../src/control/dead-letter-groups.ts';
+import { errorPattern } from '../../src/core/input/error-pattern.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -60,7 +60,7 @@ forEachDriver(driver => {
     });
 
     test.each<[InboxFilter, string[]]>([
-      [{ ids: ['a', 'c', 'processed', 'claimed'] }, ['c', 'a']],
+      [{ ids: ['a', 'c', 'processed', 'live'] }, ['c', 'a']],
       [{ keys: ['k1'] }, ['b', 'a']],
       [{ keys: ['k1', 'k2'], consumers: ['billing'] }, ['c', 'a']],
       [{ keys: ['k1', 'k2'], names: ['order.sent'] }, ['c']],
@@ -77,7 +77,7 @@ forEachDriver(driver => {
         { id: 'c', key: 'k2', name: 'order.sent', receipt: 'processing' },
         { id: 'd' },
         { id: 'processed', key: 'k1', receipt: 'processed', at: 2 },
-        { id: 'claimed', key: 'k1', receipt: 'failed', state: 'running', at: null },
+        { id: 'live', receipt: 'failed', state: null, at: null },
       );
       const before = await stored();
       const answer = { matched: ids.length, affected: ids.length };

@@ -1,7 +1,15 @@
 import { instantOf, type Micros } from '../../core/basics/clock.ts';
-import type { DeadLetterBatch, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
+import type { BriefDeadLetter, DeadLetterBatch, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
-import { contentKey, isContentOf, isListed, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
+import {
+  contentKey,
+  failedReplayToken,
+  isContentOf,
+  isListed,
+  isReceiptOfContent,
+  storedKey,
+  withIds,
+} from './inbox-content.ts';
 import { Raw, sql, type Selected, type Statement } from './statement.ts';
 import { sqlNull, unionAll } from './syntax.ts';
 import { columnsOf, type Numeric, type TableRow } from './table-rows.ts';
@@ -29,6 +37,10 @@ const listedStates = ['dead_lettered', 'failed', 'processing'].map(state => new 
 
 /** Dead-lettered messages and those that their broker discards (see `listNearLimit`), the most recent first. */
 export function listDeadLettered(t: Tables, filter: InboxFilter, after: MessagePosition | null, limit: number) {
+  return sql<Selected<typeof deadLetterColumns>>`${newestOf(t, sql`${deadLetterColumns}`, filter, after, limit)}`;
+}
+
+function newestOf(t: Tables, columns: Statement, filter: InboxFilter, after: MessagePosition | null, limit: number) {
   // Not every database derives an index range from a row comparison.
   const position =
     after === null
@@ -36,10 +48,46 @@ export function listDeadLettered(t: Tables, filter: InboxFilter, after: MessageP
       : sql`and finished_at <= ${after.at} and (finished_at, message_id, consumer) < (${after.at}, ${after.id}, ${after.consumer})`;
   const newest = sql`order by finished_at desc, message_id desc, consumer desc limit ${limit}`;
   const pages = sourcesOf(t, filter, position).map(source => {
-    return sql`select * from (select ${deadLetterColumns} ${source} ${newest}) as page`;
+    return sql`select * from (select ${columns} ${source} ${newest}) as page`;
   });
 
-  return sql<Selected<typeof deadLetterColumns>>`${unionAll(pages)} ${newest}`;
+  return sql`${unionAll(pages)} ${newest}`;
+}
+
+/** As much of the error of the receipt `r` as its pattern compares. */
+export const errorHead: Statement = sql`substr(r.last_error, 1, 300)`;
+
+const briefColumns = columnsOf('inbox', ['message_id', 'consumer', 'name', 'state', 'received_at', 'finished_at']);
+
+/** Like `listDeadLettered`, without the stack traces and with the state of the content. */
+export function listBriefly(
+  t: Tables,
+  filter: InboxFilter,
+  { after, limit, hasContent }: { after: MessagePosition | null; limit: number; hasContent: boolean },
+) {
+  return sql<Selected<typeof briefColumns> & Pick<BriefDeadLetter, 'error' | 'storage'>>`
+    select r.*, ${storageOf(t, hasContent)} as storage
+    from (${newestOf(t, sql`${briefColumns}, ${errorHead} as error`, filter, after, limit)}) as r
+    order by finished_at desc, message_id desc, consumer desc
+  `;
+}
+
+/** The `BriefDeadLetter['storage']` of the receipt `r`. */
+function storageOf({ content, syntax }: Tables, hasContent: boolean): Statement {
+  const state = sql`case when c.state = 'stored' and c.token = ${failedReplayToken} then 'failed_again' else c.state end`;
+
+  return hasContent
+    ? sql`(select ${state} from ${content} c ${syntax.useIndex('primary')} where ${isReceiptOfContent})`
+    : sqlNull;
+}
+
+/** Counts up to `limit` dead letters of each state. The order keeps PostgreSQL from scanning the table for them. */
+export function countListed(t: Tables, limit: number) {
+  const pages = sourcesOf(t, {}).map(source => {
+    return sql`select * from (select finished_at ${source} order by finished_at limit ${t.syntax.limit(limit)}) as page`;
+  });
+
+  return sql<{ listed: Numeric }>`select count(*) as listed from (${unionAll(pages)}) as pages`;
 }
 
 /**
@@ -77,17 +125,16 @@ export function deadLetteredWithin(t: Tables, scope: DeadLetterScope, range: Ran
   return sql<ReceiptKey>`${unionAll(matches)} order by finished_at, message_id, consumer`;
 }
 
-/** For each consumer: how many dead letters match, the time of the newest, and how many a replay would change. */
-export function countDeadLettered(t: Tables, filter: InboxFilter, countsReplayable: boolean) {
-  const isReplayable = countsReplayable ? contentMeets(t, sql`and ${acceptsReplay}`) : sql`1 = 0`;
+/** For each consumer and state of the content: how many dead letters match, and the time of the newest. */
+export function countDeadLettered(t: Tables, filter: InboxFilter, readsContent: boolean) {
   const matches = sourcesOf(t, filter).map(source => {
-    return sql`select consumer, finished_at, case when ${isReplayable} then 1 else 0 end as replayable ${source}`;
+    return sql`select consumer, finished_at, ${storageOf(t, readsContent)} as storage ${source}`;
   });
 
-  return sql<{ consumer: string; matched: Numeric; replayable: Numeric; newest: Numeric }>`
-    select consumer, count(*) as matched, sum(replayable) as replayable, max(finished_at) as newest
+  return sql<Pick<BriefDeadLetter, 'consumer' | 'storage'> & { matched: Numeric; newest: Numeric }>`
+    select consumer, storage, count(*) as matched, max(finished_at) as newest
     from (${unionAll(matches)}) as matches
-    group by consumer order by consumer
+    group by consumer, storage order by consumer
   `;
 }
 
@@ -127,17 +174,20 @@ function sourcesOf(t: Tables, scope: DeadLetterScope, more: Statement = sql``): 
   });
 }
 
-function receiptConditions({ consumers, names, since, before, until }: DeadLetterScope): Statement {
+/** The `and` conditions on the receipt `r`, other than its id and key. */
+export function receiptConditions(scope: DeadLetterScope, time: Statement = sql`r.finished_at`): Statement {
+  const { consumers, names, since, before, until } = scope;
+
   return sql`
     ${oneOf(sql`r.consumer`, consumers)} ${oneOf(sql`r.name`, names)}
-    ${since === undefined ? sql`` : sql`and r.finished_at ${atOrAfter(instantOf(since)!)}`}
-    ${before === undefined ? sql`` : sql`and r.finished_at < ${instantOf(before)}`}
-    ${until === undefined ? sql`` : sql`and r.finished_at <= ${until}`}
+    ${since === undefined ? sql`` : sql`and ${time} ${atOrAfter(instantOf(since)!)}`}
+    ${before === undefined ? sql`` : sql`and ${time} < ${instantOf(before)}`}
+    ${until === undefined ? sql`` : sql`and ${time} <= ${until}`}
   `;
 }
 
 /** Whether the receipt `r` has content that meets some `and` conditions. A scalar subquery is always one lookup. */
-function contentMeets({ content, syntax }: Tables, conditions: Statement): Statement {
+export function contentMeets({ content, syntax }: Tables, conditions: Statement): Statement {
   return sql`(
     select 1 from ${content} c ${syntax.useIndex('primary')} where ${isReceiptOfContent} and (1 = 1 ${conditions}) is true
   ) is not null`;
@@ -295,8 +345,12 @@ function meetsFilter(filter: InboxFilter): Statement {
 /** Replaces the error of a discarded message, which would otherwise look as if its handler had succeeded. */
 const discardedByOperator = 'Discarded by an operator.';
 
-/** The receipts stay as `processed`, so that every version skips a redelivery, and `prune()` deletes them. */
 export function discardReceipts(t: Tables, { consumer, ids }: DeadLetterBatch, scope: DeadLetterScope, now: Micros) {
+  return discardWhere(t, sql`${withIds(consumer, ids)} and (${isListed} ${receiptConditions(scope)}) is true`, now);
+}
+
+/** The receipts stay as `processed`, so that every version skips a redelivery, and `prune()` deletes them. */
+export function discardWhere(t: Tables, where: Statement, now: Micros) {
   return t.syntax.update({
     table: t.inbox,
     alias: 'r',
@@ -309,6 +363,6 @@ export function discardReceipts(t: Tables, { consumer, ids }: DeadLetterBatch, s
       last_error: discardedByOperator,
       finished_at: now,
     },
-    where: sql`${withIds(consumer, ids)} and (${isListed} ${receiptConditions(scope)}) is true`,
+    where,
   });
 }

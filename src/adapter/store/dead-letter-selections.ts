@@ -1,6 +1,13 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
+import { compareTexts } from '../../core/basics/text.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { DeadLetterBatch, DeadLetterSelection, InboxFilter } from '../../core/contracts/messages.ts';
+import type {
+  BriefDeadLetter,
+  DeadLetterBatch,
+  DeadLetterSelection,
+  InboxScope,
+} from '../../core/contracts/messages.ts';
+import type { DeadLetterCounts } from '../../core/input/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
@@ -19,31 +26,35 @@ import {
   type RangeEnd,
   type ReceiptKey,
 } from '../sql/inbox-dead-letters.ts';
+import { discardStartedReplays } from '../sql/replay-progress.ts';
 import type { Run } from '../sql/statement.ts';
 import { contentStates } from '../sql/stored-documents.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
+import { allBriefDeadLetters } from './brief-dead-letters.ts';
+import { startedReplaysOf } from './replay-progress.ts';
 import type { StoreDeps } from './store-deps.ts';
-import { canReadContent } from './stored-content.ts';
+import { canReadContent, keyOf } from './stored-content.ts';
 
 /** No index has the messages of several keys in order, so a lookup reads all their ids at once. More need a scan. */
 const maxLookedUp = 5000;
 const rowsPerRange = 500;
 
 /** The dead letters of `inbox.replayAll()`. Only the positions of one consumer are comparable. */
-export async function selectForReplay(deps: StoreDeps, filter: InboxFilter): Promise<DeadLetterSelection> {
+export async function selectForReplay(deps: StoreDeps, filter: InboxScope): Promise<DeadLetterSelection> {
   const { tables, read } = deps.bulkSearching ?? deps.session;
-  const { counts, matched, scope } = await count(deps, filter, { countsReplayable: true });
+  const { counts, matched, scope, isSelected } = await count(deps, filter, { readsContent: true });
+  const replayable = counts.filter(({ storage }) => ![null, 'queued', 'unreadable'].includes(storage));
 
   return {
     matched,
-    changeable: counts.reduce((sum, { replayable }) => sum + Number(replayable), 0),
+    changeable: sumOf(replayable),
     async *batches(nextSize) {
-      for (const { consumer } of counts.filter(({ replayable }) => Number(replayable) > 0)) {
+      for (const consumer of new Set(replayable.map(row => row.consumer))) {
         yield* inBatches(nextSize, {
           endAfter: async after =>
             isLookup(scope) ? [] : read(ordinalRangeEnd(tables, consumer, after, rowsPerRange)),
-          rowsWithin: range => read(replayableWithin(tables, scope, consumer, range)),
+          rowsWithin: async range => (await read(replayableWithin(tables, scope, consumer, range))).filter(isSelected),
         });
       }
     },
@@ -65,34 +76,44 @@ export async function queueReplays(
   return batch.ids.filter(id => queued.has(id));
 }
 
-/** The dead letters of `inbox.discard()`. */
-export async function selectForDiscard(deps: StoreDeps, filter: InboxFilter): Promise<DeadLetterSelection> {
+/** The dead letters of `inbox.discard()`, and then the started replays, which a consumer may add to meanwhile. */
+export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Promise<DeadLetterSelection> {
   const { tables, read } = deps.bulkSearching ?? deps.session;
   if (filter.keys !== undefined && !(await canReadContent(deps, read))) {
     // Finding no message would look like a complete erasure.
     await assertNoHiddenContent(deps, read);
   }
-  const { matched, scope } = await count(deps, filter, { countsReplayable: false });
+  const { matched, scope, isSelected } = await count(deps, filter, { readsContent: false });
+  const started = await startedReplaysOf(deps, filter, null);
+  const running = started.filter(({ isRunning }) => isRunning).length;
 
   return {
-    matched,
-    changeable: matched,
-    batches: nextSize => {
-      return inBatches(nextSize, {
+    matched: matched + started.length,
+    changeable: matched + started.length - running,
+    running,
+    async *batches(nextSize) {
+      yield* inBatches(nextSize, {
         endAfter: async after => (isLookup(scope) ? [] : read(finishedRangeEnd(tables, scope, after, rowsPerRange))),
-        rowsWithin: range => read(deadLetteredWithin(tables, scope, range)),
+        rowsWithin: async range => (await read(deadLetteredWithin(tables, scope, range))).filter(isSelected),
       });
+
+      const left = (await startedReplaysOf(deps, filter, null)).map(({ id, consumer }) => ({
+        message_id: id,
+        consumer,
+      }));
+      for (const batch of batchesOf(left, nextSize)) yield { ...batch, isStarted: true };
     },
-    change: (batch, by) => discard(deps, batch, by, scope),
+    change: (batch, by) => discard(deps, batch, by, batch.isStarted ? filter : scope),
   };
 }
 
 /** Receipts come first, because a consumer holds the lock on a receipt while it stores the content. */
 function discard(deps: StoreDeps, batch: DeadLetterBatch, by: DoneBy, scope: DeadLetterScope): Promise<string[]> {
   const { tables, atomically } = deps.session;
+  const statement = batch.isStarted ? discardStartedReplays : discardReceipts;
 
   return atomically(async run => {
-    const receipts = await run(discardReceipts(tables, batch, scope, deps.clock.now()));
+    const receipts = await run(statement(tables, batch, scope, deps.clock.now()));
     if (receipts.length > 0) {
       await eraseContent(deps, run, batch.consumer, receipts);
     }
@@ -138,32 +159,65 @@ async function* inBatches(nextSize: () => number, ranges: Ranges): AsyncGenerato
   do {
     const end: Numeric | null = (await ranges.endAfter(after))[0]?.up_to ?? null;
     const upTo: number | null = end === null ? null : Number(end);
-    const left = await ranges.rowsWithin({ after, upTo });
-
-    while (left.length > 0) {
-      const rows = left.splice(0, nextSize());
-      for (const consumer of new Set(rows.map(row => row.consumer))) {
-        yield { consumer, ids: rows.filter(row => row.consumer === consumer).map(row => row.message_id) };
-      }
-    }
+    yield* batchesOf(await ranges.rowsWithin({ after, upTo }), nextSize);
     after = upTo;
     // SQLite is synchronous: yield to the event loop, also after a range without matches.
     await nextTurn();
   } while (after !== null);
 }
 
-async function count(deps: StoreDeps, filter: InboxFilter, { countsReplayable }: { countsReplayable: boolean }) {
+function* batchesOf(left: ReceiptKey[], nextSize: () => number): Generator<DeadLetterBatch> {
+  while (left.length > 0) {
+    const rows = left.splice(0, nextSize());
+    for (const consumer of new Set(rows.map(row => row.consumer))) {
+      yield { consumer, ids: rows.filter(row => row.consumer === consumer).map(row => row.message_id) };
+    }
+  }
+}
+
+export async function countsOf(deps: StoreDeps, filter: InboxScope): Promise<DeadLetterCounts> {
+  const { counts, matched } = await count(deps, filter, { readsContent: true });
+  const countOf = (storage: Count['storage']) => sumOf(counts.filter(row => row.storage === storage));
+
+  return { matched, unstored: countOf(null), unreadable: countOf('unreadable') };
+}
+
+type Count = Pick<BriefDeadLetter, 'consumer' | 'storage'> & Record<'matched' | 'newest', Numeric>;
+
+async function count(
+  deps: StoreDeps,
+  { isMember, ...filter }: InboxScope,
+  { readsContent }: { readsContent: boolean },
+) {
   const { tables, read } = deps.bulkSearching ?? deps.session;
   const hasContent = await canReadContent(deps, read);
-  const counts =
+  const all: Count[] =
     filter.keys === undefined || hasContent
-      ? await read(countDeadLettered(tables, filter, countsReplayable && hasContent))
+      ? await read(countDeadLettered(tables, filter, readsContent && hasContent && isMember === undefined))
       : [];
-  const matched = counts.reduce((sum, row) => sum + Number(row.matched), 0);
   // Not the current time, because this process's clock may lag behind the consumers'.
-  const until = counts.reduce((newest, row) => Math.max(newest, Number(row.newest)), 0);
+  const until = all.reduce((newest, row) => Math.max(newest, Number(row.newest)), 0);
+  const scope = { ...filter, until, scansKeys: sumOf(all) > maxLookedUp };
+  const members = isMember && (await membersOf(deps, scope, isMember));
+  const counts = members ? [...members.values()].sort((a, b) => compareTexts(a.consumer, b.consumer)) : all;
 
-  return { counts, matched, scope: { ...filter, until, scansKeys: matched > maxLookedUp } };
+  return { counts, matched: sumOf(counts), scope, isSelected: (row: ReceiptKey) => members?.has(keyOf(row)) ?? true };
+}
+
+/** A member that fails with another error afterwards is newer than `scope.until`, so no change takes it. */
+async function membersOf(deps: StoreDeps, scope: DeadLetterScope, isMember: NonNullable<InboxScope['isMember']>) {
+  const members = new Map<string, Count>();
+  for await (const letters of allBriefDeadLetters(deps, scope)) {
+    for (const { id, consumer, storage, at } of letters.filter(isMember)) {
+      members.set(keyOf({ message_id: id, consumer }), { consumer, storage, matched: 1, newest: at });
+    }
+  }
+
+  return members;
+}
+
+function sumOf(counts: readonly Count[]): number {
+  return counts.reduce((sum, row) => sum + Number(row.matched), 0);
 }
 
 function noteFor(action: 'replay_message' | 'discard_message', { message_id, consumer }: ReceiptKey, answer: string) {

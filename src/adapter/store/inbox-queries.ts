@@ -4,6 +4,7 @@ import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
   InboxFilter,
   InboxQueries,
+  InboxScope,
   MessagePosition,
   ReplayAnswer,
   StoredDeadLetter,
@@ -26,12 +27,14 @@ import { readMessage } from '../sql/outbox.ts';
 import { contentKeys, contentStates, readDocument } from '../sql/stored-documents.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';
-import { queueReplays, selectForDiscard, selectForReplay } from './dead-letter-selections.ts';
+import { briefDeadLetters } from './brief-dead-letters.ts';
+import { countsOf, queueReplays, selectForDiscard, selectForReplay } from './dead-letter-selections.ts';
 import { MessageSearch } from './message-search.ts';
 import { toOutboxSnapshot } from './outbox-queries.ts';
 import { replayOrderOf } from './replay-order.ts';
+import { startedReplaysOf, summaryOf } from './replay-progress.ts';
 import type { StoreDeps } from './store-deps.ts';
-import { canReadContent, keyOf, parseDocument, toStored } from './stored-content.ts';
+import { canReadContent, keyOf, originalKeys, parseDocument, toStored } from './stored-content.ts';
 
 /** The SQL behind `jobs.inbox`: lists, replays and discards dead-lettered messages, and finds stuck consumers. */
 export class MikroOrmInboxQueries implements InboxQueries {
@@ -69,16 +72,33 @@ export class MikroOrmInboxQueries implements InboxQueries {
   }
 
   async #storedOf(receipts: readonly ReceiptKey[]): Promise<Map<string, StoredDeadLetter>> {
-    const { session, dialect } = this.#deps;
-    const rows = await session.read(contentKeys(session.tables, dialect.search, receipts));
+    const { tables, read } = this.#deps.session;
+    const rows = await read(contentKeys(tables, receipts));
+    const keys = await originalKeys(this.#deps, read, rows);
 
     return new Map(
       rows.map(row => {
-        const original = row.from_key === null ? null : parseDocument(`{${row.from_key}`).key;
-        const stored = toStored(row.state, original ?? row.ordering_key, Boolean(row.ordered));
+        const stored = toStored(row.state, keys.get(keyOf(row)) ?? null, Boolean(row.ordered));
         return [keyOf(row), hasFailedAgain(row) ? Object.freeze({ ...stored, hasFailedAgain: true }) : stored];
       }),
     );
+  }
+
+  listBriefly(filter: InboxFilter, after: MessagePosition | null, limit: number) {
+    const { dialect, searching, session } = this.#deps;
+    return briefDeadLetters({ dialect, session: searching ?? session }, filter, after, limit);
+  }
+
+  count(scope: InboxScope) {
+    return countsOf(this.#deps, scope);
+  }
+
+  summary() {
+    return summaryOf(this.#deps);
+  }
+
+  startedReplays(scope: InboxScope, latest: number | null) {
+    return startedReplaysOf(this.#deps, scope, latest);
   }
 
   async get(id: string, consumer: string) {
@@ -125,12 +145,12 @@ export class MikroOrmInboxQueries implements InboxQueries {
     return { ...found, outgoing: found.outgoing.map(toOutboxSnapshot) };
   }
 
-  select(filter: InboxFilter, action: 'replay' | 'discard') {
-    return (action === 'replay' ? selectForReplay : selectForDiscard)(this.#deps, filter);
+  select(scope: InboxScope, action: 'replay' | 'discard') {
+    return (action === 'replay' ? selectForReplay : selectForDiscard)(this.#deps, scope);
   }
 
-  replayOrder(filter: InboxFilter) {
-    return replayOrderOf(this.#deps, filter);
+  replayOrder(scope: InboxScope) {
+    return replayOrderOf(this.#deps, scope);
   }
 
   async replay(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer | 'already_requested'> {

@@ -1,4 +1,4 @@
-import type { DeadLetterBatch, InboxFilter, Overtaken, ReplayOrder } from '../../core/contracts/messages.ts';
+import type { DeadLetterBatch, InboxScope, Overtaken, ReplayOrder } from '../../core/contracts/messages.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import {
   countOlderStored,
@@ -7,6 +7,7 @@ import {
   listDeadLettered,
   orderedPositions,
 } from '../sql/inbox-dead-letters.ts';
+import { allBriefDeadLetters } from './brief-dead-letters.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** The newest of a consumer's ordered messages that a replay queues. */
@@ -25,7 +26,7 @@ const keysPerRead = 250;
 const examinedByLookup = 100;
 
 /** Call it before the replay is requested. */
-export async function replayOrderOf(deps: StoreDeps, filter: InboxFilter): Promise<ReplayOrder> {
+export async function replayOrderOf(deps: StoreDeps, { isMember, ...filter }: InboxScope): Promise<ReplayOrder> {
   const { tables, read } = deps.bulkSearching ?? deps.session;
   const maySplitKeys = (filter.ids ?? filter.names ?? filter.since ?? filter.before) !== undefined;
   // A replay that fails again from now on has had its turn. This process's clock may differ from the consumers'.
@@ -51,8 +52,34 @@ export async function replayOrderOf(deps: StoreDeps, filter: InboxFilter): Promi
     }
     const examined = isLookup(filter) ? examinedByLookup : null;
     const [row] = await read(countOlderUnstored(tables, filter, consumer, receivedAt, examined));
+    const others = await olderNonMembers(consumer, { receivedAt, ordinals });
 
-    return { consumer, stored, unstored: Number(row!.older), unselectedUnstored: Number(row!.unselected) };
+    return {
+      consumer,
+      stored: stored + others.stored,
+      unstored: Number(row!.older),
+      unselectedUnstored: Number(row!.unselected) + others.unstored,
+    };
+  }
+
+  /** The statements above take every dead letter that meets the filter for a selected one. */
+  async function olderNonMembers(consumer: string, { receivedAt, ordinals }: Newest) {
+    const older = { stored: 0, unstored: 0 };
+    if (isMember === undefined) return older;
+
+    for await (const letters of allBriefDeadLetters(deps, { ...filter, consumers: [consumer] })) {
+      const others = letters.filter(letter => letter.at <= until && !isMember(letter));
+      const ids = others.filter(({ storage }) => storage === 'stored' || storage === 'failed_again').map(x => x.id);
+      older.unstored += others.filter(letter => letter.storage === null && letter.receivedAt <= receivedAt).length;
+      while (ids.length > 0) {
+        const rows = await read(orderedPositions(tables, consumer, ids.splice(0, keysPerRead)));
+        older.stored += rows.filter(
+          row => Number(row.ordinal) <= (ordinals.get(row.ordering_key!) ?? -Infinity),
+        ).length;
+      }
+    }
+
+    return older;
   }
 
   return {

@@ -10,6 +10,7 @@ import type {
   Health,
   HealthOptions,
   InboxControl,
+  InboxGrouping,
   JobDetails,
   JobKey,
   JobPage,
@@ -30,7 +31,7 @@ import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 export interface DashboardJobs {
   readonly admin: Admin;
   readonly deadLetters: DeadLetters;
-  readonly inbox: InboxControl & Partial<KeptDeadLetters>;
+  readonly inbox: InboxControl & Partial<KeptDeadLetters & InboxGrouping>;
   /** Without it, the Limits page is unavailable. */
   readonly limits?: LimitControl;
   readonly outbox: OutboxControl;

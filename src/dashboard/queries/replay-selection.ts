@@ -1,8 +1,18 @@
+import {
+  countDeadLetters,
+  findStartedReplays,
+  type DeadLetterCounts,
+  type StartedReplay,
+} from '../../core/input/inbox-summary.ts';
 import { findOvertaken, holdsBack } from '../../core/input/replay-order.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
 
 /** An application's own inbox may lack `replayAll()`. */
-type Inbox = InboxControl & Partial<Pick<KeptDeadLetters, 'replayAll'>>;
+type Inbox = InboxControl &
+  Partial<Pick<KeptDeadLetters, 'replayAll'>> & {
+    readonly [countDeadLetters]?: (filter: InboxFilter) => Promise<DeadLetterCounts>;
+    readonly [findStartedReplays]?: (filter: InboxFilter) => Promise<readonly StartedReplay[]>;
+  };
 
 /** `replaying`: stored, and its replay is already requested. */
 export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
@@ -47,6 +57,8 @@ export interface SelectionPreview {
   /** Whether the counts leave out older matches. */
   readonly isMore: boolean;
   readonly counts: Readonly<Record<DeadLetterKind, number>>;
+  /** The replays that have started, and so aren't listed. Only a discard matches them, and it leaves the running ones. */
+  readonly started: { readonly retrying: number; readonly running: number; readonly ids: readonly string[] };
   /** The stored ones that are replayed in the order of their key. */
   readonly ordered: readonly Arrival[];
   /** The unstored ones, if this database's outbox can resend none of them. */
@@ -63,9 +75,10 @@ const sampleSize = 3;
 
 /** Counts the matching dead letters by kind, and stops once there are more than `upTo`. */
 export async function previewSelection(
-  inbox: Pick<Inbox, 'list'>,
+  inbox: Pick<Inbox, 'list' | typeof findStartedReplays>,
   filter: InboxFilter,
   upTo = Infinity,
+  action: 'replay' | 'discard' = 'replay',
 ): Promise<SelectionPreview> {
   const counts = { stored: 0, replaying: 0, unstored: 0, unreadable: 0 };
   const sample: DeadLetteredMessage[] = [];
@@ -91,10 +104,24 @@ export async function previewSelection(
     matched += page.length;
   }
 
+  const replays = (action === 'discard' && (await inbox[findStartedReplays]?.(filter))) || [];
+  const running = replays.filter(({ isRunning }) => isRunning).length;
+  const started = { retrying: replays.length - running, running, ids: replays.map(({ id }) => id) };
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
-  const before = new Date((sample[0]?.deadLetteredAt.getTime() ?? -1) + 1);
+  const newest = sample[0]?.deadLetteredAt.getTime() ?? -1;
+  const before = new Date(replays.reduce((at, { receivedAt }) => Math.max(at, receivedAt.getTime()), newest) + 1);
   const isInterleaved = [...ordered, ...replaying].some(({ consumer, at }) => at < (newestUnstored.get(consumer) ?? 0));
-  return { matched, isMore, counts, ordered, mayWait, isInterleaved, sample, before };
+  return {
+    matched: matched + replays.length,
+    isMore,
+    counts,
+    started,
+    ordered,
+    mayWait,
+    isInterleaved,
+    sample,
+    before,
+  };
 }
 
 export const interleavedWarning =
@@ -203,7 +230,11 @@ export async function replaySelection(
 
   const singles: Arrival[] = [];
   const ordered: Arrival[] = [];
-  for await (const page of deadLetterPages(inbox, filter)) {
+  // Only unstored messages need the list, which takes far longer than a count.
+  const counts = waiting.size === 0 && inbox.replayAll ? await inbox[countDeadLetters]?.(filter) : undefined;
+  const isAllStored = counts?.unstored === 0;
+  if (isAllStored) Object.assign(total, { matched: counts.matched, unreadable: counts.unreadable });
+  for await (const page of isAllStored ? [] : deadLetterPages(inbox, filter)) {
     total.matched += page.length;
     for (const letter of page) {
       if (letter.stored?.isReplayable === false) total.unreadable++;

@@ -1,0 +1,127 @@
+import type { Micros } from '../../core/basics/clock.ts';
+import type { DeadLetterBatch, InboxFilter } from '../../core/contracts/messages.ts';
+import { oneOf } from './conditions.ts';
+import { isContentOf, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
+import { contentMeets, discardWhere, errorHead, receiptConditions } from './inbox-dead-letters.ts';
+import { sql, type Statement } from './statement.ts';
+import type { Numeric, TableRow } from './table-rows.ts';
+import type { Tables } from './tables.ts';
+
+export type ReplayPhase = 'queued' | 'running' | 'retrying';
+
+/**
+ * Counts a consumer's replays by source and phase, which is null for a processed one. It reads those that are due last,
+ * because a claim and a retry both move `due_at` into the future.
+ */
+export function replayPhases(t: Tables, consumer: string, now: Micros, limit: number) {
+  const phase = sql`case
+    when r.state = 'processed' then null
+    when r.finished_at is not null then 'queued'
+    when ${isLeased(now)} then 'running'
+    when r.failure_count > 0 or r.next_attempt_at > ${now} then 'retrying'
+    when ${isClaimed(now)} then 'running'
+    else 'queued'
+  end`;
+
+  return sql<{ source: string; phase: ReplayPhase | null } & Record<'replays' | 'first_due' | 'last_due', Numeric>>`
+    select source, phase, count(*) as replays, min(due_at) as first_due, max(due_at) as last_due
+    from (select source, due_at, ${ofReceipt(t, phase)} as phase from (${dueLast(t, consumer, limit)}) as c) as replays
+    group by source, phase
+  `;
+}
+
+function isLeased(now: Micros): Statement {
+  return sql`(r.state = 'processing' and r.lease_until > ${now})`;
+}
+
+function isClaimed(now: Micros): Statement {
+  return sql`(c.state = 'running' and c.due_at > ${now})`;
+}
+
+/** A scalar subquery is always one lookup, while PostgreSQL may plan a join as a scan of all receipts. */
+function ofReceipt({ inbox, syntax }: Tables, value: Statement, condition: Statement = sql`1 = 1`): Statement {
+  return sql`(
+    select ${value} from ${inbox} r ${syntax.useIndex('primary')} where ${isReceiptOfContent} and (${condition}) is true
+  )`;
+}
+
+const contentColumns = sql`message_id, consumer, source, state, due_at`;
+
+function dueLast({ content, syntax }: Tables, consumer: string, limit: number): Statement {
+  return sql`
+    select ${contentColumns} from ${content} ${syntax.useIndex('durable_inbox_content_due')}
+    where consumer = ${consumer} and due_at is not null
+    order by due_at desc limit ${syntax.limit(limit)}
+  `;
+}
+
+export type StartedRow = TableRow<'content', 'message_id' | 'consumer'> & {
+  readonly received_at: Numeric;
+  readonly error: string | null;
+  readonly is_running: Numeric;
+};
+
+/**
+ * A consumer's stored messages whose receipt a replay has reset.
+ *
+ * @param latest how many of the replays that are due last to examine; null for all
+ */
+export function startedReplays(t: Tables, filter: InboxFilter, consumer: string, now: Micros, latest: number | null) {
+  const candidates = latest === null ? candidatesOf(t, filter, consumer) : dueLast(t, consumer, latest);
+  const isRunning = sql`case when ${isLeased(now)} or (${isUnreadable} and ${isClaimed(now)}) then 1 else 0 end`;
+
+  return sql<StartedRow>`
+    select message_id, consumer, ${ofReceipt(t, sql`r.received_at`)} as received_at,
+      ${ofReceipt(t, errorHead)} as error, ${ofReceipt(t, isRunning)} as is_running
+    from (${candidates}) as c
+    where ${ofReceipt(t, sql`1`, isStarted(filter))} is not null
+    order by received_at, message_id
+  `;
+}
+
+function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): Statement {
+  const hasKey = oneOf(sql`ordering_key`, keys?.map(storedKey));
+  const from = (index: string) => sql`select ${contentColumns} from ${t.content} ${t.syntax.useIndex(index)}`;
+
+  if (ids !== undefined) {
+    return sql`${from('primary')} where ${isContentOf(t, [consumer], ids)} and (1 = 1 ${hasKey}) is true`;
+  }
+  return keys === undefined
+    ? sql`${from('durable_inbox_content_due')} where consumer = ${consumer} and due_at is not null`
+    : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer}) is true ${hasKey}`;
+}
+
+/** A reset receipt has no time of failure, so `since` and `before` compare the time of its arrival. */
+function isStarted(filter: InboxFilter): Statement {
+  return sql`r.state <> 'processed' and r.finished_at is null ${receiptConditions(filter, sql`r.received_at`)}`;
+}
+
+/** The replay of an unreadable delivery leases the receipt of the message that it turns out to be, and not its own. */
+const isUnreadable = sql`(r.name = 'unreadable' and substr(r.message_id, 1, 11) = 'unreadable:')`;
+
+/** Leaves the replays whose handler may be running. The next attempt of the others finds their receipt processed. */
+export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBatch, filter: InboxFilter, now: Micros) {
+  const isIdle = contentMeets(t, sql`and not (${isUnreadable} and ${isClaimed(now)})`);
+  const where = sql`${withIds(consumer, ids)} and (${isStarted(filter)} and not ${isLeased(now)} and ${isIdle}) is true`;
+
+  return discardWhere(t, where, now);
+}
+
+/**
+ * Counts the receipts that `failingReceipts` lists, without the replays that are about to run.
+ *
+ * @param recent a bounded part of the inbox, because no index covers unfinished rows
+ */
+export function countFailing(t: Tables, recent: Statement, hasContent: boolean, now: Micros, limit: number) {
+  const isStored = hasContent ? contentMeets(t, sql``) : sql`1 = 0`;
+
+  return sql<{ failing: Numeric; waiting: Numeric }>`
+    select count(*) as failing, count(is_waiting) as waiting from (
+      select case when state = 'failed' and failure_count = 0 and last_error is not null then 1 end as is_waiting
+      from (${recent}) as r
+      where finished_at is null
+        and (failure_count > 0 or (coalesce(lease_until, next_attempt_at, 0) <= ${now} and not (${isStored})))
+      limit ${t.syntax.limit(limit)}
+    ) as failing
+  `;
+}

@@ -1,0 +1,91 @@
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
+import { firstLineOf } from '../../core/basics/text.ts';
+import type { BoundedCount } from '../../core/contracts/job-queries.ts';
+import type { InboxScope } from '../../core/contracts/messages.ts';
+import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/input/inbox-summary.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
+import { discardedError } from '../sql/inbox.ts';
+import { countFailing, replayPhases, startedReplays, type ReplayPhase } from '../sql/replay-progress.ts';
+import type { Session } from '../sql/session.ts';
+import type { Numeric } from '../sql/table-rows.ts';
+import type { StoreDeps } from './store-deps.ts';
+import { canReadContent } from './stored-content.ts';
+
+/** The limit of each count, as for jobs. */
+const maxCounted = 10_000;
+
+/** Counts the dead letters, the failing messages and the replays. */
+export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
+  const session = deps.searching ?? deps.session;
+  const { tables, read } = session;
+  if (!(await deps.dialect.hasTable(read, tables.inbox, 'select'))) return null;
+
+  const now = deps.clock.now();
+  const hasContent = await canReadContent(deps, read);
+  const recent = deps.dialect.recentReceipts(tables);
+
+  const [listed] = await read(countListed(tables, maxCounted + 1));
+  const [unfinished] = await read(countFailing(tables, recent, hasContent, now, maxCounted + 1));
+  const replays = [];
+  for (const consumer of hasContent ? await replayingConsumers(session) : []) {
+    replays.push(...(await progressOf(session, consumer, now)));
+  }
+
+  const failing = bounded(unfinished!.failing);
+  const waitingForDelivery = { ...bounded(unfinished!.waiting), isMore: failing.isMore };
+  return { deadLetters: bounded(listed!.listed), failing, waitingForDelivery, replays };
+}
+
+function bounded(found: Numeric): BoundedCount {
+  return { count: Math.min(Number(found), maxCounted), isMore: Number(found) > maxCounted };
+}
+
+async function replayingConsumers({ tables, read }: Session): Promise<string[]> {
+  return (await read(overdueConsumers(tables, Number.MAX_SAFE_INTEGER))).map(row => row.consumer).sort();
+}
+
+async function progressOf({ tables, read }: Session, consumer: string, now: Micros): Promise<ReplayProgress[]> {
+  const rows = await read(replayPhases(tables, consumer, now, maxCounted));
+  const isMore = rows.reduce((sum, row) => sum + Number(row.replays), 0) === maxCounted;
+  const sources = new Set(rows.filter(row => row.phase !== null).map(row => row.source));
+
+  return [...sources].sort().map(source => {
+    const own = rows.filter(row => row.source === source);
+    const countOf = (phase: ReplayPhase) => Number(own.find(row => row.phase === phase)?.replays ?? 0);
+    const isIdle = own.every(row => Number(row.last_due) <= now);
+    const idleSince = isIdle ? dateOf(Math.min(...own.map(row => Number(row.first_due)))) : null;
+    const counts = { queued: countOf('queued'), running: countOf('running'), retrying: countOf('retrying') };
+
+    return { consumer, source, ...counts, isMore, idleSince };
+  });
+}
+
+/** @param latest how many of each consumer's replays to examine, from the one that is due last; null for all */
+export async function startedReplaysOf(
+  deps: StoreDeps,
+  scope: InboxScope,
+  latest: number | null,
+): Promise<StartedReplay[]> {
+  const session = deps.bulkSearching ?? deps.session;
+  const { tables, read } = session;
+  if (!(await canReadContent(deps, read))) return [];
+
+  const found: StartedReplay[] = [];
+  for (const consumer of new Set(scope.consumers ?? (await replayingConsumers(session)))) {
+    for (const row of await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest))) {
+      const id = row.message_id;
+      if (scope.isMember?.({ id, consumer, error: firstLineOf(row.error ?? discardedError) }) === false) continue;
+      found.push({
+        id,
+        consumer,
+        receivedAt: dateOf(Number(row.received_at)),
+        isRunning: Number(row.is_running) === 1,
+      });
+    }
+    // SQLite is synchronous: yield to the event loop.
+    await nextTurn();
+  }
+
+  return found;
+}

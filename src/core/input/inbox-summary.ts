@@ -1,0 +1,63 @@
+import type { BoundedCount } from '../contracts/job-queries.ts';
+
+// The internal members of `jobs.inbox` and of its filter that the dashboard and the CLI use. An application's own
+// implementation lacks them. Registered, because the dashboard and `Jobs` may come from different module formats.
+
+/** The method that returns an `InboxSummary`, or null if the database role can't read the inbox. */
+export const summarizeInbox: unique symbol = Symbol.for('mikro-orm-jobs.summarizeInbox');
+
+/** The method that lists the `StartedReplay`s that match a filter. */
+export const findStartedReplays: unique symbol = Symbol.for('mikro-orm-jobs.findStartedReplays');
+
+/** The method that returns the `DeadLetterCounts` of a filter. */
+export const countDeadLetters: unique symbol = Symbol.for('mikro-orm-jobs.countDeadLetters');
+
+/** A filter's list of `ReceiptName`s. `ids` and `consumers` alone would also select their other combinations. */
+export const onlyReceipts: unique symbol = Symbol.for('mikro-orm-jobs.onlyReceipts');
+
+/** The most dead letters that are examined for the groups, and so also for one page of a group. */
+export const maxGrouped = 10_000;
+
+export interface ReceiptName {
+  readonly id: string;
+  readonly consumer: string;
+}
+
+/** How many received messages need attention. */
+export interface InboxSummary {
+  /** What `inbox.list()` lists. That includes a requested replay until it starts. */
+  readonly deadLetters: BoundedCount;
+  /** The recent unfinished receipts that have failed or are overdue. */
+  readonly failing: BoundedCount;
+  /** Those of `failing` that aren't stored, and whose replay waits for a delivery. */
+  readonly waitingForDelivery: BoundedCount;
+  readonly replays: readonly ReplayProgress[];
+}
+
+/** The unfinished replays of one consumer and source. */
+export interface ReplayProgress {
+  readonly consumer: string;
+  readonly source: string;
+  readonly queued: number;
+  readonly running: number;
+  /** Failed or snoozed, and waiting for the next attempt. */
+  readonly retrying: number;
+  /** Whether the consumer has more replays than were counted. The uncounted ones are those that have been due longest. */
+  readonly isMore: boolean;
+  /** Since when the oldest has been due, if none is claimed or scheduled for a retry. Otherwise null. */
+  readonly idleSince: Date | null;
+}
+
+/** A replay that its consumer has begun and not finished. It is no longer listed as a dead letter. */
+export interface StartedReplay extends ReceiptName {
+  readonly receivedAt: Date;
+  /** Whether its handler may be running, so that it can't be discarded. */
+  readonly isRunning: boolean;
+}
+
+/** Exact counts, for which every matching dead letter is read. */
+export interface DeadLetterCounts {
+  readonly matched: number;
+  readonly unstored: number;
+  readonly unreadable: number;
+}

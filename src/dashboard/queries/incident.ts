@@ -1,0 +1,89 @@
+import { firstLineOf } from '../../core/basics/text.ts';
+import { errorPattern } from '../../core/input/error-pattern.ts';
+import { maxGrouped, summarizeInbox, type InboxSummary, type ReplayProgress } from '../../core/input/inbox-summary.ts';
+import type { BoundedCount, InboxControl, InboxFilter, InboxGroup, InboxGroups } from '../../index.ts';
+import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import type { CheckedOptions } from '../options.ts';
+import { mask } from '../redaction/quoted-values.ts';
+import { maskedForList, withKeys } from './messages.ts';
+import { nullIfTooSlow } from './shared-query.ts';
+
+type Masking = Pick<CheckedOptions, 'redact'>;
+
+/** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
+export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {
+  const inbox: InboxControl & { [summarizeInbox]?: () => Promise<InboxSummary | null> } = jobs.inbox;
+  return nullIfTooSlow(inbox[summarizeInbox]?.() ?? Promise.resolve(null));
+}
+
+/** The number of unfinished replays of stored messages. */
+export function replayCount({ replays }: InboxSummary): BoundedCount {
+  const count = replays.reduce((sum, { queued, running, retrying }) => sum + queued + running + retrying, 0);
+  return { count, isMore: replays.some(({ isMore }) => isMore) };
+}
+
+/** Twice the time within which a running consumer starts a replay. */
+const unclaimedAfterMs = 30_000;
+
+/** Whether the replays of a source have waited so long, with none of them claimed, that it may have no consumer. */
+export function isUnclaimed({ idleSince }: ReplayProgress, now: Date): boolean {
+  return idleSince !== null && now.getTime() - idleSince.getTime() > unclaimedAfterMs;
+}
+
+export interface DisplayedGroups extends InboxGroups {
+  /** The totals of all groups, including the smaller ones that `groups` leaves out. */
+  readonly total: Pick<InboxGroup, 'count' | 'failedAgain'> & { readonly groups: number };
+}
+
+interface GroupChoice {
+  /** How many of the largest groups to return. @default 50 */
+  readonly limit?: number;
+  /** @default all groups */
+  readonly only?: (group: InboxGroup) => boolean;
+}
+
+/** The largest groups of dead letters, with masked patterns. None if `inbox` is the application's own. */
+export async function displayedGroups(
+  jobs: DashboardJobs,
+  filter: Omit<InboxFilter, 'group'>,
+  options: Masking,
+  { limit = 50, only = () => true }: GroupChoice = {},
+): Promise<DisplayedGroups> {
+  const found = (await jobs.inbox.groups?.({ ...filter, newest: maxGrouped })) ?? { groups: [], searchedTo: null };
+  const all = found.groups.filter(only);
+  const sumOf = (field: 'count' | 'failedAgain') => all.reduce((sum, group) => sum + group[field], 0);
+
+  return {
+    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options),
+    searchedTo: found.searchedTo,
+    total: { groups: all.length, count: sumOf('count'), failedAgain: sumOf('failedAgain') },
+  };
+}
+
+/**
+ * An error can quote a secret of its content, so the pattern is made from the masked error of an example. If a replay has
+ * just taken all examples, nothing can tell what is secret.
+ */
+async function withMaskedPatterns(jobs: DashboardJobs, groups: readonly InboxGroup[], options: Masking) {
+  if (groups.length === 0 || options.redact === 'none') {
+    return groups;
+  }
+
+  const examples = [];
+  for (const consumer of new Set(groups.map(group => group.consumer))) {
+    const own = groups.filter(group => group.consumer === consumer);
+    const ids = own.flatMap(group => group.examples.slice(0, 2));
+    const { messages } = await jobs.inbox.list({ consumers: [consumer], ids }, { limit: 200 });
+    examples.push(...own.flatMap(group => messages.find(letter => isExampleOf(group, letter)) ?? []));
+  }
+  const masked = maskedForList(await withKeys(jobs, examples, options), options);
+
+  return groups.map(group => {
+    const example = masked.find(({ id, consumer }) => consumer === group.consumer && group.examples.includes(id));
+    return { ...group, pattern: group.pattern && (example?.lastError ? errorPattern(example.lastError) : mask) };
+  });
+}
+
+function isExampleOf(group: InboxGroup, { id, lastError }: { id: string; lastError: string | null }): boolean {
+  return group.examples.includes(id) && errorPattern(firstLineOf(lastError) ?? '') === group.pattern;
+}

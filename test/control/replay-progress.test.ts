@@ -1,0 +1,201 @@
+import { describe, expect, test } from '@jest/globals';
+import { inboxSummary, isUnclaimed } from '../../src/dashboard/queries/incident.ts';
+import { PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
+import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
+import { adapterOf } from '../support/adapter.ts';
+import { useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+import { useDeadLetters } from './support/dead-letters.ts';
+
+const all = { limit: 'all' } as const;
+
+forEachDriver(driver => {
+  const on = useJobs(driver);
+  const { add, stored, execute } = useDeadLetters(on);
+  const summary = async () => (await inboxSummary(on.jobs))!;
+  const store = () => {
+    const inbox = Reflect.get(on.jobs.unitOfWork, inboxAccess) as InboxAccess;
+    return inbox.deadLettersOf('billing', { addresses: ['shop/billing'] });
+  };
+  const handle = (id: string, error?: Error) => {
+    const message = { id, name: 'order.paid', version: '1', content: `content of ${id}` };
+    return on.jobs.unitOfWork.consume(message, 'billing', () => (error ? Promise.reject(error) : Promise.resolve()));
+  };
+  /** Requests and claims replays, as their consumer does. */
+  const start = async (...ids: string[]) => {
+    await on.jobs.inbox.replayAll({ ids }, all);
+    const owner = store();
+    await owner.claim(ids);
+    return owner;
+  };
+  /** SQLite has one writer, so no test can hold a handler's transaction open beside a discard. */
+  const lease = (id: string, ms: number) =>
+    execute(
+      `update durable_inbox_message set state = 'processing', token = 't', lease_until = ? where message_id = ?`,
+      [on.clock.now() + ms * 1000, id],
+    );
+
+  describe('the summary', () => {
+    test('follows replays from their request to their end', async () => {
+      await add(...['queued', 'claimed', 'running', 'failing', 'snoozing', 'done', 'dead', 'left'].map(id => ({ id })));
+      await on.jobs.inbox.replay('queued', 'billing');
+      const owner = await start('claimed', 'running', 'failing', 'snoozing', 'done', 'dead');
+      await lease('running', 30_000);
+      await handle('failing', new Error('timeout'));
+      await handle('snoozing', new SnoozeError('1h'));
+      await owner.requeue(['snoozing'], 3_600_000);
+      await handle('done');
+      await handle('dead', new PermanentError('still no tariff'));
+      await owner.abandon(['dead']);
+
+      expect(await summary()).toEqual({
+        deadLetters: { count: 3, isMore: false },
+        failing: { count: 1, isMore: false },
+        waitingForDelivery: { count: 0, isMore: false },
+        replays: [
+          {
+            consumer: 'billing',
+            source: 'shop/billing',
+            queued: 1,
+            running: 2,
+            retrying: 2,
+            isMore: false,
+            idleSince: null,
+          },
+        ],
+      });
+    });
+
+    test('marks a dead letter whose replay has failed, until the next request', async () => {
+      await add({ id: 'a' }, { id: 'never replayed' });
+      const owner = await start('a');
+      await handle('a', new PermanentError('still no tariff'));
+      await owner.abandon(['a']);
+      const marks = async () => ({
+        listed: (await on.jobs.inbox.list()).messages.map(({ stored }) => stored!.hasFailedAgain),
+        grouped: (await on.jobs.inbox.groups()).groups.map(({ failedAgain }) => failedAgain),
+      });
+
+      expect(await marks()).toEqual({ listed: [true, undefined], grouped: [1, 0] });
+      expect(await on.jobs.inbox.replayAll({ ids: ['a'] }, all)).toEqual({ matched: 1, affected: 1 });
+      expect(await marks()).toEqual({ listed: [undefined, undefined], grouped: [0, 0] });
+    });
+
+    test('finds the source whose replays nobody claims, and ignores announcements', async () => {
+      await add({ id: 'a' }, { id: 'retired' });
+      await execute(`update durable_inbox_content set source = 'old' where message_id = 'retired'`);
+      await on.jobs.inbox.replay('retired', 'billing');
+      await on.jobs.inbox.replay('a', 'billing');
+      const unclaimed = async () => {
+        const now = new Date(on.clock.now() / 1000);
+        return (await summary()).replays.filter(progress => isUnclaimed(progress, now)).map(({ source }) => source);
+      };
+
+      expect(await unclaimed()).toEqual([]);
+      on.clock.advance(31_000);
+      await store().claim(['a']);
+      await execute(`insert into durable_inbox_content (message_id, consumer, source, ordered, ordinal, state, document, due_at)
+        values ('announcement', '', 'billing', false, 0, 'running', '', 0)`);
+      expect(await unclaimed()).toEqual(['old']);
+    });
+
+    test('counts an unstored message whose replay waits for a delivery', async () => {
+      await add({ id: 'a', state: null });
+      await on.jobs.inbox.replay('a', 'billing');
+
+      expect(await summary()).toMatchObject({
+        deadLetters: { count: 0 },
+        waitingForDelivery: { count: 1 },
+        replays: [],
+      });
+    });
+
+    test('stops at 10,000, and still finds the running replay', async () => {
+      await add(...Array.from({ length: 10_050 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
+      await store().claim(['m0']);
+
+      expect(await summary()).toMatchObject({
+        deadLetters: { count: 10_000, isMore: true },
+        replays: [{ queued: 9999, running: 1, isMore: true }],
+      });
+    }, 60_000);
+  });
+
+  describe('inbox.discard()', () => {
+    const filters: InboxFilter[] = [
+      {},
+      { keys: ['k'] },
+      { ids: ['a', 'b'] },
+      { consumers: ['billing'], names: ['order.paid'] },
+    ];
+
+    test.each(filters)('with %j erases a replay that waits for its retry, which then has no effect', async filter => {
+      await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', state: 'queued' });
+      await start('a');
+      await handle('a', new SnoozeError('5s'));
+
+      expect(await on.jobs.inbox.discard(filter, { ...all, preview: true })).toEqual({ matched: 2, affected: 2 });
+      expect(await on.jobs.inbox.discard(filter, all)).toEqual({ matched: 2, affected: 2 });
+      on.clock.advance(5000);
+      expect(await stored()).toEqual([]);
+      expect(await handle('a')).toMatchObject({ outcome: 'already_processed' });
+    });
+
+    test('leaves and counts a running replay, until its lease has expired', async () => {
+      await add({ id: 'a' }, { id: 'b' });
+      await start('a');
+      await lease('a', 1000);
+
+      expect(await on.jobs.inbox.discard({}, { ...all, preview: true })).toEqual({
+        matched: 2,
+        affected: 1,
+        running: 1,
+      });
+      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 2, affected: 1, running: 1 });
+      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 0, running: 1 });
+      expect(await stored()).toEqual(['a']);
+      on.clock.advance(1000);
+      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 1 });
+    });
+
+    test('takes the claim on an unreadable delivery for running, because its handler leases another receipt', async () => {
+      await add({ id: 'unreadable:1', name: 'unreadable' }, { id: 'b' });
+      const owner = await start('unreadable:1');
+
+      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 2, affected: 1, running: 1 });
+      await owner.requeue(['unreadable:1'], 60_000);
+      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 1 });
+    });
+
+    test('leaves live messages that are failing, and the started replays that its filter excludes', async () => {
+      await add({ id: 'a', key: 'k', received: 5_000_000 }, { id: 'live', state: null, receipt: 'failed', at: null });
+      await add({ id: 'other', consumer: 'shipping', error: 'Error: timeout' });
+      const group = (await on.jobs.inbox.groups({ consumers: ['billing'] })).groups[0]!.id;
+      await start('a');
+      const excluding: InboxFilter[] = [
+        ...[{ keys: ['other'] }, { ids: ['live'] }, { ids: ['a'], keys: ['other'] }, { names: ['order.placed'] }],
+        ...[{ consumers: ['mail'] }, { since: new Date(5001) }, { before: new Date(3000) }, { group }],
+      ];
+
+      for (const filter of excluding) {
+        expect([filter, await on.jobs.inbox.discard(filter, all)]).toEqual([filter, { matched: 0, affected: 0 }]);
+      }
+      expect(await on.jobs.inbox.discard({ since: new Date(5000) }, all)).toEqual({ matched: 1, affected: 1 });
+    });
+
+    test("takes a group's replay that a consumer starts during the call", async () => {
+      await add(...Array.from({ length: 600 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
+      const group = (await on.jobs.inbox.groups()).groups[0]!.id;
+      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
+
+      await store().claim(['m599']);
+      expect(await on.jobs.inbox.discard({ group }, { ...all, preview: true })).toEqual({
+        matched: 600,
+        affected: 600,
+      });
+      for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
+
+      expect(await stored()).toEqual([]);
+    });
+  });
+});
