@@ -33,8 +33,9 @@ export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes
 
   const baggage = baggageIn(trace);
   const document = JSON.stringify({
-    content,
+    // The key comes first, so that a list can read it without the content.
     key,
+    content,
     trace: { ...traceContextOf(trace), ...(baggage !== null && { baggage }) },
     ...(Object.keys(added).length > 0 && { added: serialized(added) }),
     ...(delivery && { delivery: serialized(delivery) }),

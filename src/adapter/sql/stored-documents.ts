@@ -5,6 +5,8 @@ import { Raw, sql, type Selected, type Statement } from './statement.ts';
 import { columnsOf, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
+export type KeyedRow = TableRow<'content', 'message_id' | 'consumer' | 'ordering_key'>;
+
 /** May have more rows, of other combinations of the ids and consumers. */
 function contentOfReceipts(t: Tables, receipts: readonly ReceiptKey[]): Statement {
   const distinct = (column: keyof ReceiptKey) => [...new Set(receipts.map(receipt => receipt[column]))];
@@ -17,27 +19,36 @@ export function contentStates(t: Tables, receipts: readonly ReceiptKey[]) {
   return sql`select ${columnsOf('content', ['message_id', 'consumer', 'state'])} ${contentOfReceipts(t, receipts)}`;
 }
 
-/**
- * Reads the keys of stored messages without their content. If `ordering_key` may be a hash, `from_key` is the document
- * from its `key` property on. JSON escapes the quotes in a string, so the content can't imitate that property.
- */
-export function contentKeys(t: Tables, { positionOf }: TextFunctions, receipts: readonly ReceiptKey[]) {
+/** Reads what is known of stored messages without their documents. `ordering_key` may be a hash. */
+export function contentKeys(t: Tables, receipts: readonly ReceiptKey[]) {
   const columns = columnsOf('content', ['message_id', 'consumer', 'state', 'token', 'ordering_key', 'ordered']);
+  return sql`select ${columns} ${contentOfReceipts(t, receipts)}`;
+}
 
-  return sql<Selected<typeof columns> & { from_key: string | null }>`
-    select ${columns},
-      case when length(ordering_key) = 64 then substr(document, ${positionOf}(document, ${'"key":'})) end as from_key
-    ${contentOfReceipts(t, receipts)}
+export function contentHeads(t: Tables, receipts: readonly ReceiptKey[], length: number) {
+  const columns = columnsOf('content', ['message_id', 'consumer', 'state', 'source', 'ordering_key']);
+
+  return sql<Selected<typeof columns> & { readonly head: string }>`
+    select ${columns}, ${documentHead(length)} as head ${contentOfReceipts(t, receipts)}
   `;
 }
 
-export const headLength = 100_000;
+/** The first characters of `document`. PostgreSQL reads and decompresses no more than those. */
+export function documentHead(length: number): Raw {
+  return new Raw(length === 0 ? `''` : length === Infinity ? 'document' : `substr(document, 1, ${length})`);
+}
 
-/** Reads the first `headLength` characters of each document. */
-export function contentHeads(t: Tables, receipts: readonly ReceiptKey[]) {
-  return sql<TableRow<'content', 'message_id' | 'consumer' | 'state' | 'document'>>`
-    select message_id, consumer, state, substr(document, 1, ${new Raw(String(headLength))}) as document
-    ${contentOfReceipts(t, receipts)}
+/** The position of the `key` property if it equals `ordering_key`, and otherwise 0. Half the work of `documentFromKey()`. */
+export function unhashedKeyPosition(t: Tables, { positionOf }: TextFunctions, row: KeyedRow) {
+  return sql<{ readonly key_at: number | string }>`
+    select ${positionOf}(document, ${`"key":"${row.ordering_key}"`}) as key_at ${contentOfReceipts(t, [row])}
+  `;
+}
+
+/** Scans a document for its `key` property. JSON escapes the quotes in a string, so the content can't imitate that. */
+export function documentFromKey(t: Tables, { positionOf }: TextFunctions, receipt: ReceiptKey) {
+  return sql<{ readonly from_key: string }>`
+    select substr(document, ${positionOf}(document, ${'"key":'})) as from_key ${contentOfReceipts(t, [receipt])}
   `;
 }
 

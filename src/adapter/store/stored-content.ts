@@ -1,7 +1,9 @@
 import type { StoredDeadLetter } from '../../core/contracts/messages.ts';
+import type { ContentHead } from '../../core/input/message-search.ts';
 import type { DeadLetterDocument } from '../../core/messages/dead-letter-document.ts';
 import type { ReceiptKey } from '../sql/inbox-dead-letters.ts';
 import type { Run } from '../sql/statement.ts';
+import { contentHeads, documentFromKey, unhashedKeyPosition, type KeyedRow } from '../sql/stored-documents.ts';
 import type { TableRows } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -21,6 +23,68 @@ export function parseDocument(document: string): Pick<DeadLetterDocument, 'conte
   } catch {
     return { content: document, key: null };
   }
+}
+
+/** The content in the first `length` characters of a document of the inbox or the outbox. */
+export function parseHead(head: string, length: number): ContentHead {
+  if (head.length < length) {
+    return { content: parseDocument(head).content, isCut: false };
+  }
+
+  const [, literal, closingQuote] = contentProperty.exec(head) ?? [];
+  const content = literal === undefined ? undefined : parseString(`${literal}"`);
+  return { content: content ?? head, isCut: content === undefined || closingQuote === undefined };
+}
+
+/** Ends before an escape that the cut has split. */
+const contentProperty = /[{,]\s*"content":\s*("(?:[^"\\]+|\\u[\da-fA-F]{4}|\\[^u])*)(")?/;
+const keyProperty = /"key":\s*("[^"\\]*(?:\\.[^"\\]*)*")/;
+/** Enough of a document for its key, unless that is unusually long. */
+const keyHeadLength = 4000;
+/** After scanning this many characters only to find that keys aren't hashed, the other keys count as unhashed too. */
+const maxScannedLength = 10_000_000;
+
+function parseString(literal: string): string | undefined {
+  try {
+    return JSON.parse(literal) as string;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * The keys of stored messages, by `keyOf()`. An `ordering_key` that looks like a hash may also be the key itself, so the
+ * document decides. Version 1.4.0 stores the key after the content, which the database must then scan.
+ */
+export async function originalKeys(
+  { dialect, session: { tables } }: Pick<StoreDeps, 'dialect' | 'session'>,
+  run: Run,
+  rows: ReadonlyArray<KeyedRow & { readonly head?: string }>,
+): Promise<Map<string, string | null>> {
+  const keys = new Map(rows.map(row => [keyOf(row), row.ordering_key]));
+  const hashed = rows.filter(row => /^[\da-f]{64}$/.test(row.ordering_key ?? ''));
+  const unread = hashed.filter(row => !row.head);
+  const read = unread.length === 0 ? [] : await run(contentHeads(tables, unread, keyHeadLength));
+  const heads = new Map([...hashed, ...read].map(row => [keyOf(row), row.head]));
+
+  let scanned = 0;
+  for (const row of hashed) {
+    let key = keyIn(heads.get(keyOf(row)) ?? '');
+    if (key === undefined && scanned < maxScannedLength) {
+      const position = Number((await run(unhashedKeyPosition(tables, dialect.search, row)))[0]?.key_at ?? 0);
+      const [rest] = position > 0 ? [] : await run(documentFromKey(tables, dialect.search, row));
+      key = rest && keyIn(rest.from_key);
+      scanned += position;
+    }
+    keys.set(keyOf(row), key ?? row.ordering_key);
+  }
+
+  return keys;
+}
+
+function keyIn(text: string): string | undefined {
+  const [, literal] = keyProperty.exec(text) ?? [];
+  return literal && parseString(literal);
 }
 
 export function toStored(state: TableRows['content']['state'], key: string | null, isOrdered = true): StoredDeadLetter {

@@ -7,15 +7,38 @@ export const searchMessages: unique symbol = Symbol.for('mikro-orm-jobs.searchMe
 /** Makes `outbox.list()` order by `finishedAt`, because no index orders the sent messages by creation. */
 export const byFinishTime: unique symbol = Symbol.for('mikro-orm-jobs.byFinishTime');
 
-export type MessageSelection = { readonly by: 'id'; readonly ids: readonly string[] } | FailureQuery | TextQuery;
+export type MessageSelection = IdQuery | FailureQuery | TextQuery;
 
 export type MessageQuery = MessageSelection & {
   /**
    * Masks a key or an error before it is matched or counted. Otherwise a user could guess a secret character by
    * character. An error comes with its message's content, whose secrets it may quote without a label.
    */
-  readonly mask: (text: string, content?: string) => string;
+  readonly mask: (text: string, content?: string, isCut?: boolean) => string;
+  /** Replaces `mask` for an error whose content is cut, because it may quote a secret of the rest. */
+  readonly maskWithHead?: (error: string, head: string) => string;
+  /** The most characters to read of each message's document. @default Infinity */
+  readonly headLength?: number;
 };
+
+export interface IdQuery {
+  readonly by: 'id';
+  readonly ids: readonly string[];
+  readonly withContents?: boolean;
+}
+
+/** A message's content, or as much of it as `headLength` allows. */
+export interface ContentHead {
+  readonly content: string;
+  readonly isCut: boolean;
+}
+
+/** Not masked. */
+export interface FoundContent extends ContentHead {
+  /** The consumer that has stored it; null for the outbox. */
+  readonly consumer: string | null;
+  readonly source?: string;
+}
 
 export interface ScanBounds {
   /** The number of rows to examine in each index range. */
@@ -60,6 +83,8 @@ export interface MessageMatches<Outgoing> {
   readonly outgoing: readonly Outgoing[];
   /** Unprocessed ones first. */
   readonly receipts: readonly ReceiptSnapshot[];
+  /** Present with `withContents`. */
+  readonly contents?: readonly FoundContent[];
   /** Why there may be more matches; null if there are none. */
   readonly stoppedBy: 'limit' | 'depth' | 'timeout' | null;
   /** Set if the depth left out messages that finished before this time. */

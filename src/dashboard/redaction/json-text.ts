@@ -103,13 +103,60 @@ export function indentedWithin(text: string, maxLength: number): string {
 
 /** Removes all whitespace between JSON tokens. */
 export function compacted(text: string): string {
-  return text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1');
+  return Array.from(tokensOf(text), token => token.text).join('');
 }
 
+/** A string without its closing quote takes the rest of the text. */
 export function* tokensOf(text: string): Generator<Token> {
-  for (const found of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
-    yield { text: found[0], start: found.index };
+  const pattern = /["[\]{},:]|[^\s[\]{},:"]+/g;
+
+  for (let found = pattern.exec(text); found !== null; found = pattern.exec(text)) {
+    if (found[0] === '"') pattern.lastIndex = stringEnd(text, found.index) ?? text.length;
+    yield { text: text.slice(found.index, pattern.lastIndex), start: found.index };
   }
+}
+
+/** Not a regular expression, which overflows its stack on a string with millions of escapes. */
+function stringEnd(text: string, start: number): number | undefined {
+  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let before = at - 1;
+    while (text[before] === '\\') before--;
+    if ((at - before) % 2 === 1) return at + 1;
+  }
+
+  return undefined;
+}
+
+/**
+ * Completes the beginning of a JSON text, so that each value keeps its path. A cut string ends with an ellipsis, and a
+ * cut key or number is dropped.
+ *
+ * @param shorten returns the part to keep of a cut string's source text
+ */
+export function completed(head: string, shorten: (literal: string) => string): string {
+  const closers: string[] = [];
+  let [end, previous, cutString] = [0, '', ''];
+
+  for (const { text, start } of tokensOf(head)) {
+    const isKey = closers.at(-1) === '}' && previous !== ':';
+    const isLast = start + text.length === head.length;
+    if (isStart(text)) closers.push(text === '[' ? ']' : '}');
+    else if (text === ']' || text === '}') closers.pop();
+
+    if (/^[[\]{}]/.test(text) || !(isKey || isLast || text === ',' || text === ':')) {
+      end = start + text.length;
+    } else if (!isKey && isLast && text.startsWith('"')) {
+      end = start;
+      cutString = stringEnd(text, 0) === undefined ? `${withoutCutEscape(shorten(text))}…"` : text;
+    }
+    previous = text;
+  }
+
+  return head.slice(0, end) + cutString + closers.reverse().join('');
+}
+
+function withoutCutEscape(literal: string): string {
+  return literal.replace(/(\\u[\da-f]{4}|\\[^u])|\\(?:u[\da-f]*)?$/gi, '$1');
 }
 
 function positionIn(container: OpenContainer | undefined): { path: string; key: string | null } {

@@ -1,6 +1,8 @@
 import type { JobDetails } from '../../index.ts';
 import type { CheckedOptions, Redact } from '../options.ts';
+import { completed } from './json-text.ts';
 import { isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
+import { withoutCutUrl } from './url-passwords.ts';
 
 const wholeMask = '‹hidden content›';
 
@@ -20,6 +22,25 @@ export function redactedContent(content: string, redact: CheckedOptions['redact'
       return withoutSecrets(content, { redact });
     },
     hidden: new Map(),
+  };
+}
+
+/** Content that isn't JSON may name a secret after its value, so this many characters before a cut aren't shown. */
+const cutMargin = 10_000;
+
+/** Like `redactedContent()`, for the beginning of a content. A function could decide by the rest, so it hides all. */
+export function redactedHead(head: string, redact: CheckedOptions['redact']): Redacted {
+  const json = /^\s*["[{]/.test(head) ? completed(head, redact === 'none' ? text => text : withoutCutUrl) : '';
+  const isOfJson = isJson(json);
+  const content = redactedContent(isOfJson ? json : head, redact);
+
+  return {
+    get text() {
+      const { text } = content;
+      if (typeof redact === 'function' || text === wholeMask) return wholeMask;
+      return isOfJson || redact === 'none' ? text : `${text.slice(0, -cutMargin)}…`;
+    },
+    hidden: content.hidden,
   };
 }
 

@@ -151,7 +151,7 @@ export function createRedactor(
 }
 
 /** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */
-function withoutColors(text: string): string {
+export function withoutColors(text: string): string {
   return text.replace(/(?:(?:\u001b|\\{1,4}(?:u001[bB]|x1[bB]|033))\[|\u009b)[\d;:]*[mK]/g, '');
 }
 
@@ -208,7 +208,14 @@ function valueLength(text: string): number {
  */
 const maxValues = 2000;
 
+/** A quick test that every secret key passes. Splitting each key of a payload into words is much slower. */
+const partOfSecretWord = new RegExp([...secretWords].map(word => [...word].join('[^a-z]*')).join('|'), 'i');
+
 export function isSecretKey(key: string): boolean {
+  if (!partOfSecretWord.test(key)) {
+    return false;
+  }
+
   const words = key.match(/[A-Z]+(?![a-z])|[A-Z]?[a-z]+/g)?.map(word => word.toLowerCase()) ?? [];
   return words.some((word, index) => secretWords.has(word) || secretWords.has(word + (words[index + 1] ?? '')));
 }

@@ -97,6 +97,12 @@ export function urlPasswordEnds(text: string): Span[] {
     .map(({ 0: found, index }) => ({ start: index, end: index + found.length }));
 }
 
+/** Removes the last URL of a cut text, unless more words follow it than a password may have. Its `@` may be lost. */
+export function withoutCutUrl(text: string): string {
+  const last = [...text.matchAll(afterScheme)].at(-1)?.index ?? text.length;
+  return text.slice(last).split(' ', 7).length < 7 ? text.slice(0, last) : text;
+}
+
 /** The passwords in a JSON string literal, as positions in its source text, whose escapes must survive an edit. */
 export function urlPasswordsInLiteral(literal: string): Span[] {
   if (!literal.startsWith('"') || !/[@=]|\\u00/.test(literal)) {

@@ -3,6 +3,7 @@ import { oneOf } from '../conditions.ts';
 import { isReceiptOfContent, storedKey } from '../inbox-content.ts';
 import { listedColumns, type ListedMessageRow } from '../outbox.ts';
 import { list, Raw, sql, type Selected, type Statement, type Value } from '../statement.ts';
+import { documentHead } from '../stored-documents.ts';
 import { sqlNull } from '../syntax.ts';
 import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
@@ -72,9 +73,13 @@ export function messagesWithIds({ outbox, syntax }: Tables, ids: readonly string
   return sql`select ${listedColumns} from ${outbox} ${syntax.useIndex('primary')} where id in (${list(ids)})`;
 }
 
-export function documentsWithIds({ outbox, syntax }: Tables, ids: readonly string[]) {
-  const columns = columnsOf('outbox', ['id', 'name', 'ordering_key', 'document']);
-  return sql`select ${columns} from ${outbox} ${syntax.useIndex('primary')} where id in (${list(ids)})`;
+export function documentsWithIds({ outbox, syntax }: Tables, ids: readonly string[], headLength: number) {
+  const columns = columnsOf('outbox', ['id', 'name', 'ordering_key']);
+
+  return sql<Selected<typeof columns> & { readonly head: string }>`
+    select ${columns}, ${documentHead(headLength)} as head
+    from ${outbox} ${syntax.useIndex('primary')} where id in (${list(ids)})
+  `;
 }
 
 /** Uses the primary key, because a table scan would first read all the pages that pruning has emptied. */

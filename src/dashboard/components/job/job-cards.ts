@@ -122,15 +122,20 @@ export function failureCard(scope: string, failure: JobFailure, renderRedacted: 
 
 const maxShownLength = 200_000;
 
-/** @param command the CLI command that prints the whole text */
-export function jsonOf(text: string, command = 'show', mayIndent = true): Html {
+/**
+ * @param command the CLI command that prints the whole text
+ * @param method the method that returns it
+ * @param isCut whether the text is already only a beginning
+ */
+export function jsonOf(text: string, { command = 'show', method = '', mayIndent = true, isCut = false } = {}): Html {
   const formatted = mayIndent && text === compacted(text) ? indented(text, maxShownLength) : text;
+  const isLong = formatted.length > maxShownLength;
   const note = html`<p class="quiet">
-    Only the first ${numberText(maxShownLength)} characters are shown.
-    <code>mikro-orm-jobs ${command} --json</code> prints all of it.
-  </p>`;
+    ${isLong ? `Only the first ${numberText(maxShownLength)} characters are shown.` : 'The content is cut, because it is large.'}
+    <code>mikro-orm-jobs ${command} --json</code> prints all of it${method && html`, and <code>${method}</code> returns it`}.
+  </p>`; // prettier-ignore
 
-  return html`${formatted.length > maxShownLength && note}<pre class="json" tabindex="0" data-text>
+  return html`${(isLong || isCut) && note}<pre class="json" tabindex="0" data-text>
 ${untrustedText(formatted.slice(0, maxShownLength))}</pre>`; // prettier-ignore
 }
 
