@@ -175,7 +175,7 @@ test.each([
 });
 
 test.each([
-  [['status'], ['status', 'health', 'queues', 'unknown', 'failed', 'hasMoreFailed', 'outbox']],
+  [['status'], ['status', 'health', 'queues', 'unknown', 'failed', 'hasMoreFailed', 'outbox', 'inbox']],
   [['list'], ['jobs', 'next', 'searchedTo']],
   [
     ['find', 'a'],
@@ -187,7 +187,7 @@ test.each([
   ],
   [['queues'], ['queues']],
   [['recurring'], ['recurring']],
-  [['messages'], ['counts', 'outgoing', 'received']],
+  [['messages'], ['counts', 'outgoing', 'received', 'inbox']],
   [['doctor'], ['versions', 'checks']],
 ])('%j --json prints one document with a stable shape', async (command, fields) => {
   await on.jobs.submit(aSubmission({ id: 'a' }));

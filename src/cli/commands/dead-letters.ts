@@ -22,6 +22,7 @@ import { styled } from '../output/span.ts';
 import { clearProgress, printProgress, runUntilStopped, type BulkRun } from './bulk-progress.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { confirm } from './confirm.ts';
+import { messageGroupKey, messageGroupOption, selectedGroup } from './message-group.ts';
 import { printDeadLetters } from './message-tables.ts';
 
 export const consumerOption: Options = {
@@ -29,6 +30,7 @@ export const consumerOption: Options = {
 };
 
 const filterOptions: Options = {
+  ...messageGroupOption,
   name: { value: 'NAME', isList: true, summary: 'Filters by message name, such as order.placed.' },
   key: { value: 'KEY', isList: true, summary: 'Selects only dead letters that were stored with this key.' },
   since: { value: 'TIME', summary: 'Only messages dead-lettered since this time: 30m, 2h, 1d, 13:40 or 2026-12-24.' },
@@ -44,13 +46,14 @@ export const replayMessages: Command = {
     'messages replay 0197f3c2-0000-7000-8000-000000000001 billing',
     'messages replay --consumer billing --since 2h',
     'messages replay --consumer billing --key order:42',
+    'messages replay --consumer billing --group 3f9a12c4',
   ],
   isReadOnly: false,
   run: invocation => (invocation.values.has('consumer') ? replayMatching(invocation) : replayOne(invocation)),
 };
 
 const storedAdvice =
-  'Only a running consumer with `keepDeadLetters` replays stored messages, and only those of its source, which `messages show` prints. It begins within about 15 seconds. `messages` lists them as "replaying" until they start, and again if they fail.';
+  'Only a running consumer with `keepDeadLetters` replays stored messages, and only those of its source, which `messages show` prints. It begins within about 15 seconds.';
 const heldBackAdvice =
   'The held-back ones could overtake a message that waits for your broker. Redeliver those first, wait until `messages` no longer lists them as waiting, and then repeat this command.';
 const resetWarning =
@@ -65,7 +68,7 @@ const redeliveryAdvice = [
 async function replayMatching(invocation: Invocation): Promise<ExitCode> {
   const { jobs, stdout, isJson, terminal } = invocation;
   const output = previewOutputOf(invocation);
-  const { filter, preview } = await select(invocation);
+  const { filter, preview } = await select(invocation, 'replay');
   const { stored, unstored, replaying, unreadable } = preview.counts;
   const count = stored + unstored;
 
@@ -108,9 +111,14 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
   if (result.queued + replaying > 0) output.line(storedAdvice);
   if (result.waitsForDelivery > 0) output.text(redeliveryAdvice);
   if (result.heldBack) output.line(styled('yellow', '! '), heldBackAdvice);
+  if (result.affected + replaying > 0) output.line(watchAdvice(filter.consumers!));
 
   // As for a single message, repeating a request succeeds.
   return isStopped || result.heldBack || result.affected + replaying === 0 ? exitCodes.problemFound : exitCodes.ok;
+}
+
+function watchAdvice(consumers: readonly string[]): string {
+  return `To watch the progress: messages ${consumers.map(name => `--consumer ${shellQuote(name)}`).join(' ')}`;
 }
 
 function heldBackWarnings(preview: SelectionPreview): string[] {
@@ -128,28 +136,33 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
   const misplaced = ['destination', 'reason', 'limit'].find(option => values.has(option));
   if (misplaced !== undefined) {
     throw usageError(
-      `--${misplaced} is for outgoing messages. With --consumer, use IDs, --name, --key, --since or --before.`,
+      `--${misplaced} is for outgoing messages. With --consumer, use IDs, --group, --name, --key, --since or --before.`,
     );
   }
   const output = previewOutputOf(invocation);
-  const { filter, preview } = await select(invocation);
-  const { matched, counts } = preview;
+  const { filter, preview } = await select(invocation, 'discard');
+  const { matched, counts, started } = preview;
 
   const isUnfiltered = Object.keys(preview.typed).every(condition => condition === 'consumers');
   const letters = formatCount(matched, 'dead letter');
   const selected = isUnfiltered
-    ? `ALL dead letters of ${describeFilter(preview.typed, 0)} (${formatNumber(matched)})`
+    ? `ALL dead letters of ${describeFilter(preview.typed, terminal.now())} (${formatNumber(matched)})`
     : letters;
 
   await printPreview(invocation, preview, `${selected} would be permanently discarded`);
   printCounts(output, [
     [counts.stored, 'stored'],
     [counts.replaying, 'stored, with a replay requested'],
+    [started.retrying, 'stored, with a replay that waits for a retry'],
+    [started.running, "stored, with a running replay: can't be discarded while its handler runs"],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
   ]);
 
-  let run: BulkRun<BulkAnswer> = { result: { matched: 0, affected: 0 }, isStopped: false };
+  let run: BulkRun<BulkAnswer & { readonly running?: number }> = {
+    result: { matched: 0, affected: 0 },
+    isStopped: false,
+  };
   if (matched > 0) {
     if (isUnfiltered) output.line(styled('red', `! ${unfilteredWarning}`));
     output.line(styled('yellow', '! '), 'Their content and errors are erased, and a redelivery is skipped.');
@@ -159,8 +172,30 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
     );
   }
   if (matched > 0 || isJson) printResult(invocation, run, 'discarded');
+  const { affected, running = 0 } = run.result;
+  const changed = run.isStopped ? 0 : matched - affected - running;
+  if (running > 0) await reportRunning(invocation, filter, running);
+  if (changed > 0) {
+    const count = formatCount(changed, 'message');
+    output.line(styled('yellow', '! '), `Not discarded: ${count} that changed after the preview, such as by a replay.`);
+  }
 
-  return run.isStopped || run.result.affected === 0 ? exitCodes.problemFound : exitCodes.ok;
+  return run.isStopped || affected === 0 || running > 0 ? exitCodes.problemFound : exitCodes.ok;
+}
+
+const maxNamedIds = 20;
+
+/** Names their IDs, because a group whose other messages are discarded can no longer be selected. */
+async function reportRunning(invocation: Invocation, filter: InboxFilter, running: number): Promise<void> {
+  const output = previewOutputOf(invocation);
+  const { ids } = (await previewSelection(invocation.jobs.inbox, filter, Infinity, 'discard')).started;
+  const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
+
+  output.line(
+    styled('red', '✗ '),
+    `Not discarded: ${formatCount(running, 'message')} whose replay is running, and may take effect.`,
+  );
+  if (ids.length > 0) output.line(`When the handlers have ended, discard them by ID: ${named}`);
 }
 
 function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
@@ -168,16 +203,19 @@ function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
 }
 
 /** Counts the selected dead letters. The returned filter excludes those that are dead-lettered afterwards. */
-async function select({ jobs, args, values, terminal }: Invocation) {
+async function select(invocation: Invocation, action: 'replay' | 'discard') {
+  const { jobs, args, values, terminal } = invocation;
   const [names, keys] = [values.list('name'), values.list('key')];
-  const typed: InboxFilter = {
+  const conditions: InboxFilter = {
     consumers: values.list('consumer')!,
     ...(args.length > 0 && { ids: args }),
     ...(names !== undefined && { names }),
     ...(keys !== undefined && { keys }),
     ...periodOf(values, terminal.now()),
   };
-  const preview = await previewSelection(jobs.inbox, typed);
+  const group = await selectedGroup(invocation, conditions);
+  const typed: InboxFilter = { ...conditions, ...(group && { group: group.id }) };
+  const preview = await previewSelection(jobs.inbox, typed, Infinity, action);
 
   return { filter: { ...typed, before: earlierOf(preview.before, typed.before) }, preview: { ...preview, typed } };
 }
@@ -194,7 +232,7 @@ async function printPreview(
   output.line(databaseLabel(invocation), `: ${matched === 0 ? 'no matching dead letters' : outcome}.`);
   output.line(`Selected: ${describeFilter(typed, terminal.now())}.`);
   printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
-  if (matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
+  if (sample.length > 0 && matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
   if (typed.keys !== undefined) stderr.line(`${await keyFilterNote(jobs.inbox, typed)} Select others by ID.`);
   // One mistyped value among several would otherwise go unnoticed.
   explainExactNames(values, stderr);
@@ -205,15 +243,22 @@ async function printPreview(
 async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilter, ids: readonly string[]) {
   const missing = new Set(ids);
   for await (const page of deadLetterPages(jobs.inbox, filter)) page.forEach(({ id }) => missing.delete(id));
-  missing.forEach(id => stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`));
+  if (missing.size === 0) return;
+
+  const { started } = await previewSelection(jobs.inbox, { ...filter, ids: [...missing] }, Infinity, 'discard');
+  for (const id of missing) {
+    if (started.ids.includes(id)) stderr.line(`The replay of ${shellQuote(id)} has started.`);
+    else stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`);
+  }
 }
 
 /** Describes every condition, so that a typo is noticed. */
-function describeFilter({ consumers, ids, names, keys, since, before }: InboxFilter, now: number): string {
+function describeFilter({ consumers, group, ids, names, keys, since, before }: InboxFilter, now: number): string {
   const listOf = (values: readonly string[]) => values.map(shellQuote).join(' or ');
 
   return [
     consumers && `consumer ${listOf(consumers)}`,
+    group && `group ${messageGroupKey({ id: group })}`,
     ids && formatCount(new Set(ids).size, 'ID'),
     names && `name ${listOf(names)}`,
     keys && `key ${listOf(keys)}`,
@@ -293,6 +338,7 @@ async function replayOne(invocation: Invocation): Promise<ExitCode> {
     stdout.line(isSuccess ? styled('green', '✓ ') : styled('red', '✗ '), `${id} ${textOf(answer, consumer, stored)}.`);
     if (answer === 'resent' && stored !== null) stderr.line(storedAdvice);
     if (answer === 'waits_for_delivery') stderr.text(redeliveryAdvice);
+    if (isSuccess) stderr.line(watchAdvice([consumer]));
     if (answer === 'not_found') await suggestArguments(invocation, id, consumer);
   }
 

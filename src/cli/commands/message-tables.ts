@@ -84,10 +84,14 @@ export function printDeadLetters(output: Printer, letters: readonly DeadLetter[]
     ['RECEIVED', 'NAME', 'KEY', 'CONSUMER', 'STORED', 'FAILED', 'ERROR'].map(title => ({ title })),
     letters.map(letter => {
       const { id, name, key, consumer, deadLetteredAt, lastError } = letter;
-      const stored = isAnyStored ? storedTexts[kindOf(letter)] : '';
+      const stored = isAnyStored ? storedTextOf(letter) : '';
       return [id, name, key ?? '', consumer, stored, formatTime(deadLetteredAt, now), errorOf(lastError)];
     }),
   );
+}
+
+function storedTextOf(letter: DeadLetter): string {
+  return letter.stored?.hasFailedAgain ? 'failed again' : storedTexts[kindOf(letter)];
 }
 
 export const outgoingColumns = ['ID', 'NAME', 'DESTINATION', 'KEY', 'STATE', 'REASON', 'CREATED', 'ERROR'].map(

@@ -3,7 +3,7 @@ import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
 
-export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since' | 'before'>;
+export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since' | 'before' | 'group'>;
 
 interface Bounds {
   readonly limit: number;

@@ -1,4 +1,6 @@
-import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
+import { maxGrouped } from '../../core/input/inbox-summary.ts';
+import type { DeadLetterGroup, Jobs, Lane, Overview, Problem } from '../../index.ts';
+import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
 import { maskedPattern } from '../../dashboard/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
@@ -7,6 +9,7 @@ import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { groupKey } from './failure-group.ts';
+import { inboxReport, printGroupCommands, printInboxCounts, printReplays } from './inbox-report.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
 
@@ -23,18 +26,25 @@ export const status: Command = {
     const { jobs, values, terminal } = invocation;
     // Query this first: it throws if the tables are missing, which has its own exit code.
     const queues = await queueSummaries(jobs);
-    const overview = await jobs.admin.overview({
-      failedSince: parseTime('since', values.text('since') ?? '1d', terminal.now()),
-    });
+    const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
+    const overview = await jobs.admin.overview({ failedSince });
+    const inbox = await inboxReport(invocation, {}, maxGroups);
     const isHealthy = overview.problems.length === 0;
 
     if (invocation.isJson) {
       invocation.stdout.json({
         status: isHealthy ? 'ok' : 'needs_you',
         ...(await jsonReport(invocation, overview, queues)),
+        inbox,
       });
     } else {
-      printStatus(invocation, overview, queues);
+      const problems = await Promise.all(overview.problems.map(problem => recounted(jobs, problem, failedSince)));
+      printStatus(invocation, { ...overview, problems }, queues);
+      if (inbox !== null) {
+        printInboxCounts(invocation, inbox);
+        printGroupCommands(invocation, inbox);
+        printReplays(invocation, inbox);
+      }
     }
     return isHealthy ? exitCodes.ok : exitCodes.problemFound;
   },
@@ -54,6 +64,17 @@ async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: 
     hasMoreFailed: failed?.isMore ?? false,
     outbox: await jobs.outbox.counts(),
   };
+}
+
+/** A problem's own count ends at 100, which doesn't show how large an incident is. */
+async function recounted(jobs: Jobs, problem: Problem, since: Date): Promise<Problem> {
+  if (problem.code !== 'messages_dead_lettered' || !problem.isMore) return problem;
+
+  const found = await nullIfTooSlow(jobs.inbox.groups({ since, newest: maxGrouped }));
+  if (found === null) return problem;
+
+  const count = found.groups.reduce((sum, group) => sum + group.count, 0);
+  return count > problem.count ? { ...problem, count, isMore: found.searchedTo !== null } : problem;
 }
 
 /** What is wrong, details, and the command to run next. */

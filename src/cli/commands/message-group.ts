@@ -1,0 +1,49 @@
+import { createHash } from 'node:crypto';
+import { maxGrouped } from '../../core/input/inbox-summary.ts';
+import type { InboxFilter, InboxGroup } from '../../index.ts';
+import { CliError, exitCodes } from '../cli-error.ts';
+import type { Options } from '../options/option.ts';
+import { shellQuote } from '../output/format.ts';
+import type { Invocation } from './command.ts';
+
+export const messageGroupOption: Options = {
+  group: { value: 'KEY', summary: 'Only the dead letters of a group, by the key that `status` and `messages` print.' },
+};
+
+/**
+ * A short name for a group. Its `id` is too long to type, and ends with the time of its latest failure. Its `pattern`
+ * can't serve, because that may be masked.
+ */
+export function messageGroupKey({ id }: Pick<InboxGroup, 'id'>): string {
+  const traits = (JSON.parse(Buffer.from(id, 'base64url').toString()) as unknown[]).slice(0, -1);
+  return createHash('sha256').update(JSON.stringify(traits)).digest('hex').slice(0, 8);
+}
+
+/** The options that select a group. */
+export function groupSelector(group: InboxGroup): string {
+  return `--consumer ${shellQuote(group.consumer)} --group ${messageGroupKey(group)}`;
+}
+
+/**
+ * Finds the group of `--group`, if that is given.
+ *
+ * @throws CliError if none of the latest 10,000 dead letters that match the filter is in that group
+ */
+export async function selectedGroup(
+  { jobs, values }: Invocation,
+  { keys: _, ids: __, ...filter }: InboxFilter,
+): Promise<InboxGroup | undefined> {
+  const key = values.text('group')?.trim().toLowerCase();
+  if (key === undefined) {
+    return undefined;
+  }
+
+  const { groups } = await jobs.inbox.groups({ ...filter, newest: maxGrouped });
+  const group = groups.find(each => messageGroupKey(each) === key);
+  if (group === undefined) {
+    const message = `No matching dead letter is in the group "${key}". A message leaves its group when its replay starts. \`messages\` shows the groups and the replays.`;
+    throw new CliError('NOT_FOUND', exitCodes.problemFound, message);
+  }
+
+  return group;
+}
