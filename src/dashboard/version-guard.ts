@@ -1,33 +1,58 @@
 /**
- * During a rolling deployment, a dashboard of 1.1 may receive any link, form or auto-refresh. It ignores `subject` and
- * `match`, so it would list and change other jobs. It does reject an invalid `before` in every job list and bulk action,
- * so URLs with those filters begin that parameter with this prefix.
+ * During a rolling deployment, an older dashboard may receive any link, form or auto-refresh. It ignores the filters that
+ * it doesn't know, so it would list and change more. It does reject an invalid time, so URLs with those filters begin a
+ * time parameter with a prefix.
  */
+interface Guard {
+  readonly parameter: string;
+  readonly prefix: string;
+  readonly isNeeded: (query: URLSearchParams) => boolean;
+}
+
 export const guardPrefix = 'v1.2-only_';
 
+const ofJobs: Guard = {
+  parameter: 'before',
+  prefix: guardPrefix,
+  isNeeded: query => Boolean(query.get('subject')?.trim()) || query.get('match') === 'displayed',
+};
+
+const ofMessages: Guard = {
+  parameter: 'since',
+  prefix: 'v1.5-only_',
+  isNeeded: query => ['group', 'before'].some(name => query.get(name)?.trim()),
+};
+
+function guardOf(query: URLSearchParams): Guard {
+  return ['messages', 'bulk-messages'].includes(query.get('page') ?? '') ? ofMessages : ofJobs;
+}
+
 export function needsGuard(query: URLSearchParams): boolean {
-  return Boolean(query.get('subject')?.trim()) || query.get('match') === 'displayed';
+  return guardOf(query).isNeeded(query);
 }
 
 export function hasGuard(query: URLSearchParams): boolean {
-  return query.get('before')?.startsWith(guardPrefix) ?? false;
+  const { parameter, prefix } = guardOf(query);
+  return query.get(parameter)?.startsWith(prefix) ?? false;
 }
 
 /** Adds the prefix if the query needs it. */
 export function withGuard(query: URLSearchParams): URLSearchParams {
-  return needsGuard(query) ? withBefore(query, guardPrefix + (query.get('before') ?? '')) : query;
+  const { parameter, prefix } = guardOf(query);
+  return needsGuard(query) ? withParameter(query, parameter, prefix + (query.get(parameter) ?? '')) : query;
 }
 
 export function withoutGuard(query: URLSearchParams): URLSearchParams {
-  return hasGuard(query) ? withBefore(query, query.get('before')!.slice(guardPrefix.length)) : query;
+  const { parameter, prefix } = guardOf(query);
+  return hasGuard(query) ? withParameter(query, parameter, query.get(parameter)!.slice(prefix.length)) : query;
 }
 
-function withBefore(query: URLSearchParams, before: string): URLSearchParams {
+function withParameter(query: URLSearchParams, name: string, value: string): URLSearchParams {
   const changed = new URLSearchParams(query);
-  if (before === '') {
-    changed.delete('before');
+  if (value === '') {
+    changed.delete(name);
   } else {
-    changed.set('before', before);
+    changed.set(name, value);
   }
 
   return changed;

@@ -7,11 +7,13 @@ import { nats } from '../../src/transports/nats/index.ts';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { until } from '../support/until.ts';
 import { openEmptySite } from './empty-site.ts';
+import { outgoing } from './incident.mjs';
 import { accessibilityProblems, fits } from './layout.mjs';
 import { options, visit } from './visit.mjs';
 
 const programs = NatsServer.find();
 const markup = '<img src=x onerror=alert(1)>';
+const content = { note: markup, token: 'tok_4711' };
 const skip = options.skip || (programs === null && !process.env.REQUIRE_SERVERS);
 
 test(
@@ -40,9 +42,9 @@ test(
       });
       await broker.publish(
         [
-          outgoing('m-1', 'order.paid', 'order:42'),
-          outgoing('m-2', 'order.paid', 'order:42'),
-          outgoing('m-3', 'order.tested', markup),
+          outgoing('m-1', 'order.paid', 'order:42', content),
+          outgoing('m-2', 'order.paid', 'order:42', content),
+          outgoing('m-3', 'order.tested', markup, content),
         ],
         new AbortController().signal,
       );
@@ -62,13 +64,6 @@ test(
   },
 );
 
-function outgoing(id, name, key) {
-  const message = { id, name, version: '1', content: JSON.stringify({ note: markup, token: 'tok_4711' }), key };
-  const unset = { destination: null, correlationId: null, traceParent: null, traceState: null };
-
-  return { ...message, ...unset, document: JSON.stringify(message) };
-}
-
 async function repair(page, open) {
   await open('');
   await page.getByRole('searchbox').fill('order 42');
@@ -81,7 +76,8 @@ async function repair(page, open) {
   await check(page, 'the message');
 
   await open('');
-  await page.locator('a[href*="view=received"]').click();
+  await page.getByRole('link', { name: 'Dead letters' }).click();
+  await page.getByRole('link', { name: 'View as list' }).click();
   await check(page, 'the list');
   await page.getByRole('row').filter({ hasText: 'm-2' }).getByRole('button', { name: 'Replay' }).click();
   await page.getByRole('link', { name: 'Replay all of this key' }).waitFor();
@@ -97,7 +93,7 @@ async function repair(page, open) {
   await page.getByRole('button', { name: 'Replay 2 dead letters' }).click();
   await page.getByText('2 messages will be replayed.').waitFor();
 
-  await page.getByRole('link', { name: 'order.paid' }).click();
+  await page.getByRole('link', { name: 'Message name order.paid' }).click();
   const row = page.getByRole('row').filter({ hasText: markup });
   await row.locator('summary', { hasText: 'Discard' }).click();
   await row.getByRole('button', { name: 'Discard dead letter' }).click();

@@ -72,6 +72,8 @@ const needs: Readonly<
   'discard-dead-letter': { permission: 'messages', form: { id: 'order-1:placed', consumer: 'shop' } },
   'replay-all-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
   'discard-all-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
+  'replay-selected-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
+  'discard-selected-dead-letters': { permission: 'messages', form: { confirmed: 'yes', until: '2030-01-01' } },
   'run-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
   'pause-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },
   'resume-recurring': { permission: 'recurring', form: { scope: 'acme', id: 'nightly' } },

@@ -87,7 +87,7 @@ forEachDriver(driver => {
   test('a stored message is found by its key, and its masked content needs mayReadMessages', async () => {
     await add('m-1', { content: '{"item":"<b>tea</b>","token":"tok_4711"}', error: 'refused tok_4711' });
 
-    expect(await read({ page: 'jobs', text: 'order 42' })).toContain('m-1 order.paid@1 · for billing key order:42');
+    expect(await read({ page: 'jobs', text: 'order 42' })).toContain('order.paid@1 key order:42 m-1 · for billing');
     const { text } = await visitor.get({ page: 'message', id: 'm-1' }, reader);
     expect(textOf(text)).toMatch(
       /Stored for billing .*Key order:42 Source <b>eu<\/b>\/billing .*"item": "<b>tea<\/b>", "token": "‹hidden/,
@@ -131,9 +131,9 @@ forEachDriver(driver => {
       expect.stringMatching(/broken .* unreadable Discard…/),
       expect.stringMatching(/older .* not stored Replay Discard…/),
       expect.stringMatching(/asked .* replay requested Discard…/),
-      expect.stringMatching(/kept .* key order:42 .* ago Replay Discard…/),
+      expect.stringMatching(/key order:42 kept .* ago Replay Discard…/),
     ]);
-    expect(await read(list, { ...everything, may: 'read' })).not.toMatch(/Replay|Discard(?!ed)/);
+    expect(await read(list, { ...everything, may: 'read' })).not.toMatch(/Replay(?!s)|Discard(?!ed)/);
   });
 
   test('filters narrow the list, and stay on the next page and in the bulk actions', async () => {
@@ -146,12 +146,12 @@ forEachDriver(driver => {
     const filters = { consumer: 'billing', name: 'order.paid', key: 'order:42', since: '30m' };
 
     const page = await visitor.get({ ...list, ...filters });
-    expect(textOf(page.text).match(/\S+(?= order\.\w+@1)/g)).toEqual(['late']);
+    expect(textOf(page.text).match(/\S+(?= · for )/g)).toEqual(['late']);
     expect(linkNamed(page, 'Replay all')).toEqual({ ...replayAll, ...filters });
 
     await addMany(50);
     const next = linkNamed(await visitor.get({ ...list, consumer: 'billing', name: 'order.paid' }), 'Next page');
-    expect((await read(next)).match(/\S+(?= order\.\w+@1)/g)).toEqual(['other-key', 'late', 'early']);
+    expect((await read(next)).match(/\S+(?= · for )/g)).toEqual(['other-key', 'late', 'early']);
     expect((await visitor.get({ ...discardAll, since: 'yesterday' })).status).toBe(400);
   });
 
@@ -230,13 +230,12 @@ forEachDriver(driver => {
     }
   });
 
-  test('an empty search explains keys, and the first tab links to dead letters, only if the inbox has any', async () => {
+  test('an empty search explains keys, and Messages opens on the dead letters, only if the inbox has any', async () => {
     const both = async () => (await read({ page: 'jobs', text: 'order:7' })) + (await read({ page: 'messages' }));
-    expect(await both()).not.toMatch(/found by its key|The inbox has/);
+    expect(await both()).not.toMatch(/found by its key|Last failure/);
 
     await addMany(2);
-    expect(await both()).toMatch(/found by its key only.*The inbox has dead letters/);
-    expect(linkNamed(await visitor.get({ page: 'messages' }), 'Show them')).toEqual(list);
+    expect(await both()).toMatch(/found by its key only.*Last failure/);
     expect(await read({ page: 'messages', view: 'discarded' })).toContain('No discarded outgoing messages');
 
     await execute('alter table durable_inbox_message rename to moved_inbox');

@@ -68,7 +68,7 @@ forEachDriver(driver => {
 
     expect((await new Visitor(on).get()).text).toContain('view=failing');
     expect(await read({ page: 'messages', view: 'failing' })).toContain(
-      'for billing key order:42 Error: bank refused ‹hidden›, password=‹hidden› 3 failing Next attempt',
+      `order.paid@1 key order:42 ${id} · for billing Error: bank refused ‹hidden›, password=‹hidden› 3 failing Next attempt`,
     );
     expect((await operator.types('messages')).out).toMatch(/order:42 +billing +failed +3 .*bank refused ‹hidden›/);
   });
@@ -83,7 +83,7 @@ forEachDriver(driver => {
 
   test('a message and its receipt are found by key, id and correlation id', async () => {
     for (const text of ['42', 'order:42', 'Order #42', id, id.toUpperCase(), 'checkout-a']) {
-      expect(await read({ page: 'jobs', text })).toMatch(/bank refused.*Outgoing messages.*key order:42 Sent/);
+      expect(await read({ page: 'jobs', text })).toMatch(/bank refused.*Outgoing messages.*key order:42 .* Sent/);
     }
     expect(await operator.types('find', '42')).toMatchObject({ code: 1, out: expect.stringContaining('bank refused') });
   });

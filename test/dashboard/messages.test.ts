@@ -18,7 +18,7 @@ async function textOfView(view: string): Promise<string> {
 }
 
 test('a pending outgoing message is listed, and can be discarded', async () => {
-  expect(await textOfView('waiting')).toContain('order-1:placed order.placed@1 · to shop Due');
+  expect(await textOfView('waiting')).toContain('order.placed@1 order-1:placed · to shop Due');
 
   const { headers } = await visitor.post({ page: 'messages', view: 'waiting' }, { action: 'discard-message', id: message.id });
   expect(headers.get('location')).toBe('?page=messages&view=waiting&told=discard-message.done');

@@ -66,7 +66,7 @@ test('a dead-lettered incoming message needs attention for a day', async () => {
   await on.jobs.unitOfWork.consume({ id: 'payment-1', name: 'paid', version: '1', content: '{}' }, 'billing', () => {
     throw new PermanentError('no such order');
   });
-  expect(await textOfPage()).toContain('1 received message failed permanently.');
+  expect(await textOfPage()).toContain('1 received message failed permanently in the last 24 hours.');
 
   on.clock.advance(86_400_001);
   expect(await textOfPage()).toContain('No problems found');

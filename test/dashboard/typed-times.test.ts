@@ -6,6 +6,7 @@ import { jobListOf } from '../../src/dashboard/queries/job-list.ts';
 import { typedTime } from '../../src/dashboard/typed-times.ts';
 import { Jobs, PermanentError } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
+import { withoutGuard } from '../../src/dashboard/version-guard.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { randomNumbers } from '../support/random.ts';
@@ -85,7 +86,8 @@ forEachDriver(driver => {
   const list = { page: 'messages', view: 'received' };
   const discardAll = { page: 'bulk-messages', do: 'discard-all-dead-letters' };
   const hour = 3_600_000;
-  const targetOf = ({ headers }: Answer) => Object.fromEntries(new URLSearchParams(headers.get('location') ?? ''));
+  const targetOf = ({ headers }: Answer) =>
+    Object.fromEntries(withoutGuard(new URLSearchParams(headers.get('location') ?? '')));
   const iso = (shift: number) => new Date(on.clock.now() / 1000 + shift).toISOString();
 
   beforeEach(async () => {

@@ -82,7 +82,9 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         if (when === 'freshly') await database.analyze(orm);
         let readings: Array<{ statement: string; cost: number }> = [];
         await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
-          if (!statement.includes('count(*)')) readings.push({ statement: `${plan} ${statement}`, cost: rows });
+          // A call counts its matches, and looks for started replays among those of its keys, but not for each batch.
+          const isPerCall = /count\(\*\)|as is_running.*ordering_key in/s.test(statement);
+          if (!isPerCall) readings.push({ statement: `${plan} ${statement}`, cost: rows });
         });
 
         const filters: InboxFilter[] = [{}, everyKey, { consumers: ['billing'], names: ['order.placed'] }];

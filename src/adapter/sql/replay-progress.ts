@@ -86,8 +86,9 @@ function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): 
   if (ids !== undefined) {
     return sql`${from('primary')} where ${isContentOf(t, [consumer], ids)} and (1 = 1 ${hasKey}) is true`;
   }
+  // The limit cuts nothing off. With the order, it keeps PostgreSQL from reading all of the consumer's dead letters.
   return keys === undefined
-    ? sql`${from('durable_inbox_content_due')} where consumer = ${consumer} and due_at is not null`
+    ? dueLast(t, consumer, 2 ** 31 - 1)
     : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer}) is true ${hasKey}`;
 }
 

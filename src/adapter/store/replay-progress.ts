@@ -7,6 +7,7 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';
 import { countFailing, replayPhases, startedReplays, type ReplayPhase } from '../sql/replay-progress.ts';
+import { anyRow } from '../sql/search/messages.ts';
 import type { Session } from '../sql/session.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
@@ -20,6 +21,10 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
   const session = deps.searching ?? deps.session;
   const { tables, read } = session;
   if (!(await deps.dialect.hasTable(read, tables.inbox, 'select'))) return null;
+  // Every overview asks, also in an application without messages.
+  if ((await read(anyRow(tables, 'inbox'))).length === 0) {
+    return { deadLetters: bounded(0), failing: bounded(0), waitingForDelivery: bounded(0), replays: [] };
+  }
 
   const now = deps.clock.now();
   const hasContent = await canReadContent(deps, read);

@@ -1,5 +1,3 @@
-import type { BoundedCount } from '../contracts/job-queries.ts';
-
 // The internal members of `jobs.inbox` and of its filter that the dashboard and the CLI use. An application's own
 // implementation lacks them. Registered, because the dashboard and `Jobs` may come from different module formats.
 
@@ -23,14 +21,17 @@ export interface ReceiptName {
   readonly consumer: string;
 }
 
+/** `isMore`: counting has stopped at its limit. */
+type Count = { readonly count: number; readonly isMore: boolean };
+
 /** How many received messages need attention. */
 export interface InboxSummary {
   /** What `inbox.list()` lists. That includes a requested replay until it starts. */
-  readonly deadLetters: BoundedCount;
+  readonly deadLetters: Count;
   /** The recent unfinished receipts that have failed or are overdue. */
-  readonly failing: BoundedCount;
+  readonly failing: Count;
   /** Those of `failing` that aren't stored, and whose replay waits for a delivery. */
-  readonly waitingForDelivery: BoundedCount;
+  readonly waitingForDelivery: Count;
   readonly replays: readonly ReplayProgress[];
 }
 

@@ -194,6 +194,8 @@ export const actionRules = {
   'discard-dead-letter': { permission: 'messages', scopeAccess: 'all' },
   'replay-all-dead-letters': { permission: 'messages', scopeAccess: 'all' },
   'discard-all-dead-letters': { permission: 'messages', scopeAccess: 'all' },
+  'replay-selected-dead-letters': { permission: 'messages', scopeAccess: 'all' },
+  'discard-selected-dead-letters': { permission: 'messages', scopeAccess: 'all' },
   'run-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'pause-recurring': { permission: 'recurring', scopeAccess: 'scopes' },
   'resume-recurring': { permission: 'recurring', scopeAccess: 'scopes' },

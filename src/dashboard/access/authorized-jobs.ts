@@ -99,8 +99,13 @@ export class AuthorizedJobs {
     return inbox.get !== undefined && inbox.replayAll !== undefined && inbox.discard !== undefined;
   }
 
+  /** Whether `inbox` can group dead letters, and so also knows the filters for a group and for selected rows. */
+  hasGroups(): boolean {
+    return this.hasKeptDeadLetters() && this.#jobs.inbox.groups !== undefined;
+  }
+
   /**
-   * The inbox with those methods.
+   * The inbox with the methods for stored dead letters.
    *
    * @throws ForbiddenError if the user may see only some scopes
    */

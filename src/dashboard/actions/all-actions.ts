@@ -1,7 +1,12 @@
 import type { ActionName } from '../access/access.ts';
 import type { Action } from './action.ts';
 import { bulkCancel, bulkPurge, bulkRetry } from './bulk.ts';
-import { discardAllDeadLetters, replayAllDeadLetters } from './bulk-messages.ts';
+import {
+  discardAllDeadLetters,
+  discardSelectedDeadLetters,
+  replayAllDeadLetters,
+  replaySelectedDeadLetters,
+} from './bulk-messages.ts';
 import { clearKey, limitKey, pauseKey, resumeKey } from './limits.ts';
 import { discardDeadLetter, discardMessage, replayMessage, resendMessage } from './messages.ts';
 import { limitQueue, pauseQueue, resumeQueue } from './queues.ts';
@@ -37,6 +42,8 @@ export const actions: Readonly<Record<ActionName, Action>> = {
   'discard-dead-letter': discardDeadLetter,
   'replay-all-dead-letters': replayAllDeadLetters,
   'discard-all-dead-letters': discardAllDeadLetters,
+  'replay-selected-dead-letters': replaySelectedDeadLetters,
+  'discard-selected-dead-letters': discardSelectedDeadLetters,
   'run-recurring': runRecurring,
   'pause-recurring': pauseRecurring,
   'resume-recurring': resumeRecurring,

@@ -2,13 +2,15 @@ import type { InboxFilter } from '../../index.ts';
 import { maxBatchSize } from '../bulk-plan.ts';
 import { isMistyped, mistypedText } from '../components/confirmation.ts';
 import type { SelectionAction } from '../components/dead-letter-filter.ts';
-import { heldBackAdvice, mostHeldBack, selectionOf, selectionView } from '../pages/bulk-messages.ts';
+import { heldBackAdvice, mostHeldBack, runningAdvice, selectionOf, selectionView } from '../pages/bulk-messages.ts';
 import type { Context } from '../pages/page.ts';
 import {
   activeFilters,
   deadLetterList,
   inboxFilterOf,
   limitedTo,
+  pageAfterBulk,
+  selectedRowsFilter,
   waitingIn,
   waitingParameter,
 } from '../queries/dead-letters.ts';
@@ -39,16 +41,7 @@ export const replayAllDeadLetters: Action = {
     part: warningNotice(`{n} messages will be replayed. ${remaining}`),
     part_waiting: warningNotice(`{n} messages will be replayed. ${redeliver} ${remaining}`),
   },
-  run: confirmed('replay-all-dead-letters', async ({ authorized, access }, filter, limit, waiting) => {
-    const options = { actor: access.actor, limit, waiting };
-    const {
-      affected,
-      waitsForDelivery,
-      heldBack = 0,
-    } = await replaySelection(authorized.keptDeadLetters(), filter, options);
-
-    return { affected, isWaiting: waitsForDelivery > 0, heldBack };
-  }),
+  run: confirmed('replay-all-dead-letters', replay),
 };
 
 export const discardAllDeadLetters: Action = {
@@ -56,26 +49,51 @@ export const discardAllDeadLetters: Action = {
     none,
     done: { ...successNotice('{n} dead letters were discarded.'), singular: 'The dead letter was discarded.' },
     part: warningNotice(`{n} dead letters were discarded. ${remaining}`),
+    running: warningNotice(`Discarded: {n}. Not discarded, because the replay is running: {left}. ${runningAdvice}`),
   },
-  run: confirmed('discard-all-dead-letters', ({ authorized, access }, filter, limit) => {
-    const options = { actor: access.actor, limit };
-    return authorized.keptDeadLetters().discard(filter, options);
-  }),
+  run: confirmed('discard-all-dead-letters', discard),
 };
 
-type Change = (
-  context: Context,
+// Their results have the notices of the two actions above.
+export const replaySelectedDeadLetters: Action = {
+  notices: {},
+  run: confirmed('replay-all-dead-letters', replay, 'rows'),
+};
+export const discardSelectedDeadLetters: Action = {
+  notices: {},
+  run: confirmed('discard-all-dead-letters', discard, 'rows'),
+};
+
+interface Changed {
+  readonly affected: number;
+  readonly isWaiting?: boolean;
+  readonly heldBack?: number;
+  readonly running?: number;
+}
+
+async function replay(
+  { authorized, access }: Context,
   filter: InboxFilter,
   limit: number,
   waiting: Map<string, number>,
-) => Promise<{ readonly affected: number; readonly isWaiting?: boolean; readonly heldBack?: number }>;
+): Promise<Changed> {
+  const result = await replaySelection(authorized.keptDeadLetters(), filter, { actor: access.actor, limit, waiting });
+  return { ...result, isWaiting: result.waitsForDelivery > 0 };
+}
+
+function discard({ authorized, access }: Context, filter: InboxFilter, limit: number): Promise<Changed> {
+  return authorized.keptDeadLetters().discard(filter, { actor: access.actor, limit });
+}
 
 /** Applies a change to the dead letters that a preview has shown, or else shows the preview. */
-function confirmed(action: SelectionAction, change: Change): Action['run'] {
+function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' | 'rows' = 'filter'): Action['run'] {
   return async (context, form) => {
     const [since, until] = ['since', 'until'].map(name => parseTimestamp(form.get(name) ?? undefined));
-    const filter = limitedTo({ ...(await inboxFilterOf(context)), ...(since && { since }) }, until);
-    const selection = await selectionOf(context, action, filter);
+    // A confirmation has all rows in one field.
+    const rows = of === 'rows' ? form.getAll('letter').flatMap(value => value.split(' ')) : undefined;
+    const selected = rows ? selectedRowsFilter(context, rows) : await inboxFilterOf(context);
+    const filter = limitedTo({ ...selected, ...(since && { since }) }, until);
+    const selection = { ...(await selectionOf(context, action, filter)), rows };
     if (form.get('confirmed') !== 'yes' || until === undefined) {
       return selectionView(context, selection);
     }
@@ -92,13 +110,13 @@ function confirmed(action: SelectionAction, change: Change): Action['run'] {
 
     const limit = selection.isMore ? maxBatchSize : Math.min(selection.count, maxBatchSize);
     const waiting = waitingIn(context.query);
-    const {
-      affected: n,
-      isWaiting,
-      heldBack = 0,
-    } = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
-    if (n + heldBack === 0) {
-      return { to: deadLetterList(context.query), code: `${action}.none` };
+    const changed = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
+    const { affected: n, isWaiting, heldBack = 0 } = changed;
+    // The limit can end a discard before it reaches the running replays.
+    const running = Math.max(changed.running ?? 0, selection.started.running);
+    const to = rows ? deadLetterList(context.query) : pageAfterBulk(context.query);
+    if (n + heldBack + running === 0) {
+      return { to, code: `${action}.none` };
     }
 
     const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter, waiting);
@@ -113,7 +131,9 @@ function confirmed(action: SelectionAction, change: Change): Action['run'] {
       return { to: nextStep, code: `${action}.part${suffix}`, n, left };
     }
 
-    const to = deadLetterList(context.query);
+    if (running > 0) {
+      return { to, code: `${action}.running`, n, left: { count: running, isMore: false } };
+    }
     return heldBack > 0
       ? { to, code: `${action}.held_back`, n, left: { count: heldBack, isMore: false } }
       : { to, code: `${action}.done${suffix}`, n };

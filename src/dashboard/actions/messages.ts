@@ -44,14 +44,20 @@ export const replayMessage: Action = {
 };
 
 export const discardDeadLetter: Action = {
-  notices: { done: successNotice('The dead letter was discarded. It counts as processed from now on.'), unchanged },
+  notices: {
+    done: successNotice('The dead letter was discarded. It counts as processed from now on.'),
+    running: warningNotice(
+      'The message wasn’t discarded, because its replay is running. Try again if that attempt fails.',
+    ),
+    unchanged,
+  },
   run: async ({ authorized, access, query }, form) => {
     const filter = { ids: [requiredField(form, 'id')], consumers: [requiredField(form, 'consumer')] };
-    const { affected } = await authorized.keptDeadLetters().discard(filter, { limit: 1, actor: access.actor });
+    const { affected, running } = await authorized.keptDeadLetters().discard(filter, { limit: 1, actor: access.actor });
 
     return {
-      to: pageAfter(query, form, 'received'),
-      code: `discard-dead-letter.${affected === 1 ? 'done' : 'unchanged'}`,
+      to: pageAfter(query, form, ['replays', 'failing'].find(view => view === query.get('view')) ?? 'received'),
+      code: `discard-dead-letter.${affected === 1 ? 'done' : running ? 'running' : 'unchanged'}`,
     };
   },
 };
@@ -67,7 +73,7 @@ function outboxAction(change: 'resend' | 'discard', done: string): Action {
       );
 
       return {
-        to: pageAfter(query, form, query.get('view')),
+        to: pageAfter(query, form, query.get('view') ?? 'stopped'),
         code: `${change}-message.${affected === 1 ? 'done' : 'unchanged'}`,
       };
     },

@@ -1,3 +1,4 @@
+import { errorPattern } from '../../core/input/error-pattern.ts';
 import type { DeadLetteredMessage } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
@@ -11,10 +12,14 @@ export const filterLabels: Readonly<Record<DeadLetterField, string>> = {
   key: 'Key',
   since: 'Failed since',
   before: 'Failed before',
+  group: 'Error',
 };
 
+/** A dead letter or a group, already masked. */
+type Listed = Pick<DeadLetteredMessage, 'consumer' | 'name'> & Partial<Pick<DeadLetteredMessage, 'lastError'>>;
+
 /** The filter form of the dead letters, and the active filters. */
-export function deadLetterFilterForm(context: Context, listed: readonly DeadLetteredMessage[]): Html {
+export function deadLetterFilterForm(context: Context, view: 'received' | 'groups', listed: readonly Listed[]): Html {
   const { query, authorized } = context;
   const active = activeFilters(query);
   const suggested = (name: 'consumer' | 'name') =>
@@ -24,15 +29,16 @@ export function deadLetterFilterForm(context: Context, listed: readonly DeadLett
   const chip = (name: DeadLetterField, text: string) =>
     name === 'since' || name === 'before'
       ? timeChip(context, name, filterLabels[name])
-      : filterChip(query, name, filterLabels[name], text);
+      : filterChip(query, name, filterLabels[name], name === 'group' ? groupText(listed) : text);
 
   return html`<div class="row filters">
     <details class="drop">
       <summary class="button">Filter</summary>
       <form class="panel stack">
         <input type="hidden" name="page" value="messages" />
-        <input type="hidden" name="view" value="received" />
-        ${zoneField} ${suggested('consumer')} ${suggested('name')}
+        <input type="hidden" name="view" value="${view}" />
+        ${active.group && html`<input type="hidden" name="group" value="${active.group}" />`} ${zoneField}
+        ${suggested('consumer')} ${suggested('name')}
         ${hinted('key', 'The whole key, such as order:42. Finds only dead letters that were stored with it')}
         ${hinted('since', 'For example 2h ago, 14:00 or 2026-12-24 14:00')}
         ${hinted('before', 'For example 30m ago, 15:30 or 2026-12-25')}
@@ -43,15 +49,32 @@ export function deadLetterFilterForm(context: Context, listed: readonly DeadLett
   </div>`;
 }
 
+/** A group's id has only a hash of its error, so the text comes from a member. */
+export function groupText([member]: readonly Listed[]): string {
+  return member?.lastError ? errorPattern(member.lastError) : 'of one group';
+}
+
 export const selectionVerbs = { 'replay-all-dead-letters': 'Replay', 'discard-all-dead-letters': 'Discard' } as const;
 export type SelectionAction = keyof typeof selectionVerbs;
 
-/** Links to the previews of the actions on all matching dead letters, including those on other pages. */
-export function selectionLinks({ query, access, authorized }: Context): Content {
-  const permitted = (Object.keys(selectionVerbs) as SelectionAction[]).filter(action => access.mayDo(action));
+/** The same for checked rows. They have names of their own, because a dashboard of 1.4 would ignore the rows. */
+export const selectedRowActions = {
+  'replay-all-dead-letters': 'replay-selected-dead-letters',
+  'discard-all-dead-letters': 'discard-selected-dead-letters',
+} as const;
 
-  return (authorized.hasKeptDeadLetters() ? permitted : []).map(action => {
-    const href = linkTo({ page: 'bulk-messages', do: action, ...activeFilters(query) });
-    return html`<a class="button" href="${href}">${selectionVerbs[action]} all…</a>`;
-  });
+/** Links to the previews of the actions on all matching dead letters, including those on other pages. */
+export function selectionLinks(
+  { access, authorized }: Context,
+  filters: Partial<Record<DeadLetterField, string>>,
+  canReplay: boolean,
+): Content {
+  const possible = (Object.keys(selectionVerbs) as SelectionAction[]).slice(canReplay ? 0 : 1);
+
+  return possible
+    .filter(action => authorized.hasKeptDeadLetters() && access.mayDo(action))
+    .map(action => {
+      const href = linkTo({ page: 'bulk-messages', do: action, ...filters });
+      return html`<a class="button" href="${href}">${selectionVerbs[action]} all…</a>`;
+    });
 }

@@ -13,12 +13,14 @@ interface ActionForm {
   readonly fields?: Readonly<Record<string, string | number | null | undefined>>;
   readonly content: Content;
   readonly className?: string;
+  /** For controls outside the form that belong to it. */
+  readonly id?: string;
 }
 
 /** A form that posts an action to the current URL. */
-export function actionForm({ access, action, fields = {}, content, className }: ActionForm): Html {
+export function actionForm({ access, action, fields = {}, content, className, id }: ActionForm): Html {
   const hidden = [['action', action] as const, ...access.formFields, ...Object.entries(fields)];
-  return html` <form method="post" class="${className}">
+  return html` <form method="post" class="${className}" ${id !== undefined && html`id="${id}"`}>
     ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}
     ${content}
   </form>`;

@@ -1,10 +1,12 @@
 import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
 import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { linkTo } from '../links.ts';
+import { linkTo, linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
+import { encodeReceipt, type DeadLetterField } from '../queries/dead-letters.ts';
 import { waitsForDelivery } from '../queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../queries/replay-selection.ts';
+import { mask } from '../redaction/quoted-values.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
 import { actionButton, actionForm } from './form.ts';
 import { age } from './time.ts';
@@ -78,11 +80,13 @@ export function outgoingButtons({ access }: Context, { id, state, stopCode }: Ou
 
 type Received = DeadLetteredMessage | ReceiptSnapshot;
 
-const receivedColumns: ReadonlyArray<Column<Received>> = [
-  { label: 'Message', kind: 'main', cell: message => messageName(message, html` · for ${untrustedText(message.consumer)}`) },
-  { label: 'Error', kind: 'wide', cell: errorCell },
-  { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
-]; // prettier-ignore
+function receivedColumns(context: Context): Array<Column<Received>> {
+  return [
+    { label: 'Message', kind: 'main', cell: message => receivedName(context, message) },
+    { label: 'Error', kind: 'wide', cell: errorCell },
+    { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
+  ];
+}
 
 function errorCell(message: Received): Content {
   const label = 'state' in message && message.state === 'processed' && 'Earlier error: ';
@@ -90,19 +94,47 @@ function errorCell(message: Received): Content {
 }
 
 export function deadLetterTable(context: Context, messages: readonly DeadLetteredMessage[]): Html {
-  return table({
+  const { access, authorized } = context;
+  const canSelect = authorized.hasGroups() && access.mayDo('discard-selected-dead-letters');
+  const rows = table({
     caption: 'Received messages that failed permanently, newest first',
     rows: messages,
     columns: [
-      ...receivedColumns,
+      ...(canSelect ? [{ label: 'Select', kind: 'pick', cell: checkbox } as const] : []),
+      ...receivedColumns(context),
       failedColumn(context),
       { label: 'Actions', kind: 'actions', cell: message => deadLetterButtons(context, message) },
     ],
-  }); // prettier-ignore
+  });
+
+  return canSelect ? html`<div class="selection">${rows} ${selectionForm(context)}</div>` : rows;
+}
+
+/** The rows have forms of their own, so this form can't contain them. Their checkboxes name it instead. */
+const selectionFormId = 'selected-dead-letters';
+
+function checkbox(message: DeadLetteredMessage): Html {
+  const label = `Select ${message.id} for ${message.consumer}`;
+  return html`<input type="checkbox" form="${selectionFormId}" name="letter" value="${encodeReceipt(message)}" aria-label="${label}" />`; // prettier-ignore
+}
+
+function selectionForm({ access }: Context): Html {
+  return actionForm({
+    access,
+    id: selectionFormId,
+    className: 'selected row',
+    content: html`<span data-count>Bulk actions:</span>
+      <button class="button" name="action" value="replay-selected-dead-letters">Replay selected…</button>
+      <button class="button" name="action" value="discard-selected-dead-letters">Discard selected…</button>`,
+  });
+}
+
+export function messagePager(query: URLSearchParams, next: string | null): Content {
+  return next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`; // prettier-ignore
 }
 
 export function deadLetterSample(context: Context, messages: readonly DeadLetteredMessage[]): Html {
-  const columns = [...receivedColumns, failedColumn(context)];
+  const columns = [...receivedColumns(context), failedColumn(context)];
   return html`<section><h2 class="over">Most recent matches</h2>${table({ caption: 'Sample of the dead letters', rows: messages, columns })}</section>`; // prettier-ignore
 }
 
@@ -122,7 +154,10 @@ const storageBadges: Readonly<Record<DeadLetterKind, Content>> = {
 
 /** An inbox without the methods for stored dead letters doesn't say which are stored. */
 function storageBadge({ authorized }: Context, message: Received): Content {
-  return authorized.hasKeptDeadLetters() && storageBadges[kindOf(message)];
+  const hasFailedAgain = !('state' in message) && message.stored?.hasFailedAgain;
+  return (
+    authorized.hasKeptDeadLetters() && (hasFailedAgain ? badge('failed again', 'bad') : storageBadges[kindOf(message)])
+  );
 }
 
 export function receiptTable(context: Context, receipts: readonly ReceiptSnapshot[]): Html {
@@ -130,9 +165,9 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
     caption: 'Received messages',
     rows: receipts,
     columns: [
-      ...receivedColumns,
+      ...receivedColumns(context),
       { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context) },
-      { label: 'Actions', kind: 'actions', cell: receipt => receipt.state === 'dead_lettered' && deadLetterButtons(context, receipt) },
+      { label: 'Actions', kind: 'actions', cell: receipt => (isDeadLetter(receipt) || receipt.stored) && deadLetterButtons(context, receipt) },
     ],
   }); // prettier-ignore
 }
@@ -166,7 +201,7 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
 
 function deadLetterButtons({ access, authorized }: Context, message: Received): Content {
   const { id, consumer } = message;
-  const isReplayable = ['stored', 'unstored'].includes(kindOf(message));
+  const isReplayable = isDeadLetter(message) && ['stored', 'unstored'].includes(kindOf(message));
 
   return access.mayDo('discard-dead-letter') && html`<div class="row">
     ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } })}
@@ -185,11 +220,39 @@ function deadLetterButtons({ access, authorized }: Context, message: Received): 
   </div>`; // prettier-ignore
 }
 
-function messageName(message: Received | OutboxMessageSnapshot, route: Content): Html {
+function isDeadLetter(message: Received): boolean {
+  return !('state' in message) || message.state === 'dead_lettered';
+}
+
+/** The name, key and consumer of a dead letter link to their filters. */
+function receivedName({ authorized }: Context, message: Received): Html {
+  const { name, consumer, stored } = message;
+  const key = 'key' in message ? message.key : null;
+  const filter = (field: DeadLetterField, value: string) => {
+    // A filter trims its value.
+    const isUsable = isDeadLetter(message) && value === value.trim();
+    return isUsable ? linkTo({ page: 'messages', view: 'received', [field]: value }) : null;
+  };
+  const ofKey = key && stored?.key && authorized.hasKeptDeadLetters() ? filter('key', key) : null;
+  const route = html` · for ${linked(consumer, filter('consumer', consumer))}`;
+
+  return messageName(message, route, { name: filter('name', name), key: ofKey });
+}
+
+/** A key without a filter links to the search. */
+function messageName(
+  message: Received | OutboxMessageSnapshot,
+  route: Content,
+  links: Partial<Record<'name' | 'key', string | null>> = {},
+): Html {
   const { id, name, version } = message;
   const key = 'key' in message && message.key;
+  const ofKey = key && !key.includes(mask) ? (links.key ?? linkTo({ page: 'messages', text: key })) : null;
 
-  return html`<a class="id" href="${linkTo({ page: 'message', id })}">${untrustedText(id)}</a>
-    <span class="sub">${untrustedText(`${name}@${version}`)}${route}</span>
-    ${key && html`<span class="sub">key ${untrustedText(key)}</span>`}`;
+  return html`<span class="cut message"><strong>${linked(`${name}@${version}`, links.name)}</strong>${key && html` <span class="quiet">key</span> ${linked(key, ofKey)}`}</span>
+    <span class="sub"><a class="id" href="${linkTo({ page: 'message', id })}">${untrustedText(id)}</a>${route}</span>`; // prettier-ignore
+}
+
+function linked(text: string, href: string | null | undefined): Html {
+  return href ? html`<a href="${href}">${untrustedText(text)}</a>` : html`${untrustedText(text)}`;
 }

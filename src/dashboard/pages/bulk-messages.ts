@@ -1,7 +1,13 @@
-import type { BoundedCount, InboxFilter } from '../../index.ts';
+import type { BoundedCount, DeadLetteredMessage, InboxFilter } from '../../index.ts';
 import { maxBatchSize } from '../bulk-plan.ts';
 import { confirmationForm, previewedAction } from '../components/confirmation.ts';
-import { filterLabels, selectionVerbs, type SelectionAction } from '../components/dead-letter-filter.ts';
+import {
+  filterLabels,
+  groupText,
+  selectedRowActions,
+  selectionVerbs,
+  type SelectionAction,
+} from '../components/dead-letter-filter.ts';
 import { notice, numberText } from '../components/elements.ts';
 import { deadLetterSample } from '../components/message-tables.ts';
 import { time } from '../components/time.ts';
@@ -14,6 +20,7 @@ import {
   displayedDeadLetters,
   inboxFilterOf,
   limitedTo,
+  pageAfterBulk,
   waitingIn,
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
@@ -46,6 +53,8 @@ export interface Selection extends SelectionPreview, BoundedCount {
   readonly filter: InboxFilter;
   /** What the earlier steps of a replay have reset. */
   readonly waiting: Waiting;
+  /** The values of the checked rows, if those are the selection. */
+  readonly rows?: readonly string[];
 }
 
 const maxCounted = 10_000;
@@ -56,10 +65,11 @@ export async function selectionOf(
   filter: InboxFilter,
   waiting: Waiting = waitingIn(context.query),
 ): Promise<Selection> {
-  const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted);
-  const { matched, counts } = preview;
+  const change = action === 'replay-all-dead-letters' ? 'replay' : 'discard';
+  const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted, change);
+  const { matched, counts, started } = preview;
   const count =
-    action === 'replay-all-dead-letters' ? counts.stored + counts.unstored - countHeldBack(preview, waiting) : matched;
+    change === 'replay' ? counts.stored + counts.unstored - countHeldBack(preview, waiting) : matched - started.running;
 
   return { ...preview, action, filter, waiting, count };
 }
@@ -67,36 +77,39 @@ export async function selectionOf(
 /** @param error why the submitted form was rejected */
 export async function selectionView(context: Context, selection: Selection, error?: string): Promise<View> {
   const { query, access } = context;
-  const { action, filter, count, isMore, before } = selection;
+  const { action, filter, count, isMore, before, rows } = selection;
   const isDiscard = action === 'discard-all-dead-letters';
-  const back = html`<a class="button quiet" href="${linkTo(deadLetterList(query))}">Back to dead letters</a>`;
+  const back = html`<a class="button quiet" href="${linkTo(rows ? deadLetterList(query) : pageAfterBulk(query))}"
+    >Back to dead letters</a
+  >`;
   const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.keptDeadLetters(), filter)}</p>`;
-  const warnings = isDiscard ? [] : await orderWarnings(context, selection);
-  const summary = html`<p>${filterText(query, filter)}</p>
+  const warnings = isDiscard ? discardWarnings(query, selection) : await orderWarnings(context, selection);
+  const notices = warnings.map(text => notice({ kind: 'warn', text }));
+  const sample = await displayedDeadLetters(context, selection.sample);
+  const summary = html`<p>${rows ? 'The selected inbox dead letters' : filterText(query, filter, sample)}</p>
     ${keyNote}
     <ul class="bare">
       ${(isDiscard ? discardEffects : replayEffects)(selection).map(text => text && html`<li>${text}</li>`)}
     </ul>
-    ${warnings.map(text => notice({ kind: 'warn', text }))}`;
+    ${notices}`;
   const view = { within: 'messages', refresh: 0, status: error === undefined ? 200 : 422 };
   if (count === 0 && !isMore) {
-    const body = html`<div class="stack">${isDiscard ? keyNote : summary}<p>${back}</p></div>`; // prettier-ignore
+    const body = html`<div class="stack">${isDiscard ? [keyNote, notices] : summary}<p>${back}</p></div>`; // prettier-ignore
     return { ...view, title: `No dead letters to ${selectionVerbs[action].toLowerCase()}`, body };
   }
 
   const label = `${selectionVerbs[action]} ${numberText(count, isMore)} dead letter${count === 1 && !isMore ? '' : 's'}`;
   const held = isDiscard ? 0 : mostHeldBack(selection);
-  const sample = await displayedDeadLetters(context, selection.sample);
   return {
     ...view,
     title: `${label}?`,
     body: html`<div class="stack">
       ${error !== undefined && notice({ kind: 'bad', text: error })} ${summary}
       ${(isMore || count > maxBatchSize) && notice({ kind: 'plain', text: batchText })}
-      ${deadLetterSample(context, sample)}
+      ${sample.length > 0 && deadLetterSample(context, sample)}
       ${confirmationForm({
         access,
-        action,
+        action: rows ? selectedRowActions[action] : action,
         count,
         isMore,
         isPermanent: isDiscard,
@@ -105,6 +118,7 @@ export async function selectionView(context: Context, selection: Selection, erro
           since: filter.since?.toISOString(),
           until: before.toISOString(),
           held: held > 0 ? String(held) : null,
+          letter: rows?.join(' '),
         },
         buttons: html`<button class="button ${isDiscard ? 'danger' : 'primary'}">${label}</button> ${back}`,
       })}
@@ -116,6 +130,20 @@ export async function selectionView(context: Context, selection: Selection, erro
 export function mostHeldBack(selection: Selection): number {
   return countHeldBack(selection, selection.waiting, selection.mayWait);
 }
+
+function discardWarnings(query: URLSearchParams, { count, started: { running }, rows }: Selection): string[] {
+  const { consumer, ...others } = activeFilters(query);
+  const isUnfiltered = count > 0 && rows === undefined && Object.keys(others).length === 0;
+
+  return [
+    isUnfiltered &&
+      `This erases every dead letter of ${consumer === undefined ? 'every' : 'this'} consumer, whatever its error.`,
+    running > 0 &&
+      `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
+  ].filter(text => text !== false);
+}
+
+export const runningAdvice = 'A replay whose attempt fails can be discarded while it waits for its retry.';
 
 async function orderWarnings({ authorized }: Context, selection: Selection): Promise<string[]> {
   const { filter, waiting, isMore } = selection;
@@ -142,8 +170,8 @@ export const heldBackAdvice =
 
 const batchText = `Each confirmation changes up to ${numberText(maxBatchSize)} messages. The command line changes any number at once.`;
 
-function filterText(query: URLSearchParams, filter: InboxFilter): Html {
-  const active = activeFilters(query);
+function filterText(query: URLSearchParams, filter: InboxFilter, sample: readonly DeadLetteredMessage[]): Html {
+  const active = { ...activeFilters(query), ...(filter.group !== undefined && { group: groupText(sample) }) };
   const parts = deadLetterFields
     .filter(name => name in active)
     .map(name => html` · ${filterLabels[name]} <strong>${name === 'since' || name === 'before' ? time(filter[name]!) : untrustedText(active[name]!)}</strong>`); // prettier-ignore
@@ -171,9 +199,11 @@ function replayEffects({ counts, count, isMore }: Selection): Content[] {
   ];
 }
 
-function discardEffects({ counts: { replaying }, isMore }: Selection): Content[] {
+function discardEffects({ counts: { replaying }, started: { retrying }, isMore }: Selection): Content[] {
   return [
     'Their errors and stored content are permanently erased. They will never be handled, even if the broker redelivers them.',
     replaying > 0 && html`<strong>${numberText(replaying, isMore)} with a requested replay:</strong> it is cancelled.`,
+    retrying > 0 &&
+      html`<strong>${numberText(retrying)} with a replay that waits for its retry:</strong> it is cancelled.`,
   ];
 }

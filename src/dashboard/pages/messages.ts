@@ -1,118 +1,104 @@
+import type { InboxSummary } from '../../core/input/inbox-summary.ts';
 import { byFinishTime } from '../../core/input/message-search.ts';
 import type { OutboxFilter } from '../../index.ts';
-import { html, type Content, type Html } from '../html.ts';
-import { NotFoundError } from '../http/http-errors.ts';
-import { linkTo, linkWith } from '../links.ts';
-import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
-import { empty, notice } from '../components/elements.ts';
+import { empty } from '../components/elements.ts';
 import { messageResults } from '../components/message-results.ts';
-import { deadLetterTable, outgoingTable } from '../components/message-tables.ts';
-import { displayedDeadLetters, inboxFilterOf } from '../queries/dead-letters.ts';
+import { messagePager, outgoingTable } from '../components/message-tables.ts';
+import { messageTabs } from '../components/message-tabs.ts';
+import { html, type Html } from '../html.ts';
+import { NotFoundError } from '../http/http-errors.ts';
+import { pageIn } from '../queries/dead-letters.ts';
+import { inboxSummary } from '../queries/incident.ts';
 import { keySearchNote, maskedForList } from '../queries/messages.ts';
-import type { Context, Page, View } from './page.ts';
+import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
+import type { Context, Page } from './page.ts';
 
 const sent = { states: ['sent'], [byFinishTime]: true } as const;
 
 /** The filter of each outbox tab. */
 const outgoing = {
-  stopped: { label: 'Needs review', filter: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] } },
-  waiting: { label: 'Pending', filter: { states: ['pending', 'sending'] } },
-  sent: { label: 'Sent', filter: sent },
-  discarded: { label: 'Discarded', filter: { states: ['review'], reasons: ['discarded'] } },
-} as const satisfies Readonly<Record<string, { readonly label: string; readonly filter: OutboxFilter }>>; // prettier-ignore
+  stopped: { states: ['review'], reasons: ['refused', 'failures_exhausted', 'too_late', 'damaged'] },
+  waiting: { states: ['pending', 'sending'] },
+  sent,
+  discarded: { states: ['review'], reasons: ['discarded'] },
+} as const satisfies Readonly<Record<string, OutboxFilter>>;
 
-const received = 'received';
-const failing = 'failing';
+const inboxViews = { groups: groupView, received: deadLetterView, replays: replayView };
+
+type ViewName = keyof typeof outgoing | keyof typeof inboxViews | 'failing';
 
 export const messagesPage: Page = {
   menu: 'Messages',
-  description: 'Outbox messages and inbox failures',
+  description: 'Inbox failures and outbox messages',
   show: async context => {
-    const { query, authorized, options } = context;
-    const { outbox } = authorized.allScopes();
-    const requestedView = query.get('view') ?? '';
-    const text = query.get('text')?.trim() || null;
-    if (text !== null || requestedView === failing) {
-      return searchView(context, text);
-    }
-    if (requestedView === received) {
-      return deadLetterView(context);
-    }
+    const text = context.query.get('text')?.trim() || null;
+    const inbox = await inboxSummary(context.authorized.allScopes());
+    const view = text === null ? await viewIn(context, inbox) : null;
+    const { body, ...content } = await (view === null ? searchView(context, text) : contentOf(context, view, inbox));
 
-    const view = Object.hasOwn(outgoing, requestedView) ? (requestedView as keyof typeof outgoing) : 'stopped';
-    const { messages, next } = await outbox.list(outgoing[view].filter, pageOf(query));
-    const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options));
-    const link = view === 'stopped' && messages.length === 0 && (await deadLettersLink(context));
-
-    return { title: 'Messages', body: html`${tabs(view)} ${paged(query, [link, rows], next)}` };
+    return {
+      ...content,
+      title: 'Messages',
+      body: html`${messageTabs(view, inbox, context.authorized.hasGroups())} ${body}`,
+    };
   },
 };
 
-/** The page opens on the outbox, whose empty tab would suggest that no message needs attention. */
-async function deadLettersLink({ authorized }: Context): Promise<Content> {
-  // The outbox tabs must also work for a database role that can't read the inbox.
-  const page = await authorized
-    .allScopes()
-    .inbox.list({}, { limit: 1 })
-    .catch(() => null);
-  const text = html`The inbox has dead letters.
-    <a href="${linkTo({ page: 'messages', view: received })}">Show them</a>`;
+async function viewIn(context: Context, inbox: InboxSummary | null): Promise<ViewName> {
+  const requested = context.query.get('view') ?? '';
+  const isKnown = requested === 'failing' || isOutgoing(requested) || Object.hasOwn(inboxViews, requested);
+  const view = isKnown ? (requested as ViewName) : await viewThatNeedsAttention(context, inbox);
+  const showsGroups = context.authorized.hasGroups() && !context.query.get('group')?.trim();
 
-  return page !== null && page.messages.length > 0 && notice({ kind: 'warn', text });
+  return view === 'groups' && !showsGroups ? 'received' : view;
 }
 
-async function deadLetterView(context: Context): Promise<View> {
-  const { query, authorized } = context;
-  const filter = await inboxFilterOf(context);
-  const { messages, next } = await authorized.allScopes().inbox.list(filter, pageOf(query));
-  const letters = await displayedDeadLetters(context, messages);
-  const none = Object.keys(filter).length === 0 ? noneReceived : noneFiltered;
+async function viewThatNeedsAttention({ query, authorized }: Context, inbox: InboxSummary | null): Promise<ViewName> {
+  const jobs = authorized.allScopes();
+  // A database role may be unable to read one of the two tables.
+  const hasAny = (page: Promise<{ readonly messages: readonly unknown[] }>) =>
+    page.then(({ messages }) => messages.length > 0).catch(() => false);
 
-  return {
-    title: 'Messages',
-    tools: html`<div class="row" data-live="buttons">${letters.length > 0 && selectionLinks(context)}</div>`,
-    body: html`${tabs(received)} ${deadLetterFilterForm(context, letters)}
-    ${paged(query, letters.length === 0 ? none : deadLetterTable(context, letters), next)}`,
-  };
+  // A cursor without a view continues the outbox's list.
+  if (query.has('cursor') || (await hasAny(jobs.outbox.list(outgoing.stopped, { limit: 1 })))) return 'stopped';
+  if (inbox === null) return (await hasAny(jobs.inbox.list({}, { limit: 1 }))) ? 'received' : 'stopped';
+  if (inbox.deadLetters.count > 0) return 'groups';
+  if (inbox.replays.length > 0) return 'replays';
+  return inbox.failing.count > 0 ? 'failing' : 'stopped';
 }
 
-function pageOf(query: URLSearchParams): { readonly cursor?: string } {
-  const cursor = query.get('cursor');
-  return cursor === null ? {} : { cursor };
+function contentOf(context: Context, view: ViewName, inbox: InboxSummary | null): Promise<TabContent> {
+  if (view === 'failing') return searchView(context, null);
+
+  return isOutgoing(view) ? outgoingView(context, view) : inboxViews[view](context, inbox);
 }
 
-function paged(query: URLSearchParams, rows: Content, next: string | null): Html {
-  return html`<div data-live="messages">${rows}</div>
-    ${next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`}`; // prettier-ignore
+function isOutgoing(view: string): view is keyof typeof outgoing {
+  return Object.hasOwn(outgoing, view);
+}
+
+async function outgoingView(context: Context, view: keyof typeof outgoing): Promise<TabContent> {
+  const { query, authorized, options } = context;
+  const { messages, next } = await authorized.allScopes().outbox.list(outgoing[view], pageIn(query));
+  const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options));
+
+  return { body: html`<div data-live="messages">${rows}</div> ${messagePager(query, next)}` }; // prettier-ignore
 }
 
 /** @param text null for the failing receipts */
-async function searchView(context: Context, text: string | null): Promise<View> {
+async function searchView(context: Context, text: string | null): Promise<TabContent> {
   const results = await messageResults(context, text);
   if (results === null) {
     throw new NotFoundError('The `jobs` option of this dashboard can’t search messages. Pass the `Jobs` instance.');
   }
 
   return {
-    title: 'Messages',
     // Each refresh repeats the scan.
     refresh: context.query.has('depth') ? 0 : 30,
-    body: html`${tabs(text === null ? failing : null)}
-      <div data-live="messages">
-        ${results.tables || (!results.hasTimedOut && (text === null ? noneFailing : noneMatching))} ${results.reach}
-      </div>`,
+    body: html`<div data-live="messages">
+      ${results.tables || (!results.hasTimedOut && (text === null ? noneFailing : noneMatching))} ${results.reach}
+    </div>`,
   };
-}
-
-function tabs(current: string | null): Html {
-  const views = [
-    ...Object.entries(outgoing),
-    [failing, { label: 'Inbox failing' }] as const,
-    [received, { label: 'Inbox dead letters' }] as const,
-  ];
-  return html`<nav class="tabs" aria-label="Messages">
-    ${views.map(([view, { label }]) => html`<a href="${linkTo({ page: 'messages', view })}" ${view === current && html`aria-current="page"`}>${label}</a>`)}
-  </nav>`; // prettier-ignore
 }
 
 const noneOutgoing: Readonly<Record<keyof typeof outgoing, Html>> = {
@@ -143,14 +129,4 @@ const noneMatching = empty({
 const noneFailing = empty({
   title: 'No failing messages found',
   text: 'Received messages appear here from their first failure until they are processed or dead-lettered.',
-});
-
-const noneReceived = empty({
-  title: 'No dead letters',
-  text: 'Received messages appear here when their handler rejects them or exhausts its retries.',
-});
-
-const noneFiltered = empty({
-  title: 'No matching dead letters',
-  text: 'Filters match whole values. A key matches only dead letters that were stored with that key. A masked key matches nothing.',
 });

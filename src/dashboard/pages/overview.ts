@@ -1,6 +1,8 @@
 import type { DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText, numberText } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
+import { groupFilters, patternText } from '../components/message-groups.ts';
+import { inboxTiles } from '../components/message-tabs.ts';
 import { stateTiles } from '../components/tabs.ts';
 import { queueTable } from '../components/queue-table.ts';
 import { throughput } from '../components/throughput.ts';
@@ -8,20 +10,30 @@ import { age, duration } from '../components/time.ts';
 import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
+import { displayedGroups, inboxSummary, type DisplayedGroups } from '../queries/incident.ts';
 import { nullIfTooSlow, sharedQuery } from '../queries/shared-query.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
 import type { Context, Page } from './page.ts';
 
-const read = sharedQuery(async (jobs, { options: { maxLag }, now }) => {
+/** The overview reports the failures of the last day. */
+const dayMs = 86_400_000;
+
+const read = sharedQuery(async (jobs, { options, now }) => {
+  const { maxLag } = options;
   const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
   if (overview.problems.some(({ code }) => code === 'schema_missing')) {
-    return { overview, rows: null, counts: null, statistics: null };
+    return { overview, rows: null, counts: null, inbox: null, letters: null, statistics: null };
   }
 
   const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
   const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
-  return { overview, rows, counts, statistics: await statisticsIn(jobs, now) };
+  const inbox = await inboxSummary(jobs);
+  const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
+  const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
+    ? await nullIfTooSlow(displayedGroups(jobs, recent, options, { limit: maxGroupsShown }))
+    : null;
+  return { overview, rows, counts, inbox, letters, statistics: await statisticsIn(jobs, now) };
 });
 
 /** The start page: current problems, throughput and queues. Its heading is the number of problems. */
@@ -29,14 +41,15 @@ export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',
   show: async context => {
-    const { overview, rows, counts, statistics } = await read(context);
-    const alerts = alertsFor(overview, context.options, context.now);
+    const { overview, rows, counts, inbox, letters, statistics } = await read(context);
+    const alerts = alertsFor(overview, letters, context.options, context.now);
 
     return {
       title: headingFor(alerts),
       body: html`<div class="stack">
         <div data-live="concerns">${alerts.length === 0 ? noProblems : listOf(alerts)}</div>
         ${counts !== null && stateTiles(counts)}
+        <div data-live="inbox">${inbox !== null && inboxTiles(inbox)}</div>
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
         <section data-live="queues">
           ${
@@ -108,8 +121,29 @@ const maxGroupsShown = 3;
 const maxNamesShown = 5;
 
 /** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
-function alertsFor({ problems, executors }: Overview, options: CheckedOptions, now: Date): Alert[] {
-  return problems.flatMap(problem => alertsForProblem(problem, executors, options, now));
+function alertsFor(
+  { problems, executors }: Overview,
+  letters: DisplayedGroups | null,
+  options: CheckedOptions,
+  now: Date,
+): Alert[] {
+  return problems.flatMap(problem => {
+    return problem.code === 'messages_dead_lettered' && letters?.groups.length
+      ? messageGroupsAlert(letters)
+      : alertsForProblem(problem, executors, options, now);
+  });
+}
+
+/** The problem itself counts only to 100. */
+function messageGroupsAlert({ groups, searchedTo, total }: DisplayedGroups): Alert {
+  const isMore = searchedTo !== null;
+  const others = total.groups - groups.length;
+  const text = html`${numberText(total.count, isMore)} received ${total.count === 1 ? 'message' : 'messages'} failed permanently in the last 24 hours.
+    ${groups.map(group => html`<span class="sub">${numberText(group.count, isMore)} ${untrustedText(group.name)} for ${untrustedText(group.consumer)}:
+      <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group)}</a></span>`)}
+    ${others > 0 && html`<span class="sub">and ${numberText(others)} more ${others === 1 ? 'group' : 'groups'}</span>`}`; // prettier-ignore
+
+  return alert('bad', text, linkTo({ page: 'messages', view: 'groups' }));
 }
 
 function alertsForProblem(
@@ -173,9 +207,9 @@ function alertsForProblem(
       const messages = problem.count === 1 ? 'message is' : 'messages are';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
         <span class="sub">
-          Failing repeatedly, not redelivered or not replayed: ${untrustedText(problem.consumers.join(', '))}. A replay
-          stays among the <a href="${linkTo({ page: 'messages', view: 'received' })}">dead letters</a> until a consumer
-          of its source runs it.
+          Failing repeatedly, not redelivered or not replayed: ${untrustedText(problem.consumers.join(', '))}. A
+          <a href="${linkTo({ page: 'messages', view: 'replays' })}">replay</a> waits until a consumer of its source
+          runs it.
         </span>`;
       return [alert('warn', text, linkTo({ page: 'messages', view: 'failing' }))];
     }
@@ -186,12 +220,12 @@ function alertsForProblem(
     case 'messages_stopped': {
       const need = problem.count === 1 ? 'message needs' : 'messages need';
       const text = html`${numberText(problem.count, problem.isMore)} outgoing ${need} review.`;
-      return [{ kind: 'warn', text, href: linkTo({ page: 'messages' }), label: 'Review' }];
+      return [{ kind: 'warn', text, href: linkTo({ page: 'messages', view: 'stopped' }), label: 'Review' }];
     }
     case 'messages_dead_lettered': {
       const messages = problem.count === 1 ? 'message' : 'messages';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} failed permanently.`;
-      return [alert('warn', text, linkTo({ page: 'messages', view: 'received' }))];
+      return [alert('bad', text, linkTo({ page: 'messages', view: 'received' }))];
     }
   }
 }

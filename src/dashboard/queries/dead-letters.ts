@@ -1,12 +1,14 @@
+import { onlyReceipts, type ReceiptName } from '../../core/input/inbox-summary.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
-import { NotFoundError } from '../http/http-errors.ts';
+import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { typedTime } from '../typed-times.ts';
+import { startedReceipts } from './incident.ts';
 import { maskedForList, withKeys, type DeadLetter } from './messages.ts';
 import type { Waiting } from './replay-selection.ts';
 
-export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before'] as const;
+export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before', 'group'] as const;
 export type DeadLetterField = (typeof deadLetterFields)[number];
 
 /** The filters in a URL that have a value. */
@@ -20,10 +22,22 @@ export function deadLetterList(query: URLSearchParams): Query {
   return { page: 'messages', view: 'received', ...activeFilters(query) };
 }
 
+/** Where a bulk action on the filters of a URL leads. After one on a group, the other groups are next. */
+export function pageAfterBulk(query: URLSearchParams): Query {
+  const { group, key, since, before } = activeFilters(query);
+  return group === undefined ? deadLetterList(query) : { page: 'messages', view: 'groups', key, since, before };
+}
+
+export function pageIn(query: URLSearchParams): { readonly cursor?: string } {
+  const cursor = query.get('cursor');
+  return cursor === null ? {} : { cursor };
+}
+
 /** @throws HttpError for a filter that can't be applied, because ignoring it would make a bulk action change more */
 export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
   const { query, authorized } = context;
-  const { consumer, name, key, since, before } = activeFilters(query);
+  const { consumer, name, key, since, before, group } = activeFilters(query);
+  if (group !== undefined) assertGroups(context);
   if ((key ?? since ?? before) !== undefined && !authorized.hasKeptDeadLetters()) {
     throw new NotFoundError('The `jobs` option of this dashboard can’t filter by key or time. Pass the `Jobs` instance.'); // prettier-ignore
   }
@@ -34,7 +48,40 @@ export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
     ...(key !== undefined && { keys: (await isVisibleKey(context, key)) ? [key] : [] }),
     ...(since !== undefined && { since: typedTime(context, since).at }),
     ...(before !== undefined && { before: typedTime(context, before).at }),
+    ...(group !== undefined && { group }),
   };
+}
+
+function assertGroups({ authorized }: Context): void {
+  if (!authorized.hasGroups()) {
+    throw new NotFoundError('The `jobs` option of this dashboard has no `inbox.groups()`. Pass the `Jobs` instance.');
+  }
+}
+
+/** The value of a row's checkbox. Encoded, because a form normalizes line breaks. */
+export function encodeReceipt({ id, consumer }: ReceiptName): string {
+  return Buffer.from(JSON.stringify([id, consumer]), 'utf8').toString('base64url');
+}
+
+/** The filter for the values of checkboxes. @throws HttpError */
+export function selectedRowsFilter(context: Context, values: readonly string[]): InboxFilter {
+  assertGroups(context);
+  const receipts = values.map(decodeReceipt);
+  const distinct = (field: keyof ReceiptName) => [...new Set(receipts.map(receipt => receipt[field]))];
+  const filter = { ids: distinct('id'), consumers: distinct('consumer'), [onlyReceipts]: receipts };
+
+  return filter;
+}
+
+function decodeReceipt(value: string): ReceiptName {
+  try {
+    const [id, consumer] = JSON.parse(Buffer.from(value, 'base64url').toString('utf8')) as unknown[];
+    if (typeof id === 'string' && typeof consumer === 'string') return { id, consumer };
+  } catch {
+    // Falls through to the error below.
+  }
+
+  throw new BadRequestError('Invalid message selection.');
 }
 
 /** Limits a filter to the upper bound of its preview, unless its own is earlier. */
@@ -47,7 +94,12 @@ export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFi
 /** A masked key must match nothing, or a user could confirm a guess of the secret in it. */
 async function isVisibleKey(context: Context, key: string): Promise<boolean> {
   const { messages } = await context.authorized.keptDeadLetters().list({ keys: [key] }, { limit: 10 });
-  return (await displayedDeadLetters(context, messages)).some(letter => letter.key === key);
+  const letters =
+    messages.length > 0
+      ? await displayedDeadLetters(context, messages)
+      : await startedReceipts(context.authorized.allScopes(), { keys: [key] }, context.options);
+
+  return letters.some(letter => letter.key === key);
 }
 
 export async function displayedDeadLetters(

@@ -1,11 +1,18 @@
-import { firstLineOf } from '../../core/basics/text.ts';
 import { errorPattern } from '../../core/input/error-pattern.ts';
-import { maxGrouped, summarizeInbox, type InboxSummary, type ReplayProgress } from '../../core/input/inbox-summary.ts';
+import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
+import {
+  findStartedReplays,
+  type StartedReplay,
+  maxGrouped,
+  summarizeInbox,
+  type InboxSummary,
+  type ReplayProgress,
+} from '../../core/input/inbox-summary.ts';
 import type { BoundedCount, InboxControl, InboxFilter, InboxGroup, InboxGroups } from '../../index.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
 import type { CheckedOptions } from '../options.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { maskedForList, withKeys } from './messages.ts';
+import { findMessages, maskedForList, withKeys } from './messages.ts';
 import { nullIfTooSlow } from './shared-query.ts';
 
 type Masking = Pick<CheckedOptions, 'redact'>;
@@ -28,6 +35,30 @@ const unclaimedAfterMs = 30_000;
 /** Whether the replays of a source have waited so long, with none of them claimed, that it may have no consumer. */
 export function isUnclaimed({ idleSince }: ReplayProgress, now: Date): boolean {
   return idleSince !== null && now.getTime() - idleSince.getTime() > unclaimedAfterMs;
+}
+
+const maxStarted = 50;
+
+/**
+ * The masked receipts of the first matching replays that have started.
+ *
+ * @param latest how many of each consumer's replays to examine, from the one that is due last; null for all
+ */
+export async function startedReceipts(
+  jobs: DashboardJobs,
+  filter: InboxFilter,
+  options: Masking,
+  latest: number | null = null,
+): Promise<ReceiptSnapshot[]> {
+  const inbox: InboxControl & {
+    [findStartedReplays]?: (filter: InboxFilter, latest: number | null) => Promise<readonly StartedReplay[]>;
+  } = jobs.inbox;
+  const started = ((await inbox[findStartedReplays]?.(filter, latest)) ?? []).slice(0, maxStarted);
+  const found = await findMessages(jobs, { by: 'id', ids: started.map(({ id }) => id) }, options);
+
+  return started.flatMap(({ id, consumer }) => {
+    return found?.receipts.find(each => each.id === id && each.consumer === consumer && !each.finishedAt) ?? [];
+  });
 }
 
 export interface DisplayedGroups extends InboxGroups {
@@ -85,5 +116,5 @@ async function withMaskedPatterns(jobs: DashboardJobs, groups: readonly InboxGro
 }
 
 function isExampleOf(group: InboxGroup, { id, lastError }: { id: string; lastError: string | null }): boolean {
-  return group.examples.includes(id) && errorPattern(firstLineOf(lastError) ?? '') === group.pattern;
+  return group.examples.includes(id) && errorPattern(lastError?.split(/\r?\n/, 1)[0] ?? '') === group.pattern;
 }

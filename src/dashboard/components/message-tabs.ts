@@ -1,0 +1,50 @@
+import type { InboxSummary } from '../../core/input/inbox-summary.ts';
+import type { BoundedCount } from '../../index.ts';
+import { html, type Content, type Html } from '../html.ts';
+import { linkTo } from '../links.ts';
+import { replayCount } from '../queries/incident.ts';
+import { numberText } from './elements.ts';
+
+type Tab = readonly [view: string, label: string, count?: BoundedCount | null];
+
+/** @param current the view of the current tab; null for none */
+export function messageTabs(current: string | null, inbox: InboxSummary | null, hasGroups: boolean): Html {
+  const inboxTabs: Tab[] = [
+    [hasGroups ? 'groups' : 'received', 'Dead letters', inbox?.deadLetters],
+    ...(hasGroups ? [['replays', 'Replays', inbox && replayCount(inbox)] as const] : []),
+    ['failing', 'Failing', inbox?.failing],
+  ];
+  const outboxTabs: Tab[] = [
+    ['stopped', 'Needs review'],
+    ['waiting', 'Pending'],
+    ['sent', 'Sent'],
+    ['discarded', 'Discarded'],
+  ];
+  const isCurrent = (view: string) => view === current || (view === 'groups' && current === 'received');
+  // Only the count is live: auto-refresh skips a region that has the focus.
+  const nav = (label: string, tabs: readonly Tab[]) => html`<nav class="tabs" aria-label="${label}">
+    <strong>${label}</strong>
+    ${tabs.map(([view, text, count]) => html`<a href="${linkTo({ page: 'messages', view })}" ${isCurrent(view) && html`aria-current="page"`}>${text} <span data-live="count ${view}">${countBadge(count)}</span></a>`)}
+  </nav>`; // prettier-ignore
+
+  return html`<div class="tab-groups" ${current !== null && html`data-view="${current}"`}>
+    ${nav('Inbox', inboxTabs)} ${nav('Outbox', outboxTabs)}
+  </div>`;
+}
+
+function countBadge(found: BoundedCount | null | undefined): Content {
+  return found && html`<span class="badge">${numberText(found.count, found.isMore)}</span>`;
+}
+
+/** The overview's counts of received messages, each a link to its tab. Nothing while all are 0. */
+export function inboxTiles(inbox: InboxSummary): Content {
+  const tiles = [
+    ['groups', 'Dead letters', inbox.deadLetters],
+    ['replays', 'Unfinished replays', replayCount(inbox)],
+    ['failing', 'Failing messages', inbox.failing],
+  ] as const;
+
+  return tiles.some(([, , { count }]) => count > 0) && html`<nav class="tiles card" aria-label="Received messages">
+    ${tiles.map(([view, label, { count, isMore }]) => html`<a href="${linkTo({ page: 'messages', view })}"><span class="quiet">${label}</span> <strong>${numberText(count, isMore)}</strong></a>`)}
+  </nav>`; // prettier-ignore
+}

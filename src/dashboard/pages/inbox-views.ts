@@ -1,0 +1,116 @@
+import type { InboxSummary } from '../../core/input/inbox-summary.ts';
+import type { InboxFilter } from '../../index.ts';
+import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
+import { empty, notice } from '../components/elements.ts';
+import { groupTable } from '../components/message-groups.ts';
+import { deadLetterTable, messagePager, receiptTable } from '../components/message-tables.ts';
+import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
+import { html, type Content, type Html } from '../html.ts';
+import { linkTo } from '../links.ts';
+import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-letters.ts';
+import { displayedGroups, startedReceipts } from '../queries/incident.ts';
+import type { Context, View } from './page.ts';
+
+/** What a tab of the Messages page shows below the tabs. */
+export type TabContent = Pick<View, 'tools' | 'body' | 'refresh'>;
+
+export async function deadLetterView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
+  const { query, authorized, now } = context;
+  const filter = await inboxFilterOf(context);
+  const { messages, next } = await authorized.allScopes().inbox.list(filter, pageIn(query));
+  const letters = await displayedDeadLetters(context, messages);
+  const none = next !== null ? noneSoFar : noneFor(filter);
+
+  return {
+    tools: tools(context, summary, letters.length > 0, authorized.hasGroups() && ['groups', 'View as groups']),
+    body: html`${replayBanner(summary, now)} ${deadLetterFilterForm(context, 'received', letters)}
+      <div data-live="messages">${letters.length === 0 ? none : deadLetterTable(context, letters)}</div>
+      ${messagePager(query, next)}`,
+  };
+}
+
+export async function groupView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
+  const { authorized, options, now } = context;
+  const filter = await inboxFilterOf(context);
+  const found = await displayedGroups(authorized.allScopes(), filter, options);
+
+  return {
+    tools: tools(context, summary, found.groups.length > 0, ['received', 'View as list']),
+    body: html`${replayBanner(summary, now)} ${deadLetterFilterForm(context, 'groups', found.groups)}
+      <div data-live="groups">${found.groups.length === 0 ? noneFor(filter) : groupTable(context, found)}</div>`,
+  };
+}
+
+/** A discard also takes started replays, which aren't listed. */
+function tools(
+  context: Context,
+  summary: InboxSummary | null,
+  hasLetters: boolean,
+  other: readonly [view: string, label: string] | false,
+): Html {
+  const filters = activeFilters(context.query);
+  const hasReplays = (summary?.replays.length ?? 0) > 0;
+
+  return html`<div class="row" data-live="buttons">
+    ${other && html`<a class="button" href="${linkTo({ page: 'messages', view: other[0], ...filters, group: null })}">${other[1]}</a>`}
+    ${(hasLetters || hasReplays) && selectionLinks(context, filters, hasLetters)}
+  </div>`; // prettier-ignore
+}
+
+export async function replayView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
+  const { authorized, options, now } = context;
+  if (summary === null) {
+    const text = 'The replays can’t be counted: the database is busy, or its role can’t read the inbox.';
+    return { body: html`<div data-live="progress">${notice({ kind: 'warn', text })}</div>` };
+  }
+
+  const { replays, waitingForDelivery } = summary;
+  const started = await startedReceipts(
+    authorized.allScopes(),
+    { consumers: replays.map(each => each.consumer) },
+    options,
+    1000,
+  );
+  const failed = await displayedGroups(authorized.allScopes(), {}, options, { only: group => group.failedAgain > 0 });
+  const section = (heading: string, content: Content) => html`<section><h2 class="over">${heading}</h2>${content}</section>`; // prettier-ignore
+
+  return {
+    body: html`<div class="stack">
+      <div class="stack" data-live="progress">
+        ${replayWarnings(summary, now)}
+        ${replays.length > 0 ? progressTable(replays) : waitingForDelivery.count === 0 && noneReplaying(failed.total.failedAgain)}
+      </div>
+      <div data-live="started">${started.length > 0 && section('Running or waiting for a retry', receiptTable(context, started))}</div>
+      <div data-live="failed again">${failed.groups.length > 0 && section('Failed again', groupTable(context, { ...failed, searchedTo: null }))}</div>
+    </div>`,
+  }; // prettier-ignore
+}
+
+function noneReplaying(failedAgain: number): Html {
+  return empty({
+    title: 'No unfinished replays',
+    text:
+      failedAgain > 0
+        ? 'Some replayed messages have failed again, and are dead letters once more.'
+        : 'Replays of stored messages appear here until they are processed. Those that fail again are listed too.',
+  });
+}
+
+function noneFor(filter: InboxFilter): Html {
+  return Object.keys(filter).length === 0 ? noneReceived : noneFiltered;
+}
+
+const noneReceived = empty({
+  title: 'No dead letters',
+  text: 'Received messages appear here when their handler rejects them or exhausts its retries.',
+});
+
+const noneFiltered = empty({
+  title: 'No matching dead letters',
+  text: 'Filters match whole values. A key matches only dead letters that were stored with that key. A masked key matches nothing.',
+});
+
+const noneSoFar = empty({
+  title: 'No matching dead letters on this page',
+  text: 'The next page examines older ones.',
+});

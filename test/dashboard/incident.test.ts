@@ -1,0 +1,198 @@
+import { describe, expect, test } from '@jest/globals';
+import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
+import { encodeReceipt } from '../../src/dashboard/queries/dead-letters.ts';
+import { useDeadLetters } from '../control/support/dead-letters.ts';
+import { useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
+
+type Fields = Record<string, string>;
+
+const groups = { page: 'messages', view: 'groups' };
+const list = { page: 'messages', view: 'received' };
+const replays = { page: 'messages', view: 'replays' };
+const discardAll = { page: 'bulk-messages', do: 'discard-all-dead-letters' };
+
+const queryOf = (link: string): Fields => Object.fromEntries(new URLSearchParams(link.replaceAll('&#38;', '&')));
+const linksIn = ({ text }: Answer, label: string) =>
+  [...text.matchAll(/<a [^>]*href="([^"]*)"[^>]*>(.*?)<\/a\s*>/gs)]
+    .filter(([, , content]) => textOf(content!).trim().startsWith(label))
+    .map(([, href]) => queryOf(href!));
+const confirmationIn = ({ text }: Answer): Fields => {
+  const form = text.slice(text.lastIndexOf('<form'));
+  const fields = Object.fromEntries([...form.matchAll(/"hidden" name="(\w+)" value="([^"]*)"/g)].map(x => x.slice(1)));
+  return { ...fields, typed: fields.count ?? '' };
+};
+
+forEachDriver(driver => {
+  const on = useJobs(driver);
+  const { add, stored, execute } = useDeadLetters(on);
+  const visitor = new Visitor(on);
+  const read = async (query: Fields, access: DashboardAccess = everything, options: Partial<DashboardOptions> = {}) =>
+    textOf((await new Visitor(on, options).get(query, access)).text);
+  const follow = ({ headers }: Answer) => read(queryOf(headers.get('location')!));
+  const now = () => on.clock.now() / 1e6;
+  const lease = (id: string) =>
+    execute(`update durable_inbox_message set lease_until = ? where message_id = ?`, [on.clock.now() + 1e7, id]);
+
+  test('the overview and the tabs count beyond 100, and each kind', async () => {
+    await add(...Array.from({ length: 150 }, (_, n) => ({ id: `m${n}`, error: `Error: order ${n}`, at: now() })));
+    await add(
+      { id: 'queued', state: 'queued', at: now() },
+      { id: 'failing', state: null, receipt: 'failed', at: null },
+    );
+
+    const overview = await read({});
+
+    expect(overview).toMatch(/151 received messages failed .* 150 order.paid for billing : Error: order …/);
+    expect(overview).toContain('Dead letters 151 Unfinished replays 1 Failing messages 1');
+    expect(await read(groups)).toContain('Inbox Dead letters 151 Replays 1 Failing 1 Outbox Needs review');
+  });
+
+  test('Messages opens on the tab that needs attention', async () => {
+    const view = async () => /data-view="(\w+)"/.exec((await visitor.get({ page: 'messages' })).text)![1];
+    const message = { id: 'out', name: 'order.placed', version: '1', content: '{}' };
+
+    expect(await view()).toBe('stopped');
+    await add({ id: 'failing', state: null, receipt: 'failed', at: null });
+    expect(await view()).toBe('failing');
+    await add({ id: 'retrying', state: 'queued', receipt: 'failed', at: null });
+    expect(await view()).toBe('replays');
+    await add({ id: 'dead' });
+    expect(await view()).toBe('groups');
+    await on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, message));
+    await execute(`update durable_outbox_message set state = 'review', stop_code = 'refused'`);
+    expect(await view()).toBe('stopped');
+    await execute('delete from durable_outbox_message');
+  });
+
+  describe('a group', () => {
+    test('is opened, and replayed without the other errors, after a warning of what it overtakes', async () => {
+      await add({ id: 'older', key: 'k', error: 'Error: timeout' });
+      await add({ id: 'a', key: 'k', error: 'Error: no tariff 1' }, { id: 'b', error: 'Error: no tariff 2' });
+      const page = await visitor.get(groups);
+
+      const members = await read(linksIn(page, 'Error: no tariff …')[0]!);
+      const address = linksIn(page, 'Replay all')[1]!;
+      const preview = await visitor.get(address);
+      const result = await visitor.post(address, confirmationIn(preview));
+
+      expect(members.match(/\S+(?= · for )/g)).toEqual(['b', 'a']);
+      expect(textOf(preview.text)).toMatch(/Replay 2 dead letters\?.*Error Error: no tariff ….*leaves out 1 older/);
+      expect(await stored('queued')).toEqual(['a', 'b']);
+      expect(await follow(result)).toMatch(/Replays : 2 queued.*2 queued for replay.*Error: timeout/);
+    });
+
+    test('has links that a dashboard of 1.4 rejects, because it would ignore the group', async () => {
+      await add({ id: 'a' });
+
+      expect(linksIn(await visitor.get(groups), 'Discard all')[1]).toMatchObject({ since: 'v1.5-only_' });
+      expect(linksIn(await visitor.get({ ...list, before: '1h' }), 'Discard all')).toMatchObject([
+        { since: 'v1.5-only_' },
+      ]);
+    });
+
+    test.each<Partial<DashboardOptions>>([{}, { redact: 'all' }])(
+      'hides the secrets of the content with %j',
+      async options => {
+        const content = '{"password":"sesame"}';
+        await add({ id: 'a', content, error: 'Error: refused sesame\nsecond line', at: now() });
+        await execute(`update durable_inbox_content set token = 'replay_failed'`);
+        const [group] = (await on.jobs.inbox.groups()).groups;
+
+        for (const query of [{}, groups, replays, { ...list, group: group!.id }, { ...discardAll, group: group!.id }]) {
+          const { text } = await new Visitor(on, options).get(query as Fields);
+          expect(text).toContain('Error: refused ‹hidden›');
+          expect(text).not.toMatch(/sesame|second line/);
+        }
+      },
+    );
+
+    test('has no buttons for a user who may only read, and no counts for a user of one scope', async () => {
+      await add({ id: 'a' });
+
+      for (const query of [groups, list]) {
+        expect((await visitor.get(query, { ...everything, may: 'read' })).text).not.toMatch(/bulk-messages|checkbox"/);
+      }
+      for (const query of [groups, replays]) {
+        expect((await visitor.get(query, { ...everything, scopes: ['acme'] })).status).toBe(403);
+      }
+    });
+
+    test("is refused by an application's own inbox, which would ignore it", async () => {
+      await add({ id: 'a' });
+      const { list: own, replay, get, replayAll, discard } = on.jobs.inbox;
+      const jobs = Object.create(on.jobs, { inbox: { value: { list: own, replay, get, replayAll, discard } } });
+
+      expect(await read({ page: 'messages' }, everything, { jobs })).toContain('a · for billing');
+      expect((await new Visitor(on, { jobs }).get({ ...discardAll, group: 'x' })).status).toBe(404);
+    });
+  });
+
+  test("a row's name, key and consumer link to their filters, but a masked key doesn't", async () => {
+    await add({ id: 'a', key: 'order:42' }, { id: 'b', key: 'token=abcdef', name: 'user.added', consumer: 'mail' });
+    const page = await visitor.get(list);
+
+    expect(['order.paid@1', 'order:42', 'billing', 'token'].flatMap(label => linksIn(page, label))).toEqual([
+      { ...list, name: 'order.paid' },
+      { ...list, key: 'order:42' },
+      { ...list, consumer: 'billing' },
+    ]);
+  });
+
+  test.each(['replay', 'discard'])('the %s of checked rows takes exactly those', async verb => {
+    await add(...['a', 'b'].flatMap(id => ['billing', 'shipping'].map(consumer => ({ id, consumer }))));
+    const letter = [encodeReceipt({ id: 'a', consumer: 'billing' }), encodeReceipt({ id: 'b', consumer: 'shipping' })];
+    const action = `${verb}-selected-dead-letters`;
+
+    expect(textOf((await visitor.post(list, { action })).text)).toContain(`No dead letters to ${verb}`);
+    expect((await visitor.post(list, { action, letter: 'x' })).status).toBe(400);
+    await visitor.post(list, confirmationIn(await visitor.post(list, { action, letter })));
+
+    expect(
+      await execute(`select message_id, consumer from durable_inbox_content where state = 'stored' order by 1`),
+    ).toEqual([
+      { message_id: 'a', consumer: 'shipping' },
+      { message_id: 'b', consumer: 'billing' },
+    ]);
+  });
+
+  test('a replay that nobody claims names its source, as text', async () => {
+    await add({ id: 'a' });
+    await execute(`update durable_inbox_content set source = '<b>old</b>'`);
+    await on.jobs.inbox.replay('a', 'billing');
+
+    expect(await read(replays)).not.toContain('No replay of');
+    on.clock.advance(60_000);
+    for (const query of [groups, list, replays]) {
+      expect(await read(query)).toContain('No replay of billing from <b>old</b> is running');
+    }
+  });
+
+  test('a discard takes the replay that waits for its retry, and reports the running one', async () => {
+    const started = { key: 'k', at: null, received: on.clock.now() };
+    await add({ id: 'retrying', state: 'queued', receipt: 'failed', ...started });
+    await add({ id: 'running', state: 'running', receipt: 'processing', ...started });
+    await lease('running');
+    const [address] = linksIn(await visitor.get({ ...list, key: 'k' }), 'Discard all');
+
+    expect(await read(replays)).toMatch(/retrying · for billing .*Discard….*running · for billing/);
+    const preview = await visitor.get(address!);
+    const result = await visitor.post(address!, confirmationIn(preview));
+    const single = await visitor.post(replays, { action: 'discard-dead-letter', id: 'running', consumer: 'billing' });
+
+    expect(textOf(preview.text)).toMatch(
+      /Discard 1 dead letter\?.*1 can’t be discarded, because its replay is running/,
+    );
+    expect(await follow(result)).toContain('Discarded: 1. Not discarded, because the replay is running: 1.');
+    expect(await follow(single)).toContain('wasn’t discarded, because its replay is running');
+    expect(await stored()).toEqual(['running']);
+  });
+
+  test('the preview of a discard warns if nothing but a consumer narrows it', async () => {
+    await add({ id: 'a' });
+
+    expect(await read({ ...discardAll, consumer: 'billing' })).toContain('erases every dead letter of this consumer');
+    expect(await read({ ...discardAll, name: 'order.paid' })).not.toContain('erases every');
+  });
+});
