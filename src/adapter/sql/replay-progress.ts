@@ -11,7 +11,7 @@ export type ReplayPhase = 'queued' | 'running' | 'retrying';
 
 /**
  * Counts a consumer's replays by source and phase, which is null for a processed one. It reads those that are due last,
- * because a claim and a retry both move `due_at` into the future.
+ * because a claim and a retry both move `due_at` into the future. Only those need their receipt.
  */
 export function replayPhases(t: Tables, consumer: string, now: Micros, limit: number) {
   const phase = sql`case
@@ -25,7 +25,11 @@ export function replayPhases(t: Tables, consumer: string, now: Micros, limit: nu
 
   return sql<{ source: string; phase: ReplayPhase | null } & Record<'replays' | 'first_due' | 'last_due', Numeric>>`
     select source, phase, count(*) as replays, min(due_at) as first_due, max(due_at) as last_due
-    from (select source, due_at, ${ofReceipt(t, phase)} as phase from (${dueLast(t, consumer, limit)}) as c) as replays
+    from (
+      select source, due_at,
+        case when state = 'queued' and due_at <= ${now} then 'queued' else ${ofReceipt(t, phase)} end as phase
+      from (${dueLast(t, consumer, limit)}) as c
+    ) as replays
     group by source, phase
   `;
 }
