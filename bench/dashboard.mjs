@@ -1,7 +1,9 @@
 /*
  * Measures the statements and the response time of each dashboard page, with one million and ten million jobs.
  *
- *   npm run bench -- dashboard [--jobs 1000000,10000000] [--repeats 30]
+ *   npm run bench -- dashboard [--jobs 1000000,10000000] [--repeats 30] [--only jobs|messages]
+ *
+ * The pages of messages are measured on PostgreSQL, beside a million receipts and several kinds of dead letters.
  *
  * SQLite runs the first size only, and reports its longest statement, because that blocks the event loop.
  *
@@ -17,13 +19,18 @@ import { inFreshDatabase, settleDown } from './database/databases.mjs';
 import { startServer } from './database/server.mjs';
 import { createDashboard } from './dist/dashboard.mjs';
 import { jobEntities, Jobs } from './dist/index.mjs';
+import { fillWithDeadLetters } from './growth/dead-letters.mjs';
 import { fillWithExecutors } from './growth/executors.mjs';
 import { fillWithJobs } from './growth/jobs-of-tenants.mjs';
 import { median } from './measure/numbers.mjs';
 import { format, table } from './report/table.mjs';
 
 const { values: options } = parseArgs({
-  options: { jobs: { type: 'string', default: '1000000,10000000' }, repeats: { type: 'string', default: '30' } },
+  options: {
+    jobs: { type: 'string', default: '1000000,10000000' },
+    repeats: { type: 'string', default: '30' },
+    only: { type: 'string' },
+  },
 });
 /** Each page with its target median in ms. `afterMs` advances the dashboard's clock before each visit, to expire caches. */
 const pages = [
@@ -55,12 +62,32 @@ const pages = [
   ['preview: cancel all of a queue', 'page=bulk&do=bulk-cancel&view=waiting&queue=queue-7', '–'],
   ['retry 1,000 jobs', 'page=bulk&view=failed', 3000, { form: 'action=bulk-retry&confirmed=yes&until=2100-01-01' }],
 ];
+const messagePages = [
+  ['list', 'page=messages&view=received'],
+  ['groups', 'page=messages&view=groups'],
+  ['replays', 'page=messages&view=replays'],
+  ['overview', 'page=overview'],
+];
+const incidents = {
+  '100,000 dead letters': { letters: 100_000 },
+  'the same, all queued': { letters: 100_000, queued: 100_000 },
+  '50 of 500 bytes': { letters: 50 },
+  '50 of 12 kB': { letters: 50, contentBytes: 12_000 },
+  '50 of 20 MB': { letters: 50, contentBytes: 20e6 },
+};
 /** How often a form is sent: each takes a thousand of the failed jobs. */
 const changes = 5;
 const everything = { actor: 'bench', may: 'act', scopes: 'all' };
 
 const server = await startServer();
 try {
+  if (options.only !== 'messages') await printJobPages();
+  if (options.only !== 'jobs') await printMessagePages();
+} finally {
+  await server.stop();
+}
+
+async function printJobPages() {
   const sizes = options.jobs.split(',').map(Number);
   const measured = [];
   for (const size of sizes) measured.push(await onPostgresql(size));
@@ -80,13 +107,32 @@ try {
     ];
   });
   console.log(table([...head, 'target, ms', 'SQLite: longest statement, ms'], rows, 1));
-} finally {
-  await server.stop();
+}
+
+async function printMessagePages() {
+  const rows = [];
+  for (const [name, incident] of Object.entries(incidents)) {
+    const fill = em => fillWithDeadLetters(em, { receipts: 1_000_000, ...incident });
+    const results = await inFreshDatabase(server.url, 'dashboard', clientUrl => {
+      return measure(MikroORM, { clientUrl }, messagePages, fill, () => settleDown(server.url, 'dashboard'));
+    });
+    rows.push([name, ...results.map(({ times }) => `${format(median(times))} (${format(Math.max(...times))})`)]);
+  }
+
+  console.log(`\nload average (1 min) ${os.loadavg()[0].toFixed(1)}\n`);
+  console.log(table(['median, ms (worst); target 300', ...messagePages.map(([name]) => name)], rows, 1));
+}
+
+function withJobs(size) {
+  return async em => {
+    await em.transactional(em => fillWithJobs(em, size));
+    await fillWithExecutors(em);
+  };
 }
 
 function onPostgresql(size) {
   return inFreshDatabase(server.url, 'dashboard', clientUrl => {
-    return measure(MikroORM, { clientUrl }, size, () => settleDown(server.url, 'dashboard'));
+    return measure(MikroORM, { clientUrl }, pages, withJobs(size), () => settleDown(server.url, 'dashboard'));
   });
 }
 
@@ -94,19 +140,18 @@ async function onSqlite(size) {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-dashboard-'));
   try {
     const dbName = path.join(folder, 'jobs.db');
-    return await measure(SqliteOrm, { dbName }, size, em => em.execute('pragma journal_mode = wal'));
+    return await measure(SqliteOrm, { dbName }, pages, withJobs(size), em => em.execute('pragma journal_mode = wal'));
   } finally {
     fs.rmSync(folder, { recursive: true });
   }
 }
 
-async function measure(Orm, database, size, afterFilling) {
+async function measure(Orm, database, pages, fill, afterFilling) {
   const statements = [];
   const logger = text => void statements.push(text);
   const orm = await Orm.init({ ...database, entities: jobEntities, debug: ['query'], colors: false, logger });
   await orm.schema.create();
-  await orm.em.fork().transactional(em => fillWithJobs(em, size));
-  await fillWithExecutors(orm.em.fork());
+  await fill(orm.em.fork());
   await afterFilling(orm.em.fork());
 
   const results = [];
