@@ -3,6 +3,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { addresses } from './addresses.mjs';
+import { openIncident } from './incident.mjs';
 import { closeSites, openBrowser, openSite } from './open.mjs';
 
 const folder = process.argv[2];
@@ -12,6 +13,7 @@ const address = await openSite('--today', '2026-12-24T14:02:00Z');
 const browser = await openBrowser();
 
 try {
+  if (folder === undefined) await takeIncident();
   for (const colorScheme of ['light', 'dark']) {
     if (folder === undefined) {
       await take({ colorScheme, file: path.join(forDocs, `dashboard-${colorScheme}.png`), query: addresses.overview, height: 720 });
@@ -29,11 +31,22 @@ try {
   closeSites();
 } // prettier-ignore
 
-async function take({ colorScheme, file, query, fullPage = false, width = 1200, height = 760 }) {
+async function takeIncident() {
+  let close;
+  try {
+    const { address, jobs } = await openIncident({ after: cleanup => (close = cleanup) });
+    await jobs.inbox.replayAll({ consumers: ['shipping'] }, { limit: 'all' });
+    await take({ site: address, file: path.join(forDocs, 'dead-letters.png'), query: 'page=messages', height: 570 });
+  } finally {
+    await close();
+  }
+}
+
+async function take({ site = address, colorScheme, file, query, fullPage = false, width = 1200, height = 760 }) {
   fs.mkdirSync(path.dirname(file), { recursive: true });
   const context = await browser.newContext({ colorScheme, timezoneId: 'UTC', locale: 'en', viewport: { width, height } }); // prettier-ignore
   const page = await context.newPage();
-  await page.goto(`${address}?${query}`);
+  await page.goto(`${site}?${query}`);
   await page.screenshot({ path: file, fullPage, animations: 'disabled' });
   await context.close();
 }
