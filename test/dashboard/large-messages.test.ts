@@ -54,7 +54,7 @@ forEachDriver(driver => {
       page,
     ])('%j reads only its head, and masks a secret from anywhere in it', async query => {
       expect(await read(query)).toContain('Error: ‹hidden› and ‹hidden› were refused');
-      expect(longestRead()).toBe(16_000);
+      expect(longestRead()).toBe(250_000);
     });
 
     test('a search does not confirm a guess of a secret', async () => {
@@ -94,7 +94,7 @@ forEachDriver(driver => {
     await add({ id: 'm-1', content: large, error, state: 'queued', receipt: 'failed', at: null });
 
     expect(await read({ page: 'messages', view: 'failing' })).toContain('‹hidden› and ‹hidden› were refused');
-    expect(longestRead()).toBe(16_000);
+    expect(longestRead()).toBe(250_000);
   });
 
   test("a small message's error keeps the values that are no secrets", async () => {
@@ -107,15 +107,31 @@ forEachDriver(driver => {
     expect(await read(page)).toContain('Key order:42 Source shop/billing');
   });
 
-  test('a list stops scanning the documents of version 1.4.0 if their keys turn out not to be hashed', async () => {
-    const ids = ['m-1', 'm-2', 'm-3', 'm-4', 'm-5'];
-    for (const id of ids) await add({ id, key: sha256(id), content: 'x'.repeat(4_000_000) });
-    statements.length = 0;
+  test('a list finds a long key behind the large documents of version 1.4.0', async () => {
+    const key = 'k'.repeat(300);
+    await add({ id: 'long', key, content: large }, { id: 'hash', key: sha256('order'), content: large });
 
-    const { messages } = await on.jobs.inbox.list();
+    expect((await on.jobs.inbox.list()).messages.map(({ stored }) => stored!.key)).toEqual([sha256('order'), key]);
+  });
 
-    expect(messages.map(({ stored }) => stored!.key)).toEqual(ids.map(id => sha256(id)).reverse());
-    expect(statements.filter(text => text.includes('key_at'))).toHaveLength(3);
+  test('messages of an ordinary size are masked exactly, until the page has read a million characters', async () => {
+    const content = JSON.stringify({ rows: rows.slice(0, 5000), password: 'swordfish' });
+    const error = 'Error: column "vat_rate" refused swordfish';
+    await add({ id: 'm-1', content, error });
+
+    expect(await read(list)).toContain('Error: column "vat_rate" refused ‹hidden›');
+    await add(...Array.from({ length: 29 }, (_, n) => ({ id: `n-${n}`, content, error })));
+    expect((await read(list)).match(/vat_rate/g)).toHaveLength(9);
+  });
+
+  test('the key of a large message hides a token, and with a stricter rule everything', async () => {
+    const token = 'sk_live_ZZtop9981abc';
+    await add({ id: 'm-1', key: `session:${token}`, content: JSON.stringify({ rows, token }) });
+
+    for (const query of [list, page]) {
+      expect(await read(query)).toContain('key session:‹hidden›');
+      expect(await read(query, everything, { redact: 'all' })).toContain('key ‹hidden›');
+    }
   });
 
   test.each([sha256('order'), 'k'.repeat(300)])('the key %s is read without the content', async key => {
@@ -127,7 +143,7 @@ forEachDriver(driver => {
     const message = { id: 'm-1', name: 'order.paid', version: '1', content: large };
     await execute('update durable_inbox_content set document = ?', [documentOf({ message, key }, Infinity)]);
     expect(await read({ ...list, key })).toContain('m-1');
-    expect(longestRead()).toBe(16_000);
+    expect(longestRead()).toBe(250_000);
     expect((await on.jobs.inbox.list()).messages[0]!.stored!.key).toBe(key);
   });
 });

@@ -38,13 +38,6 @@ export function documentHead(length: number): Raw {
   return new Raw(length === 0 ? `''` : length === Infinity ? 'document' : `substr(document, 1, ${length})`);
 }
 
-/** The position of the `key` property if it equals `ordering_key`, and otherwise 0. Half the work of `documentFromKey()`. */
-export function unhashedKeyPosition(t: Tables, { positionOf }: TextFunctions, row: KeyedRow) {
-  return sql<{ readonly key_at: number | string }>`
-    select ${positionOf}(document, ${`"key":"${row.ordering_key}"`}) as key_at ${contentOfReceipts(t, [row])}
-  `;
-}
-
 /** Scans a document for its `key` property. JSON escapes the quotes in a string, so the content can't imitate that. */
 export function documentFromKey(t: Tables, { positionOf }: TextFunctions, receipt: ReceiptKey) {
   return sql<{ readonly from_key: string }>`

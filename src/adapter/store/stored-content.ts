@@ -3,7 +3,7 @@ import type { ContentHead } from '../../core/input/message-search.ts';
 import type { DeadLetterDocument } from '../../core/messages/dead-letter-document.ts';
 import type { ReceiptKey } from '../sql/inbox-dead-letters.ts';
 import type { Run } from '../sql/statement.ts';
-import { contentHeads, documentFromKey, unhashedKeyPosition, type KeyedRow } from '../sql/stored-documents.ts';
+import { contentHeads, documentFromKey, type KeyedRow } from '../sql/stored-documents.ts';
 import type { TableRows } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -41,8 +41,6 @@ const contentProperty = /[{,]\s*"content":\s*("(?:[^"\\]+|\\u[\da-fA-F]{4}|\\[^u
 const keyProperty = /"key":\s*("[^"\\]*(?:\\.[^"\\]*)*")/;
 /** Enough of a document for its key, unless that is unusually long. */
 const keyHeadLength = 4000;
-/** After scanning this many characters only to find that keys aren't hashed, the other keys count as unhashed too. */
-const maxScannedLength = 10_000_000;
 
 function parseString(literal: string): string | undefined {
   try {
@@ -67,16 +65,9 @@ export async function originalKeys(
   const read = unread.length === 0 ? [] : await run(contentHeads(tables, unread, keyHeadLength));
   const heads = new Map([...hashed, ...read].map(row => [keyOf(row), row.head]));
 
-  let scanned = 0;
+  const scan = async (row: KeyedRow) => (await run(documentFromKey(tables, dialect.search, row)))[0]?.from_key ?? '';
   for (const row of hashed) {
-    let key = keyIn(heads.get(keyOf(row)) ?? '');
-    if (key === undefined && scanned < maxScannedLength) {
-      const position = Number((await run(unhashedKeyPosition(tables, dialect.search, row)))[0]?.key_at ?? 0);
-      const [rest] = position > 0 ? [] : await run(documentFromKey(tables, dialect.search, row));
-      key = rest && keyIn(rest.from_key);
-      scanned += position;
-    }
-    keys.set(keyOf(row), key ?? row.ordering_key);
+    keys.set(keyOf(row), keyIn(heads.get(keyOf(row)) ?? '') ?? keyIn(await scan(row)) ?? row.ordering_key);
   }
 
   return keys;

@@ -12,11 +12,9 @@ export type MessageSelection = IdQuery | FailureQuery | TextQuery;
 export type MessageQuery = MessageSelection & {
   /**
    * Masks a key or an error before it is matched or counted. Otherwise a user could guess a secret character by
-   * character. An error comes with its message's content, whose secrets it may quote without a label.
+   * character. It comes with its message's content, whose secrets it may quote without a label.
    */
-  readonly mask: (text: string, content?: string, isCut?: boolean) => string;
-  /** Replaces `mask` for an error whose content is cut, because it may quote a secret of the rest. */
-  readonly maskWithHead?: (error: string, head: string) => string;
+  readonly mask: (text: string, content?: ContentHead, kind?: 'key' | 'error') => string;
   /** The most characters to read of each message's document. @default Infinity */
   readonly headLength?: number;
 };

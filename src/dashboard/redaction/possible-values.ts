@@ -7,7 +7,8 @@ const stackFrame = /^ {4}at [^"]*:\d+:\d+\)?$/;
 /** An apostrophe within a word opens no quotation. One that isn't closed takes the rest of the line. */
 const quotation = /"(?:\\.|[^"])*"?|(?<![\p{L}\d])'.*?(?:'(?![\p{L}\d])|$)|`[^`]*`?|[“„‘«].*?(?:[”“’»]|$)/gu;
 /** Longer words are rare in a sentence, and common among generated passwords. */
-const plainWord = /^\(?(?:\p{Lu}?\p{Ll}{1,14}(?:['’](?:t|s))?|\p{Lu}{1,3})\)?[.,:;]?$/u;
+const plainWord =
+  /^\(?(?:\p{Lu}?\p{Ll}{1,14}(?:['’](?:t|s))?|\p{Lu}{1,3}|E(?:CONN[A-Z]+|TIMEDOUT|NOTFOUND|PIPE))\)?[.,:;]?$/u;
 
 /**
  * Hides whatever could be a value in an error whose message's content is only partly known. Its class, plain words and
@@ -28,6 +29,14 @@ export function withoutPossibleValues(
     const label = errorClass.exec(line)?.[0] ?? '';
     return stackFrame.test(line) ? line : label + plainWordsOf(line.slice(label.length));
   });
+}
+
+/** A long mix of cases and digits, as in a generated token. A UUID, a ULID or a hash has one case. */
+const tokenLike = /(?<![\w-])(?=[\w-]*[a-z])(?=[\w-]*[A-Z])(?=[\w-]*\d)[\w-]{16,}/g;
+
+/** Like `withoutPossibleValues()`, for a key. It is mostly ids, and stays usable as a filter unless it looks like a token. */
+export function withoutPossibleTokens(key: string, { redact }: Pick<CheckedOptions, 'redact'>): string {
+  return redact === 'none' ? key : redact === 'secrets' ? key.replace(tokenLike, mask) : mask;
 }
 
 /** Adjacent values count as one, because a card number or an IBAN is written in short groups. */
