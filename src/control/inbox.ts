@@ -16,9 +16,11 @@ import type { EventEmitter } from '../core/events/event-stream.ts';
 import {
   countDeadLetters,
   findStartedReplays,
+  isPreviewBound,
   maxGrouped,
   onlyReceipts,
   summarizeInbox,
+  withLaterMembers,
   type ReceiptName,
 } from '../core/input/inbox-summary.ts';
 import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
@@ -70,8 +72,9 @@ export interface KeptDeadLetters {
    * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
    *
-   * It also erases stored messages whose replay has started and waits for a retry. For those, `since` and `before` compare
-   * the time when they were received. `running` is present if it has left any because their handler is running.
+   * It also erases stored messages whose replay has started and waits for a retry. `running` is present if it has left
+   * started replays, which may still take effect: those whose handler is running, and with `group`, `since` or `before`
+   * all that may match, because a started replay has lost its error and time of failure.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    * @throws SchemaMissingError if there may be content that the database role can't delete
@@ -99,6 +102,12 @@ interface InboxStores {
 }
 
 type ReplayOptions = BulkOptions & { readonly [holdsBack]?: (consumer: string, messageId: string) => boolean };
+
+type InternalFilter = InboxFilter & {
+  readonly [onlyReceipts]?: readonly ReceiptName[];
+  readonly [isPreviewBound]?: boolean;
+  readonly [withLaterMembers]?: boolean;
+};
 
 type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
 
@@ -202,19 +211,22 @@ async function changeAll(
 
   // `outbox.discard()` records the same action.
   const recorded = { ...options, inbox: true };
-  const { isMember: _, ...audited } = { ...checked, ...(filter.group !== undefined && { group: filter.group }) };
+  const {
+    isMember: _,
+    isByFailure: __,
+    ...audited
+  } = { ...checked, ...(filter.group !== undefined && { group: filter.group }) };
   const getActor = bulkActor(jobs, `${action}_message`, () => audited, recorded);
   const isHeldBack = options[holdsBack];
   const order = action === 'replay' && isHeldBack === undefined ? await inbox.replayOrder(checked) : null;
-  let [affected, running] = [0, 0];
-  for await (const { consumer, ids, isStarted } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
-    const batch = { consumer, isStarted, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
+  let affected = 0;
+  for await (const { consumer, ids, replay } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
+    const batch = { consumer, replay, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
     if (batch.ids.length === 0) continue;
     await order?.add(batch);
     const changed = await selection.change(batch, await getActor());
     changed.forEach(id => onChanged(consumer, id));
     affected += changed.length;
-    if (isStarted) running += ids.length - changed.length;
     onProgress?.({ matched, affected });
     if (affected === limit) break;
     // SQLite is synchronous: yield to the event loop between batches.
@@ -222,7 +234,9 @@ async function changeAll(
   }
   (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
-  return { matched, affected, ...(running > 0 && { running }) };
+  // A discard also takes the replays that have changed their state since the count.
+  const { running = 0 } = selection;
+  return { matched: Math.max(matched, affected + running), affected, ...(running > 0 && { running }) };
 }
 
 /** Names no key, because keys may be personal data. */
@@ -252,7 +266,7 @@ function checkedBulkFilter(filter: InboxFilter): InboxScope {
 const conditions = ['consumers', 'names', 'ids', 'keys', 'since', 'before', 'group'] as const;
 
 /** Returns a copy, because a bulk call reads the filter again for each batch. @throws InvalidOptionError */
-function checkedFilter(filter: InboxFilter & { readonly [onlyReceipts]?: readonly ReceiptName[] }): InboxScope {
+function checkedFilter(filter: InternalFilter): InboxScope {
   const { consumers, names, ids, keys, since, before, group } = checkKnown(filter, conditions);
   Object.entries({ consumers, names, ids }).forEach(([field, values]) => checkedList(field, values));
   // A key may be any string: one that the database can't store is looked up by its hash.
@@ -265,10 +279,11 @@ function checkedFilter(filter: InboxFilter & { readonly [onlyReceipts]?: readonl
   const copy: InboxScope = Object.fromEntries(
     given.flatMap(([field, value]) => (value ? [[field, copyOf(value)]] : [])),
   );
-  const scope = group === undefined ? copy : scopeOfGroup({ ...copy, group });
+  const scope = group === undefined ? copy : scopeOfGroup({ ...copy, group }, filter[withLaterMembers] === true);
+  const isByFailure = (group ?? since ?? (filter[isPreviewBound] ? undefined : before)) !== undefined;
   const only = filter[onlyReceipts];
 
-  return only === undefined ? scope : { ...scope, isMember: isOneOf(only, scope) };
+  return { ...scope, isByFailure, ...(only && { isMember: isOneOf(only, scope) }) };
 }
 
 function isOneOf(receipts: readonly ReceiptName[], { isMember }: InboxScope): NonNullable<InboxScope['isMember']> {

@@ -43,7 +43,10 @@ export interface InboxGroups {
   readonly searchedTo: Date | null;
 }
 
-/** The content of a group's id. It appears in links, so it has a hash instead of the pattern, which may quote a secret. */
+/**
+ * The content of a group's id. It appears in links, so it has a hash instead of the pattern, which may quote a secret.
+ * The CLI's short name for a group omits the last field.
+ */
 type IdFields = readonly [consumer: string, name: string, patternHash: string | null, lastMs: number];
 
 const maxExamples = 5;
@@ -84,7 +87,10 @@ function groupOf(members: readonly BriefDeadLetter[], patternOf: (error: string)
 }
 
 /** Narrows a filter to its `group`. @throws InvalidOptionError if that isn't the id of a group */
-export function scopeOfGroup({ group, ...filter }: InboxFilter & { readonly group: string }): InboxScope {
+export function scopeOfGroup(
+  { group, ...filter }: InboxFilter & { readonly group: string },
+  withLater: boolean,
+): InboxScope {
   const [consumer, name, patternHash, lastMs] = parsed(group);
   const only = (value: string, given: readonly string[] = [value]) => (given.includes(value) ? [value] : []);
   const isPattern = memoized(pattern => hashOf(pattern) === patternHash);
@@ -94,8 +100,9 @@ export function scopeOfGroup({ group, ...filter }: InboxFilter & { readonly grou
     consumers: only(consumer, filter.consumers),
     names: only(name, filter.names),
     // The bound is exclusive, and `last` is truncated to milliseconds.
-    before: new Date(Math.min(lastMs + 1, filter.before?.getTime() ?? Infinity)),
-    isMember: ({ error }) => (error === null ? patternHash === null : isPattern(errorPattern(error))),
+    ...(!withLater && { before: new Date(Math.min(lastMs + 1, filter.before?.getTime() ?? Infinity)) }),
+    isMember: ({ error }) =>
+      error === undefined || (error === null ? patternHash === null : isPattern(errorPattern(error))),
   };
 }
 

@@ -10,6 +10,7 @@ interface Guard {
 }
 
 export const guardPrefix = 'v1.2-only_';
+export const messageGuardPrefix = 'v1.5-only_';
 
 const ofJobs: Guard = {
   parameter: 'before',
@@ -19,7 +20,7 @@ const ofJobs: Guard = {
 
 const ofMessages: Guard = {
   parameter: 'since',
-  prefix: 'v1.5-only_',
+  prefix: messageGuardPrefix,
   isNeeded: query => ['group', 'before'].some(name => query.get(name)?.trim()),
 };
 
@@ -42,9 +43,12 @@ export function withGuard(query: URLSearchParams): URLSearchParams {
   return needsGuard(query) ? withParameter(query, parameter, prefix + (query.get(parameter) ?? '')) : query;
 }
 
+/** A form has the prefix in a hidden field, before the visible one of the same name. */
 export function withoutGuard(query: URLSearchParams): URLSearchParams {
   const { parameter, prefix } = guardOf(query);
-  return hasGuard(query) ? withParameter(query, parameter, query.get(parameter)!.slice(prefix.length)) : query;
+  return hasGuard(query)
+    ? withParameter(query, parameter, query.getAll(parameter).join('').slice(prefix.length))
+    : query;
 }
 
 function withParameter(query: URLSearchParams, name: string, value: string): URLSearchParams {

@@ -39,7 +39,7 @@ for (const [title, context] of [
       // The first fix misses two orders, and a third one waits for another service.
       const stillFailing = [new PermanentError(markup), new PermanentError(markup), new SnoozeError('2s')];
       errors.set('tariff', n => stillFailing[n]);
-      await row('No tariff').getByRole('link', { name: 'Replay all' }).click();
+      await row('No tariff').getByRole('link', { name: 'Replay group' }).click();
       await page.getByLabel('To confirm').fill('112');
       await look('preview');
       await page.getByRole('button', { name: 'Replay 112 dead letters' }).click();
@@ -64,9 +64,9 @@ for (const [title, context] of [
 
       errors.delete('carrier');
       await page.getByRole('navigation', { name: 'Inbox' }).getByRole('link', { name: 'Dead letters' }).click();
-      await row('responded with 422').getByRole('link', { name: 'Replay all' }).click();
+      await row('responded with 422').getByRole('link', { name: 'Replay group' }).click();
       await page.getByRole('button', { name: 'Replay 48 dead letters' }).click();
-      await row('test account').getByRole('link', { name: 'Discard all' }).click();
+      await row('test account').getByRole('link', { name: 'Discard group' }).click();
       await page.getByLabel('To confirm').fill('14');
       await page.getByRole('button', { name: 'Discard 14 dead letters' }).click();
       await page.getByText('14 dead letters were discarded').waitFor();

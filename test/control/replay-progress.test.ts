@@ -110,6 +110,18 @@ forEachDriver(driver => {
       });
     });
 
+    test('counts it also if it is old, when the replay is audited', async () => {
+      await add({ id: 'old', state: null });
+      await add(
+        ...Array.from({ length: 20_001 }, (_, n) => ({ id: `m${n}`, state: null, receipt: 'processed' as const })),
+      );
+      await on.jobs.inbox.replay('old', 'billing', { actor: 'ann' });
+
+      expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 1 } });
+      await handle('old');
+      expect(await summary()).toMatchObject({ failing: { count: 0 }, waitingForDelivery: { count: 0 } });
+    }, 60_000);
+
     test('stops at 10,000, and still finds the running replay', async () => {
       await add(...Array.from({ length: 10_050 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
       await store().claim(['m0']);
@@ -169,33 +181,52 @@ forEachDriver(driver => {
 
     test('leaves live messages that are failing, and the started replays that its filter excludes', async () => {
       await add({ id: 'a', key: 'k', received: 5_000_000 }, { id: 'live', state: null, receipt: 'failed', at: null });
-      await add({ id: 'other', consumer: 'shipping', error: 'Error: timeout' });
-      const group = (await on.jobs.inbox.groups({ consumers: ['billing'] })).groups[0]!.id;
       await start('a');
       const excluding: InboxFilter[] = [
         ...[{ keys: ['other'] }, { ids: ['live'] }, { ids: ['a'], keys: ['other'] }, { names: ['order.placed'] }],
-        ...[{ consumers: ['mail'] }, { since: new Date(5001) }, { before: new Date(3000) }, { group }],
+        ...[{ consumers: ['mail'] }, { before: new Date(5000) }],
       ];
 
       for (const filter of excluding) {
         expect([filter, await on.jobs.inbox.discard(filter, all)]).toEqual([filter, { matched: 0, affected: 0 }]);
       }
-      expect(await on.jobs.inbox.discard({ since: new Date(5000) }, all)).toEqual({ matched: 1, affected: 1 });
     });
 
-    test("takes a group's replay that a consumer starts during the call", async () => {
-      await add(...Array.from({ length: 600 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
-      const group = (await on.jobs.inbox.groups()).groups[0]!.id;
+    test.each(['group', 'since', 'before'] as const)(
+      'with `%s` erases no started replay, and counts those that may match',
+      async condition => {
+        await add({ id: 'retried', error: 'Error: bug' }, { id: 'dead', error: 'Error: bank down' });
+        await start('retried');
+        await handle('retried', new Error('bank down'));
+        const [group] = (await on.jobs.inbox.groups()).groups;
+        const filter = { [condition]: { group: group!.id, since: new Date(1000), before: new Date(9000) }[condition] };
+
+        expect(await on.jobs.inbox.discard(filter, all)).toEqual({ matched: 2, affected: 1, running: 1 });
+        expect(await stored()).toEqual(['retried']);
+      },
+    );
+
+    test("doesn't count the replay of another group while that has its own error", async () => {
+      await add({ id: 'snoozing', error: 'Error: bug' }, { id: 'dead', error: 'Error: bank down' });
+      await start('snoozing');
+      await handle('snoozing', new SnoozeError('1h'));
+      const [group] = (await on.jobs.inbox.groups()).groups;
+
+      expect(await on.jobs.inbox.discard({ group: group!.id }, all)).toEqual({ matched: 1, affected: 1 });
+    });
+
+    test('takes the replays that start or fail again during the call, but no new dead letter', async () => {
+      await add({ id: 'starts', state: 'queued' }, { id: 'fails', state: 'queued' });
       const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
 
-      await store().claim(['m599']);
-      expect(await on.jobs.inbox.discard({ group }, { ...all, preview: true })).toEqual({
-        matched: 600,
-        affected: 600,
-      });
+      const owner = store();
+      await owner.claim(['starts', 'fails']);
+      await handle('fails', new PermanentError('still no tariff'));
+      await owner.abandon(['fails']);
+      await add({ id: 'new', at: on.clock.now() / 1e6 });
       for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
 
-      expect(await stored()).toEqual([]);
+      expect([await stored(), selection.running]).toEqual([['new'], 0]);
     });
   });
 });

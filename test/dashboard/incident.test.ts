@@ -73,7 +73,7 @@ forEachDriver(driver => {
       const page = await visitor.get(groups);
 
       const members = await read(linksIn(page, 'Error: no tariff …')[0]!);
-      const address = linksIn(page, 'Replay all')[1]!;
+      const address = linksIn(page, 'Replay group')[0]!;
       const preview = await visitor.get(address);
       const result = await visitor.post(address, confirmationIn(preview));
 
@@ -83,10 +83,31 @@ forEachDriver(driver => {
       expect(await follow(result)).toMatch(/Replays : 2 queued.*2 queued for replay.*Error: timeout/);
     });
 
+    test('lists its members that fail again, and names the dead letters that remain if it has none', async () => {
+      await add({ id: 'a' });
+      const [address] = linksIn(await visitor.get(groups), 'Error: refused');
+
+      await execute('update durable_inbox_message set finished_at = 9000000');
+      expect(await read(address!)).toContain('a · for billing');
+      await execute(`update durable_inbox_message set last_error = 'Error: other'`);
+      for (const query of [address!, replays]) expect(await read(query)).toContain('1 dead letter remains');
+    });
+
+    test('has a filter form whose time survives its version guard', async () => {
+      await add({ id: 'a' });
+      const { text } = await visitor.get(list);
+      const url = 'https://shop.example.org/?page=messages&view=received&since=v1.5-only_&since=2h';
+
+      expect(text).toMatch(/name="since" value="v1.5-only_".*name="since"/s);
+      expect((await visitor.request(new Request(url), everything)).headers.get('location')).toBe(
+        '?page=messages&view=received&since=2h',
+      );
+    });
+
     test('has links that a dashboard of 1.4 rejects, because it would ignore the group', async () => {
       await add({ id: 'a' });
 
-      expect(linksIn(await visitor.get(groups), 'Discard all')[1]).toMatchObject({ since: 'v1.5-only_' });
+      expect(linksIn(await visitor.get(groups), 'Discard group')[0]).toMatchObject({ since: 'v1.5-only_' });
       expect(linksIn(await visitor.get({ ...list, before: '1h' }), 'Discard all')).toMatchObject([
         { since: 'v1.5-only_' },
       ]);
@@ -176,6 +197,8 @@ forEachDriver(driver => {
     await lease('running');
     const [address] = linksIn(await visitor.get({ ...list, key: 'k' }), 'Discard all');
 
+    await execute(`update durable_inbox_content set due_at = ? where state = 'queued'`, [on.clock.now() + 1e7]);
+    expect(await read({})).toContain('1 replayed message is waiting for a retry');
     expect(await read(replays)).toMatch(/retrying · for billing .*Discard….*running · for billing/);
     const preview = await visitor.get(address!);
     const result = await visitor.post(address!, confirmationIn(preview));
@@ -184,7 +207,7 @@ forEachDriver(driver => {
     expect(textOf(preview.text)).toMatch(
       /Discard 1 dead letter\?.*1 can’t be discarded, because its replay is running/,
     );
-    expect(await follow(result)).toContain('Discarded: 1. Not discarded, because the replay is running: 1.');
+    expect(await follow(result)).toContain('Discarded: 1. Started replays that remain, and may take effect: 1.');
     expect(await follow(single)).toContain('wasn’t discarded, because its replay is running');
     expect(await stored()).toEqual(['running']);
   });

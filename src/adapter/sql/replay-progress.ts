@@ -61,6 +61,7 @@ function dueLast({ content, syntax }: Tables, consumer: string, limit: number): 
 
 export type StartedRow = TableRow<'content', 'message_id' | 'consumer'> & {
   readonly received_at: Numeric;
+  /** Null if an attempt of the replay has replaced the error of the dead letter. */
   readonly error: string | null;
   readonly is_running: Numeric;
 };
@@ -76,7 +77,7 @@ export function startedReplays(t: Tables, filter: InboxFilter, consumer: string,
 
   return sql<StartedRow>`
     select message_id, consumer, ${ofReceipt(t, sql`r.received_at`)} as received_at,
-      ${ofReceipt(t, errorHead)} as error, ${ofReceipt(t, isRunning)} as is_running
+      ${ofReceipt(t, errorHead, sql`r.failure_count = 0`)} as error, ${ofReceipt(t, isRunning)} as is_running
     from (${candidates}) as c
     where ${ofReceipt(t, sql`1`, isStarted(filter))} is not null
     order by received_at, message_id
@@ -96,8 +97,8 @@ function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): 
     : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer}) is true ${hasKey}`;
 }
 
-/** A reset receipt has no time of failure, so `since` and `before` compare the time of its arrival. */
-function isStarted(filter: InboxFilter): Statement {
+/** A reset receipt has no time of failure. Only its arrival, which was earlier, can rule out `before`. */
+function isStarted({ since: _, ...filter }: InboxFilter): Statement {
   return sql`r.state <> 'processed' and r.finished_at is null ${receiptConditions(filter, sql`r.received_at`)}`;
 }
 
@@ -105,11 +106,18 @@ function isStarted(filter: InboxFilter): Statement {
 const isUnreadable = sql`(r.name = 'unreadable' and substr(r.message_id, 1, 11) = 'unreadable:')`;
 
 /** Leaves the replays whose handler may be running. The next attempt of the others finds their receipt processed. */
-export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBatch, filter: InboxFilter, now: Micros) {
+export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBatch, now: Micros) {
   const isIdle = contentMeets(t, sql`and not (${isUnreadable} and ${isClaimed(now)})`);
-  const where = sql`${withIds(consumer, ids)} and (${isStarted(filter)} and not ${isLeased(now)} and ${isIdle}) is true`;
+  const where = sql`${withIds(consumer, ids)} and (${isStarted({})} and not ${isLeased(now)} and ${isIdle}) is true`;
 
   return discardWhere(t, where, now);
+}
+
+/** Whether a replay has reset the receipt `r`, and no attempt has followed. */
+const isReset = sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null`;
+
+function isStored(t: Tables, hasContent: boolean): Statement {
+  return hasContent ? sql`(${contentMeets(t, sql``)})` : sql`(1 = 0)`;
 }
 
 /**
@@ -118,15 +126,33 @@ export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBa
  * @param recent a bounded part of the inbox, because no index covers unfinished rows
  */
 export function countFailing(t: Tables, recent: Statement, hasContent: boolean, now: Micros, limit: number) {
-  const isStored = hasContent ? contentMeets(t, sql``) : sql`1 = 0`;
-
   return sql<{ failing: Numeric; waiting: Numeric }>`
     select count(*) as failing, count(is_waiting) as waiting from (
-      select case when state = 'failed' and failure_count = 0 and last_error is not null then 1 end as is_waiting
+      select case when ${isReset} then 1 end as is_waiting
       from (${recent}) as r
       where finished_at is null
-        and (failure_count > 0 or (coalesce(lease_until, next_attempt_at, 0) <= ${now} and not (${isStored})))
+        and (failure_count > 0 or (coalesce(lease_until, next_attempt_at, 0) <= ${now} and not ${isStored(t, hasContent)}))
       limit ${t.syntax.limit(limit)}
     ) as failing
+  `;
+}
+
+/**
+ * Counts the receipts that still wait for a delivery after one of the latest audited replays. The receipt of an old dead
+ * letter is not in the recent part of the inbox.
+ */
+export function countAuditedWaiting(t: Tables, hasContent: boolean, limit: number) {
+  const { audit, inbox, syntax } = t;
+
+  return sql<{ waiting: Numeric | null }>`
+    select sum((
+      select count(*) from ${inbox} r ${syntax.useIndex('primary')}
+      where r.message_id = target and (${isReset} and not ${isStored(t, hasContent)}) is true
+    )) as waiting
+    from (
+      select distinct target
+      from (select action, answer, target from ${audit} order by id desc limit ${syntax.limit(limit)}) as latest
+      where action = 'replay_message' and answer = 'waits_for_delivery'
+    ) as replayed
   `;
 }

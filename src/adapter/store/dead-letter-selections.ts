@@ -1,3 +1,4 @@
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
@@ -7,7 +8,7 @@ import type {
   DeadLetterSelection,
   InboxScope,
 } from '../../core/contracts/messages.ts';
-import type { DeadLetterCounts } from '../../core/input/inbox-summary.ts';
+import type { DeadLetterCounts, ReceiptName, StartedReplay } from '../../core/input/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
@@ -76,44 +77,81 @@ export async function queueReplays(
   return batch.ids.filter(id => queued.has(id));
 }
 
-/** The dead letters of `inbox.discard()`, and then the started replays, which a consumer may add to meanwhile. */
+/**
+ * The messages of `inbox.discard()`. A consumer may move one from the list to a started replay, and from there back to
+ * the list, so the batches follow in that order.
+ */
 export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Promise<DeadLetterSelection> {
   const { tables, read } = deps.bulkSearching ?? deps.session;
-  if (filter.keys !== undefined && !(await canReadContent(deps, read))) {
+  if (!(await canReadContent(deps, read))) {
     // Finding no message would look like a complete erasure.
     await assertNoHiddenContent(deps, read);
   }
   const { matched, scope, isSelected } = await count(deps, filter, { readsContent: false });
   const started = await startedReplaysOf(deps, filter, null);
-  const running = started.filter(({ isRunning }) => isRunning).length;
+  let left = unerasable(started);
 
   return {
     matched: matched + started.length,
-    changeable: matched + started.length - running,
-    running,
+    changeable: matched + started.length - left.size,
+    get running() {
+      return left.size;
+    },
     async *batches(nextSize) {
       yield* inBatches(nextSize, {
         endAfter: async after => (isLookup(scope) ? [] : read(finishedRangeEnd(tables, scope, after, rowsPerRange))),
         rowsWithin: async range => (await read(deadLetteredWithin(tables, scope, range))).filter(isSelected),
       });
 
-      const left = (await startedReplaysOf(deps, filter, null)).map(({ id, consumer }) => ({
-        message_id: id,
-        consumer,
-      }));
-      for (const batch of batchesOf(left, nextSize)) yield { ...batch, isStarted: true };
+      const current = await startedReplaysOf(deps, filter, null);
+      left = unerasable(current);
+      if (filter.isByFailure) return;
+
+      yield* batchesOf(current.map(receiptKeyOf), nextSize, 'started');
+      yield* batchesOf(await failedReplays(deps, filter, scope.until), nextSize, 'failed');
     },
-    change: (batch, by) => discard(deps, batch, by, batch.isStarted ? filter : scope),
+    async change(batch, by) {
+      const changed = await discard(deps, batch, by, batch.replay ? {} : scope);
+      const keyOfId = (id: string) => keyOf({ message_id: id, consumer: batch.consumer });
+      if (batch.replay === 'started') batch.ids.forEach(id => left.add(keyOfId(id)));
+      changed.forEach(id => left.delete(keyOfId(id)));
+      return changed;
+    },
   };
+}
+
+function unerasable(replays: readonly StartedReplay[]): Set<string> {
+  return new Set(replays.flatMap(replay => (replay.status === 'retrying' ? [] : keyOf(receiptKeyOf(replay)))));
+}
+
+function receiptKeyOf({ id, consumer }: ReceiptName): ReceiptKey {
+  return { message_id: id, consumer };
+}
+
+/** The replays that have failed for good since `until`. Other new dead letters don't belong to the call. */
+async function failedReplays(deps: StoreDeps, { before, isMember, ...filter }: InboxScope, until: Micros) {
+  const found: ReceiptKey[] = [];
+  for await (const letters of allBriefDeadLetters(deps, { ...filter, since: dateOf(until) })) {
+    // The content stays `running` until its consumer has written the outcome.
+    const replayed = letters.filter(({ storage }) => storage === 'failed_again' || storage === 'running');
+    const selected = replayed.filter(
+      each => dateOf(each.receivedAt) < (before ?? Infinity) && isMember?.(each) !== false,
+    );
+    found.push(...selected.map(receiptKeyOf));
+  }
+
+  return found;
 }
 
 /** Receipts come first, because a consumer holds the lock on a receipt while it stores the content. */
 function discard(deps: StoreDeps, batch: DeadLetterBatch, by: DoneBy, scope: DeadLetterScope): Promise<string[]> {
   const { tables, atomically } = deps.session;
-  const statement = batch.isStarted ? discardStartedReplays : discardReceipts;
+  const now = deps.clock.now();
+  const statement =
+    batch.replay === 'started' ? discardStartedReplays(tables, batch, now) : discardReceipts(tables, batch, scope, now);
 
   return atomically(async run => {
-    const receipts = await run(statement(tables, batch, scope, deps.clock.now()));
+    const receipts = await run(statement);
     if (receipts.length > 0) {
       await eraseContent(deps, run, batch.consumer, receipts);
     }
@@ -166,11 +204,15 @@ async function* inBatches(nextSize: () => number, ranges: Ranges): AsyncGenerato
   } while (after !== null);
 }
 
-function* batchesOf(left: ReceiptKey[], nextSize: () => number): Generator<DeadLetterBatch> {
+function* batchesOf(
+  left: ReceiptKey[],
+  nextSize: () => number,
+  replay?: DeadLetterBatch['replay'],
+): Generator<DeadLetterBatch> {
   while (left.length > 0) {
     const rows = left.splice(0, nextSize());
     for (const consumer of new Set(rows.map(row => row.consumer))) {
-      yield { consumer, ids: rows.filter(row => row.consumer === consumer).map(row => row.message_id) };
+      yield { consumer, replay, ids: rows.filter(row => row.consumer === consumer).map(row => row.message_id) };
     }
   }
 }

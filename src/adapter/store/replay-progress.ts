@@ -6,7 +6,13 @@ import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/inp
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';
-import { countFailing, replayPhases, startedReplays, type ReplayPhase } from '../sql/replay-progress.ts';
+import {
+  countAuditedWaiting,
+  countFailing,
+  replayPhases,
+  startedReplays,
+  type ReplayPhase,
+} from '../sql/replay-progress.ts';
 import { anyRow } from '../sql/search/messages.ts';
 import type { Session } from '../sql/session.ts';
 import type { Numeric } from '../sql/table-rows.ts';
@@ -28,18 +34,33 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
 
   const now = deps.clock.now();
   const hasContent = await canReadContent(deps, read);
-  const recent = deps.dialect.recentReceipts(tables);
 
   const [listed] = await read(countListed(tables, maxCounted + 1));
-  const [unfinished] = await read(countFailing(tables, recent, hasContent, now, maxCounted + 1));
+  const unfinished = await unfinishedOf(deps, session, hasContent);
   const replays = [];
   for (const consumer of hasContent ? await replayingConsumers(session) : []) {
     replays.push(...(await progressOf(session, consumer, now)));
   }
+  const areReplaysHidden = !hasContent && (await deps.dialect.mayHideRows?.(read, tables.content));
 
-  const failing = bounded(unfinished!.failing);
-  const waitingForDelivery = { ...bounded(unfinished!.waiting), isMore: failing.isMore };
-  return { deadLetters: bounded(listed!.listed), failing, waitingForDelivery, replays };
+  return {
+    deadLetters: bounded(listed!.listed),
+    ...unfinished,
+    replays,
+    ...(areReplaysHidden && { areReplaysHidden }),
+  };
+}
+
+async function unfinishedOf({ dialect, clock }: StoreDeps, { tables, read }: Session, hasContent: boolean) {
+  const [recent] = await read(
+    countFailing(tables, dialect.recentReceipts(tables), hasContent, clock.now(), maxCounted + 1),
+  );
+  const hasAudit = await dialect.hasTable(read, tables.audit, 'select');
+  const [audited] = hasAudit ? await read(countAuditedWaiting(tables, hasContent, maxCounted + 1)) : [];
+  const waiting = Math.max(Number(recent!.waiting), Number(audited?.waiting ?? 0));
+
+  const failing = bounded(Number(recent!.failing) - Number(recent!.waiting) + waiting);
+  return { failing, waitingForDelivery: { ...bounded(waiting), isMore: failing.isMore } };
 }
 
 function bounded(found: Numeric): BoundedCount {
@@ -58,7 +79,7 @@ async function progressOf({ tables, read }: Session, consumer: string, now: Micr
   return [...sources].sort().map(source => {
     const own = rows.filter(row => row.source === source);
     const countOf = (phase: ReplayPhase) => Number(own.find(row => row.phase === phase)?.replays ?? 0);
-    const isIdle = own.every(row => Number(row.last_due) <= now);
+    const isIdle = countOf('running') === 0 && own.every(row => Number(row.last_due) <= now);
     const idleSince = isIdle ? dateOf(Math.min(...own.map(row => Number(row.first_due)))) : null;
     const counts = { queued: countOf('queued'), running: countOf('running'), retrying: countOf('retrying') };
 
@@ -79,14 +100,13 @@ export async function startedReplaysOf(
   const found: StartedReplay[] = [];
   for (const consumer of new Set(scope.consumers ?? (await replayingConsumers(session)))) {
     for (const row of await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest))) {
-      const id = row.message_id;
-      if (scope.isMember?.({ id, consumer, error: firstLineOf(row.error ?? discardedError) }) === false) continue;
-      found.push({
-        id,
-        consumer,
-        receivedAt: dateOf(Number(row.received_at)),
-        isRunning: Number(row.is_running) === 1,
-      });
+      const name = { id: row.message_id, consumer };
+      // A message at its delivery limit was listed with another error than its own.
+      const errors = row.error === null ? [undefined] : [firstLineOf(row.error), discardedError];
+      if (errors.every(error => scope.isMember?.({ ...name, error }) === false)) continue;
+
+      const status = scope.isByFailure ? 'uncertain' : Number(row.is_running) === 1 ? 'running' : 'retrying';
+      found.push({ ...name, receivedAt: dateOf(Number(row.received_at)), status });
     }
     // SQLite is synchronous: yield to the event loop.
     await nextTurn();

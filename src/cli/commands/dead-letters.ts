@@ -6,6 +6,7 @@ import {
   interleavedWarning,
   keyFilterNote,
   leftOutWarnings,
+  limitedTo,
   previewSelection,
   replaySelection,
   type SelectionPreview,
@@ -15,7 +16,7 @@ import type { BulkAnswer, DeadLetteredMessage, InboxFilter, ReplayAnswer } from 
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames } from '../options/job-filter.ts';
 import type { Options } from '../options/option.ts';
-import { earlierOf, periodOf } from '../options/period.ts';
+import { periodOf } from '../options/period.ts';
 import { databaseLabel, formatCount, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import type { Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
@@ -60,7 +61,7 @@ const resetWarning =
   "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
-  '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. A copy that is older than you keep receipts takes effect again.',
+  '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. Copies of over a week are in the archive, and one that is older than you keep receipts takes effect again.',
   "  NATS: recreate the durable consumer with the same name, `deliver_policy: 'by_start_time'` and an `opt_start_time` before the failure, but no earlier than you keep receipts.",
   "  Kafka: stop the group's consumers, and reset its offsets to a time before the failure, but no earlier than you keep receipts.",
 ].join('\n');
@@ -144,19 +145,20 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
   const { matched, counts, started } = preview;
 
   const isUnfiltered = Object.keys(preview.typed).every(condition => condition === 'consumers');
-  const letters = formatCount(matched, 'dead letter');
+  const count = matched - started.running - started.uncertain;
   const selected = isUnfiltered
-    ? `ALL dead letters of ${describeFilter(preview.typed, terminal.now())} (${formatNumber(matched)})`
-    : letters;
+    ? `ALL dead letters of ${describeFilter(preview.typed, terminal.now())} (${formatNumber(count)})`
+    : formatCount(count, 'dead letter');
 
   await printPreview(invocation, preview, `${selected} would be permanently discarded`);
   printCounts(output, [
     [counts.stored, 'stored'],
     [counts.replaying, 'stored, with a replay requested'],
     [started.retrying, 'stored, with a replay that waits for a retry'],
-    [started.running, "stored, with a running replay: can't be discarded while its handler runs"],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
+    [started.running, "skipped: a running replay can't be discarded while its handler runs"],
+    [started.uncertain, 'skipped: a started replay may match, but has lost its error and time of failure'],
   ]);
 
   let run: BulkRun<BulkAnswer & { readonly running?: number }> = {
@@ -176,8 +178,11 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
   const changed = run.isStopped ? 0 : matched - affected - running;
   if (running > 0) await reportRunning(invocation, filter, running);
   if (changed > 0) {
-    const count = formatCount(changed, 'message');
-    output.line(styled('yellow', '! '), `Not discarded: ${count} that changed after the preview, such as by a replay.`);
+    const others = formatCount(changed, 'message');
+    output.line(
+      styled('yellow', '! '),
+      `Not discarded: ${others} that changed after the preview, such as by a replay.`,
+    );
   }
 
   return run.isStopped || affected === 0 || running > 0 ? exitCodes.problemFound : exitCodes.ok;
@@ -193,9 +198,9 @@ async function reportRunning(invocation: Invocation, filter: InboxFilter, runnin
 
   output.line(
     styled('red', '✗ '),
-    `Not discarded: ${formatCount(running, 'message')} whose replay is running, and may take effect.`,
+    `Not discarded: ${formatCount(running, 'message')} whose replay has started, and may take effect.`,
   );
-  if (ids.length > 0) output.line(`When the handlers have ended, discard them by ID: ${named}`);
+  if (ids.length > 0) output.line(`While they wait for a retry, you can discard them by ID: ${named}`);
 }
 
 function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
@@ -217,7 +222,7 @@ async function select(invocation: Invocation, action: 'replay' | 'discard') {
   const typed: InboxFilter = { ...conditions, ...(group && { group: group.id }) };
   const preview = await previewSelection(jobs.inbox, typed, Infinity, action);
 
-  return { filter: { ...typed, before: earlierOf(preview.before, typed.before) }, preview: { ...preview, typed } };
+  return { filter: limitedTo(typed, preview.before), preview: { ...preview, typed } };
 }
 
 async function printPreview(

@@ -47,6 +47,9 @@ export async function inboxReport(
 /** Prints nothing if no received message needs attention. */
 export function printInboxCounts({ stdout }: Invocation, report: InboxReport): void {
   const { deadLetters, failing, waitingForDelivery, replays } = report;
+  if (report.areReplaysHidden) {
+    stdout.line(styled('yellow', '! '), "Replays aren't counted, because this role can't read durable_inbox_content.");
+  }
   if (deadLetters.count + failing.count + replays.length === 0) return;
 
   const queued = {
@@ -97,7 +100,8 @@ export function printGroups({ stdout, terminal }: Invocation, { groups, groupCou
   const others = groupCount - groups.length;
   const notes = [
     others > 0 && `… and ${formatCount(others, 'smaller group')}. To see others, add --consumer or --name.`,
-    searchedTo && `The groups count only the dead letters since ${formatTime(searchedTo, now)}.`,
+    searchedTo &&
+      `The groups count only the dead letters since ${formatTime(searchedTo, now)}, so they may be larger. For older groups, add --before.`,
     `To select a group in \`messages\`, \`messages replay\` or \`messages discard\`: ${groupSelector(groups[0]!)}`,
   ];
   notes.forEach(note => note && stdout.line(styled('dim', note)));

@@ -13,6 +13,12 @@ export const countDeadLetters: unique symbol = Symbol.for('mikro-orm-jobs.countD
 /** A filter's list of `ReceiptName`s. `ids` and `consumers` alone would also select their other combinations. */
 export const onlyReceipts: unique symbol = Symbol.for('mikro-orm-jobs.onlyReceipts');
 
+/** Set in a filter whose `before` only excludes what is newer than a preview, and wasn't chosen by the operator. */
+export const isPreviewBound: unique symbol = Symbol.for('mikro-orm-jobs.isPreviewBound');
+
+/** Set in a filter whose `group` includes later dead letters, so that a page shows the replays that fail again. */
+export const withLaterMembers: unique symbol = Symbol.for('mikro-orm-jobs.withLaterMembers');
+
 /** The most dead letters that are examined for the groups, and so also for one page of a group. */
 export const maxGrouped = 10_000;
 
@@ -30,9 +36,11 @@ export interface InboxSummary {
   readonly deadLetters: Count;
   /** The recent unfinished receipts that have failed or are overdue. */
   readonly failing: Count;
-  /** Those of `failing` that aren't stored, and whose replay waits for a delivery. */
+  /** Those of `failing` that aren't stored, and whose replay waits for a delivery. Older ones count if they are audited. */
   readonly waitingForDelivery: Count;
   readonly replays: readonly ReplayProgress[];
+  /** Present if the database role can't read the stored messages, so that `replays` may lack some. */
+  readonly areReplaysHidden?: true;
 }
 
 /** The unfinished replays of one consumer and source. */
@@ -52,8 +60,11 @@ export interface ReplayProgress {
 /** A replay that its consumer has begun and not finished. It is no longer listed as a dead letter. */
 export interface StartedReplay extends ReceiptName {
   readonly receivedAt: Date;
-  /** Whether its handler may be running, so that it can't be discarded. */
-  readonly isRunning: boolean;
+  /**
+   * A discard erases only a `retrying` one. `running`: its handler may be running. `uncertain`: the filter selects by the
+   * error or the time of a failure, which the start of the replay has reset.
+   */
+  readonly status: 'retrying' | 'running' | 'uncertain';
 }
 
 /** Exact counts, for which every matching dead letter is read. */

@@ -8,14 +8,13 @@ import {
   activeFilters,
   deadLetterList,
   inboxFilterOf,
-  limitedTo,
   pageAfterBulk,
   selectedRowsFilter,
   waitingIn,
   waitingParameter,
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
-import { replaySelection } from '../queries/replay-selection.ts';
+import { limitedTo, replaySelection } from '../queries/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const none = warningNotice('Nothing was changed: the dead letters have changed since the preview.');
@@ -49,7 +48,9 @@ export const discardAllDeadLetters: Action = {
     none,
     done: { ...successNotice('{n} dead letters were discarded.'), singular: 'The dead letter was discarded.' },
     part: warningNotice(`{n} dead letters were discarded. ${remaining}`),
-    running: warningNotice(`Discarded: {n}. Not discarded, because the replay is running: {left}. ${runningAdvice}`),
+    running: warningNotice(
+      `Discarded: {n}. Started replays that remain, and may take effect: {left}. ${runningAdvice}`,
+    ),
   },
   run: confirmed('discard-all-dead-letters', discard),
 };
@@ -112,8 +113,7 @@ function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' 
     const waiting = waitingIn(context.query);
     const changed = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
     const { affected: n, isWaiting, heldBack = 0 } = changed;
-    // The limit can end a discard before it reaches the running replays.
-    const running = Math.max(changed.running ?? 0, selection.started.running);
+    const running = changed.running ?? (limit === 0 ? selection.started.running + selection.started.uncertain : 0);
     const to = rows ? deadLetterList(context.query) : pageAfterBulk(context.query);
     if (n + heldBack + running === 0) {
       return { to, code: `${action}.none` };

@@ -4,6 +4,7 @@ import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { activeFilters, deadLetterFields, type DeadLetterField } from '../queries/dead-letters.ts';
+import { messageGuardPrefix } from '../version-guard.ts';
 import { field, filterChip, filterInput, inputWithSuggestions, timeChip, zoneField } from './form.ts';
 
 export const filterLabels: Readonly<Record<DeadLetterField, string>> = {
@@ -37,6 +38,7 @@ export function deadLetterFilterForm(context: Context, view: 'received' | 'group
       <form class="panel stack">
         <input type="hidden" name="page" value="messages" />
         <input type="hidden" name="view" value="${view}" />
+        <input type="hidden" name="since" value="${messageGuardPrefix}" />
         ${active.group && html`<input type="hidden" name="group" value="${active.group}" />`} ${zoneField}
         ${suggested('consumer')} ${suggested('name')}
         ${hinted('key', 'The whole key, such as order:42. Finds only dead letters that were stored with it')}
@@ -75,6 +77,7 @@ export function selectionLinks(
     .filter(action => authorized.hasKeptDeadLetters() && access.mayDo(action))
     .map(action => {
       const href = linkTo({ page: 'bulk-messages', do: action, ...filters });
-      return html`<a class="button" href="${href}">${selectionVerbs[action]} all…</a>`;
+      const label = `${selectionVerbs[action]} ${filters.group === undefined ? 'all' : 'group'}…`;
+      return html`<a class="button" href="${href}">${label}</a>`;
     });
 }

@@ -19,7 +19,6 @@ import {
   deadLetterList,
   displayedDeadLetters,
   inboxFilterOf,
-  limitedTo,
   pageAfterBulk,
   waitingIn,
 } from '../queries/dead-letters.ts';
@@ -29,6 +28,7 @@ import {
   interleavedWarning,
   keyFilterNote,
   leftOutWarnings,
+  limitedTo,
   previewSelection,
   type DeadLetterKind,
   type SelectionPreview,
@@ -69,7 +69,9 @@ export async function selectionOf(
   const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted, change);
   const { matched, counts, started } = preview;
   const count =
-    change === 'replay' ? counts.stored + counts.unstored - countHeldBack(preview, waiting) : matched - started.running;
+    change === 'replay'
+      ? counts.stored + counts.unstored - countHeldBack(preview, waiting)
+      : matched - started.running - started.uncertain;
 
   return { ...preview, action, filter, waiting, count };
 }
@@ -131,7 +133,10 @@ export function mostHeldBack(selection: Selection): number {
   return countHeldBack(selection, selection.waiting, selection.mayWait);
 }
 
-function discardWarnings(query: URLSearchParams, { count, started: { running }, rows }: Selection): string[] {
+function discardWarnings(
+  query: URLSearchParams,
+  { count, started: { running, uncertain }, rows }: Selection,
+): string[] {
   const { consumer, ...others } = activeFilters(query);
   const isUnfiltered = count > 0 && rows === undefined && Object.keys(others).length === 0;
 
@@ -140,10 +145,12 @@ function discardWarnings(query: URLSearchParams, { count, started: { running }, 
       `This erases every dead letter of ${consumer === undefined ? 'every' : 'this'} consumer, whatever its error.`,
     running > 0 &&
       `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
+    uncertain > 0 &&
+      `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} may belong to the selection, and won’t be discarded: a started replay has lost its error and time of failure. ${runningAdvice}`,
   ].filter(text => text !== false);
 }
 
-export const runningAdvice = 'A replay whose attempt fails can be discarded while it waits for its retry.';
+export const runningAdvice = 'Under Replays, you can discard one while it waits for a retry.';
 
 async function orderWarnings({ authorized }: Context, selection: Selection): Promise<string[]> {
   const { filter, waiting, isMore } = selection;

@@ -1,7 +1,7 @@
 import type { InboxSummary } from '../../core/input/inbox-summary.ts';
 import type { InboxFilter } from '../../index.ts';
 import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
-import { empty, notice } from '../components/elements.ts';
+import { empty, notice, numberText } from '../components/elements.ts';
 import { groupTable } from '../components/message-groups.ts';
 import { deadLetterTable, messagePager, receiptTable } from '../components/message-tables.ts';
 import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
@@ -19,7 +19,7 @@ export async function deadLetterView(context: Context, summary: InboxSummary | n
   const filter = await inboxFilterOf(context);
   const { messages, next } = await authorized.allScopes().inbox.list(filter, pageIn(query));
   const letters = await displayedDeadLetters(context, messages);
-  const none = next !== null ? noneSoFar : noneFor(filter);
+  const none = next !== null ? noneSoFar : noneFor(filter, summary);
 
   return {
     tools: tools(context, summary, letters.length > 0, authorized.hasGroups() && ['groups', 'View as groups']),
@@ -37,7 +37,9 @@ export async function groupView(context: Context, summary: InboxSummary | null):
   return {
     tools: tools(context, summary, found.groups.length > 0, ['received', 'View as list']),
     body: html`${replayBanner(summary, now)} ${deadLetterFilterForm(context, 'groups', found.groups)}
-      <div data-live="groups">${found.groups.length === 0 ? noneFor(filter) : groupTable(context, found)}</div>`,
+      <div data-live="groups">
+        ${found.groups.length === 0 ? noneFor(filter, summary) : groupTable(context, found)}
+      </div>`,
   };
 }
 
@@ -49,7 +51,7 @@ function tools(
   other: readonly [view: string, label: string] | false,
 ): Html {
   const filters = activeFilters(context.query);
-  const hasReplays = (summary?.replays.length ?? 0) > 0;
+  const hasReplays = summary?.replays.some(({ consumer }) => consumer === (filters.consumer ?? consumer));
 
   return html`<div class="row" data-live="buttons">
     ${other && html`<a class="button" href="${linkTo({ page: 'messages', view: other[0], ...filters, group: null })}">${other[1]}</a>`}
@@ -59,8 +61,9 @@ function tools(
 
 export async function replayView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
   const { authorized, options, now } = context;
-  if (summary === null) {
-    const text = 'The replays can’t be counted: the database is busy, or its role can’t read the inbox.';
+  if (summary === null || summary.areReplaysHidden) {
+    const text =
+      'The replays can’t be counted: the database is busy, or its role can’t read the inbox and its content.';
     return { body: html`<div data-live="progress">${notice({ kind: 'warn', text })}</div>` };
   }
 
@@ -78,7 +81,7 @@ export async function replayView(context: Context, summary: InboxSummary | null)
     body: html`<div class="stack">
       <div class="stack" data-live="progress">
         ${replayWarnings(summary, now)}
-        ${replays.length > 0 ? progressTable(replays) : waitingForDelivery.count === 0 && noneReplaying(failed.total.failedAgain)}
+        ${replays.length > 0 ? progressTable(replays) : waitingForDelivery.count === 0 && noneReplaying(summary)}
       </div>
       <div data-live="started">${started.length > 0 && section('Running or waiting for a retry', receiptTable(context, started))}</div>
       <div data-live="failed again">${failed.groups.length > 0 && section('Failed again', groupTable(context, { ...failed, searchedTo: null }))}</div>
@@ -86,28 +89,34 @@ export async function replayView(context: Context, summary: InboxSummary | null)
   }; // prettier-ignore
 }
 
-function noneReplaying(failedAgain: number): Html {
+/** Not every replay that has failed again is marked, so this names what remains. */
+function noneReplaying(summary: InboxSummary): Html {
   return empty({
     title: 'No unfinished replays',
-    text:
-      failedAgain > 0
-        ? 'Some replayed messages have failed again, and are dead letters once more.'
-        : 'Replays of stored messages appear here until they are processed. Those that fail again are listed too.',
+    text: remainingText(summary) || 'Replays of stored messages appear here until they are processed or dead-lettered.',
   });
 }
 
-function noneFor(filter: InboxFilter): Html {
-  return Object.keys(filter).length === 0 ? noneReceived : noneFiltered;
+function noneFor(filter: InboxFilter, summary: InboxSummary | null): Html {
+  if (Object.keys(filter).length === 0) {
+    return noneReceived;
+  }
+
+  const keyNote = 'A key matches only dead letters that were stored with that key. A masked key matches nothing.';
+  return empty({
+    title: 'No matching dead letters',
+    text: html`Filters match whole values. ${filter.keys && keyNote} ${summary && remainingText(summary)}`,
+  });
+}
+
+function remainingText({ deadLetters: { count, isMore } }: InboxSummary): Content {
+  const link = linkTo({ page: 'messages', view: 'groups' });
+  return count > 0 && html`<a href="${link}">${numberText(count, isMore)} ${count === 1 ? 'dead letter remains' : 'dead letters remain'}</a>.`; // prettier-ignore
 }
 
 const noneReceived = empty({
   title: 'No dead letters',
   text: 'Received messages appear here when their handler rejects them or exhausts its retries.',
-});
-
-const noneFiltered = empty({
-  title: 'No matching dead letters',
-  text: 'Filters match whole values. A key matches only dead letters that were stored with that key. A masked key matches nothing.',
 });
 
 const noneSoFar = empty({

@@ -48,9 +48,11 @@ async function viewIn(context: Context, inbox: InboxSummary | null): Promise<Vie
   const requested = context.query.get('view') ?? '';
   const isKnown = requested === 'failing' || isOutgoing(requested) || Object.hasOwn(inboxViews, requested);
   const view = isKnown ? (requested as ViewName) : await viewThatNeedsAttention(context, inbox);
-  const showsGroups = context.authorized.hasGroups() && !context.query.get('group')?.trim();
+  if (!context.authorized.hasGroups()) {
+    return view === 'groups' || view === 'replays' ? 'received' : view;
+  }
 
-  return view === 'groups' && !showsGroups ? 'received' : view;
+  return view === 'groups' && context.query.get('group')?.trim() ? 'received' : view;
 }
 
 async function viewThatNeedsAttention({ query, authorized }: Context, inbox: InboxSummary | null): Promise<ViewName> {

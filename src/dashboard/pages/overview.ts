@@ -1,3 +1,4 @@
+import type { InboxSummary } from '../../core/input/inbox-summary.ts';
 import type { DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText, numberText } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
@@ -42,7 +43,7 @@ export const overviewPage: Page = {
   description: 'Overview',
   show: async context => {
     const { overview, rows, counts, inbox, letters, statistics } = await read(context);
-    const alerts = alertsFor(overview, letters, context.options, context.now);
+    const alerts = [...alertsFor(overview, letters, context.options, context.now), ...retryingReplayAlerts(inbox)];
 
     return {
       title: headingFor(alerts),
@@ -132,6 +133,14 @@ function alertsFor(
       ? messageGroupsAlert(letters)
       : alertsForProblem(problem, executors, options, now);
   });
+}
+
+/** A started replay is no dead letter, and counts as stuck only after three failures. */
+function retryingReplayAlerts(inbox: InboxSummary | null): Alert[] {
+  const count = inbox?.replays.reduce((sum, { retrying }) => sum + retrying, 0) ?? 0;
+  const text = html`${numberText(count)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for a retry.`;
+
+  return count > 0 ? [alert('warn', text, linkTo({ page: 'messages', view: 'replays' }))] : [];
 }
 
 /** The problem itself counts only to 100. */

@@ -1,4 +1,4 @@
-import { onlyReceipts, type ReceiptName } from '../../core/input/inbox-summary.ts';
+import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/input/inbox-summary.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
@@ -48,7 +48,7 @@ export async function inboxFilterOf(context: Context): Promise<InboxFilter> {
     ...(key !== undefined && { keys: (await isVisibleKey(context, key)) ? [key] : [] }),
     ...(since !== undefined && { since: typedTime(context, since).at }),
     ...(before !== undefined && { before: typedTime(context, before).at }),
-    ...(group !== undefined && { group }),
+    ...(group !== undefined && { group, [withLaterMembers]: true }),
   };
 }
 
@@ -82,13 +82,6 @@ function decodeReceipt(value: string): ReceiptName {
   }
 
   throw new BadRequestError('Invalid message selection.');
-}
-
-/** Limits a filter to the upper bound of its preview, unless its own is earlier. */
-export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFilter {
-  return until === undefined || (filter.before !== undefined && filter.before < until)
-    ? filter
-    : { ...filter, before: until };
 }
 
 /** A masked key must match nothing, or a user could confirm a guess of the secret in it. */

@@ -24,9 +24,9 @@ export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | 
 }
 
 /** The number of unfinished replays of stored messages. */
-export function replayCount({ replays }: InboxSummary): BoundedCount {
+export function replayCount({ replays, areReplaysHidden }: InboxSummary): BoundedCount {
   const count = replays.reduce((sum, { queued, running, retrying }) => sum + queued + running + retrying, 0);
-  return { count, isMore: replays.some(({ isMore }) => isMore) };
+  return { count, isMore: areReplaysHidden ?? replays.some(({ isMore }) => isMore) };
 }
 
 /** Twice the time within which a running consumer starts a replay. */

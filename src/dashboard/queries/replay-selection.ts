@@ -1,6 +1,7 @@
 import {
   countDeadLetters,
   findStartedReplays,
+  isPreviewBound,
   type DeadLetterCounts,
   type StartedReplay,
 } from '../../core/input/inbox-summary.ts';
@@ -57,8 +58,8 @@ export interface SelectionPreview {
   /** Whether the counts leave out older matches. */
   readonly isMore: boolean;
   readonly counts: Readonly<Record<DeadLetterKind, number>>;
-  /** The replays that have started, and so aren't listed. Only a discard matches them, and it leaves the running ones. */
-  readonly started: { readonly retrying: number; readonly running: number; readonly ids: readonly string[] };
+  /** The replays that have started, and so aren't listed. Only a discard matches them. */
+  readonly started: Readonly<Record<StartedReplay['status'], number>> & { readonly ids: readonly string[] };
   /** The stored ones that are replayed in the order of their key. */
   readonly ordered: readonly Arrival[];
   /** The unstored ones, if this database's outbox can resend none of them. */
@@ -105,8 +106,8 @@ export async function previewSelection(
   }
 
   const replays = (action === 'discard' && (await inbox[findStartedReplays]?.(filter))) || [];
-  const running = replays.filter(({ isRunning }) => isRunning).length;
-  const started = { retrying: replays.length - running, running, ids: replays.map(({ id }) => id) };
+  const started = { retrying: 0, running: 0, uncertain: 0, ids: replays.map(({ id }) => id) };
+  replays.forEach(({ status }) => started[status]++);
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
   const newest = sample[0]?.deadLetteredAt.getTime() ?? -1;
   const before = new Date(replays.reduce((at, { receivedAt }) => Math.max(at, receivedAt.getTime()), newest) + 1);
@@ -122,6 +123,14 @@ export async function previewSelection(
     sample,
     before,
   };
+}
+
+/** Limits a filter to the upper bound of its preview, unless its own is earlier. */
+export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFilter {
+  const { before } = filter;
+  const bound = { before: until, [isPreviewBound]: before === undefined };
+
+  return until === undefined || (before !== undefined && before < until) ? filter : { ...filter, ...bound };
 }
 
 export const interleavedWarning =
