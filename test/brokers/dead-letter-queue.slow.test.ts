@@ -65,6 +65,23 @@ describeWith('rabbitmq-server', programs !== null)("the manual's dead letter que
     await billing.untilCopies({ dead: 0, archive: 11 });
   });
 
+  test.concurrent('the script takes from the archive the copies since a time, and leaves the older ones', async () => {
+    const billing = await open(setUp.replace('7 * 86_400_000', '200'));
+    await billing.settleIncident();
+    const since = await nextSecond();
+    await billing.deploy({ isBroken: true, keepDeadLetters: false });
+    await billing.send('unstored');
+    await billing.untilCopies({ dead: 0, archive: 12 });
+    await billing.deploy();
+    await billing.jobs.inbox.replay('unstored', billing.name);
+
+    const script = sampleWith('docs/dead-messages.md', 'x-death').replaceAll('billing.dead', 'billing.archive');
+    await billing.run(script, { Date: { now: () => since + week } });
+
+    expect(await billing.booked()).toEqual([...payments, 'unstored']);
+    await billing.untilCopies({ dead: 0, archive: 11 });
+  });
+
   test.concurrent('a redelivery ends although its messages are rejected again, and counts from the last rejection', async () => {
     const billing = await open(setUp);
     await billing.deploy({ isBroken: true });
