@@ -234,8 +234,8 @@ async function changeAll(
   }
   (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
-  // A discard also takes the replays that have changed their state since the count.
-  const { running = 0 } = selection;
+  // Replays change their state during the call, so only a last read tells what is left.
+  const running = action === 'discard' ? (await inbox.startedReplays(checked, null)).length : 0;
   return { matched: Math.max(matched, affected + running), affected, ...(running > 0 && { running }) };
 }
 

@@ -176,6 +176,16 @@ forEachDriver(driver => {
       expect(await json(...discard, 'running', ...confirmed)).toEqual({ matched: 1, affected: 0, running: 1 });
     });
 
+    test("with a time, leaves a started replay, and doesn't offer its ID for a discard", async () => {
+      await add({ id: 'started', stored: 'queued' }, { id: 'dead', stored: 'stored' });
+      await start('started', 'running');
+      const { code, out } = await operator.types(...discard, '--since', '1h', ...confirmed);
+
+      expect(out).toMatch(/1 dead letter discarded.*may belong to another group or time.*messages show started\n/s);
+      expect(out).not.toContain('by ID');
+      expect([code, await contents()]).toEqual([1, ['started']]);
+    });
+
     test('reports a message that has failed again since the preview', async () => {
       await add({ id: 'a', stored: 'stored' }, { id: 'b', stored: 'stored' });
       const onAsk = async () => {

@@ -5,7 +5,7 @@ import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-cal
 import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useDeadLetters } from './support/dead-letters.ts';
+import { search, useDeadLetters } from './support/dead-letters.ts';
 
 const all = { limit: 'all' } as const;
 
@@ -110,6 +110,14 @@ forEachDriver(driver => {
       });
     });
 
+    test('stops expecting its delivery after a week', async () => {
+      await add({ id: 'a', state: null });
+      await on.jobs.inbox.replay('a', 'billing', { actor: 'ann' });
+      on.clock.advance(7 * 86_400_000);
+
+      expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 0 } });
+    });
+
     test('counts it also if it is old, when the replay is audited', async () => {
       await add({ id: 'old', state: null });
       await add(
@@ -118,6 +126,7 @@ forEachDriver(driver => {
       await on.jobs.inbox.replay('old', 'billing', { actor: 'ann' });
 
       expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 1 } });
+      expect((await search(on.jobs, { by: 'failure', depth: 10, limit: 5 })).receipts).toMatchObject([{ id: 'old' }]);
       await handle('old');
       expect(await summary()).toMatchObject({ failing: { count: 0 }, waitingForDelivery: { count: 0 } });
     }, 60_000);
@@ -215,6 +224,16 @@ forEachDriver(driver => {
       expect(await on.jobs.inbox.discard({ group: group!.id }, all)).toEqual({ matched: 1, affected: 1 });
     });
 
+    test('counts a replay that stops running during the call, if its limit ends it first', async () => {
+      await add({ id: 'dead' }, { id: 'a' }, { id: 'b' });
+      await start('a', 'b');
+      await lease('b', 1000);
+
+      const answer = await on.jobs.inbox.discard({}, { limit: 2, onProgress: () => on.clock.advance(1000) });
+
+      expect(answer).toEqual({ matched: 3, affected: 2, running: 1 });
+    });
+
     test('takes the replays that start or fail again during the call, but no new dead letter', async () => {
       await add({ id: 'starts', state: 'queued' }, { id: 'fails', state: 'queued' });
       const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
@@ -226,7 +245,7 @@ forEachDriver(driver => {
       await add({ id: 'new', at: on.clock.now() / 1e6 });
       for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
 
-      expect([await stored(), selection.running]).toEqual([['new'], 0]);
+      expect(await stored()).toEqual(['new']);
     });
   });
 });

@@ -212,6 +212,35 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['running']);
   });
 
+  test('a discard says if a message has changed since its preview', async () => {
+    await add({ id: 'a' }, { id: 'b' });
+    const preview = await visitor.get(discardAll);
+    await execute(`update durable_inbox_message set finished_at = 9000000 where message_id = 'b'`);
+
+    expect(await follow(await visitor.post(discardAll, confirmationIn(preview)))).toContain(
+      'changed since the preview: 1.',
+    );
+  });
+
+  test("a group's discard doesn't advise erasing a replay that may be of another group", async () => {
+    await add({ id: 'a' }, { id: 'started', state: 'queued', receipt: 'failed', at: null });
+    const [address] = linksIn(await visitor.get(groups), 'Discard group');
+
+    const result = await visitor.post(address!, confirmationIn(await visitor.get(address!)));
+
+    expect(await follow(result)).toMatch(
+      /Discarded: 1. Started replays that are unchanged: 1. .* may or may not belong/,
+    );
+    expect(await stored()).toEqual(['started']);
+  });
+
+  test('the overview reports a replayed message that waits for its broker', async () => {
+    await add({ id: 'a', state: null });
+    await on.jobs.inbox.replay('a', 'billing');
+
+    expect(await read({})).toContain('1 replayed message is waiting for a redelivery');
+  });
+
   test('the preview of a discard warns if nothing but a consumer narrows it', async () => {
     await add({ id: 'a' });
 

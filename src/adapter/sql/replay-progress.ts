@@ -1,4 +1,4 @@
-import type { Micros } from '../../core/basics/clock.ts';
+import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { DeadLetterBatch, InboxFilter } from '../../core/contracts/messages.ts';
 import { oneOf } from './conditions.ts';
 import { isContentOf, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
@@ -113,8 +113,14 @@ export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBa
   return discardWhere(t, where, now);
 }
 
-/** Whether a replay has reset the receipt `r`, and no attempt has followed. */
-const isReset = sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null`;
+/** A delivery that hasn't come for this long is no longer expected. */
+const longestWait = microsOfMs(7 * 86_400_000);
+
+/** Whether a replay has recently reset the receipt `r`, and no attempt has followed. */
+function isReset(now: Micros): Statement {
+  return sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null
+    and r.next_attempt_at > ${now - longestWait}`;
+}
 
 function isStored(t: Tables, hasContent: boolean): Statement {
   return hasContent ? sql`(${contentMeets(t, sql``)})` : sql`(1 = 0)`;
@@ -128,7 +134,7 @@ function isStored(t: Tables, hasContent: boolean): Statement {
 export function countFailing(t: Tables, recent: Statement, hasContent: boolean, now: Micros, limit: number) {
   return sql<{ failing: Numeric; waiting: Numeric }>`
     select count(*) as failing, count(is_waiting) as waiting from (
-      select case when ${isReset} then 1 end as is_waiting
+      select case when ${isReset(now)} then 1 end as is_waiting
       from (${recent}) as r
       where finished_at is null
         and (failure_count > 0 or (coalesce(lease_until, next_attempt_at, 0) <= ${now} and not ${isStored(t, hasContent)}))
@@ -138,21 +144,27 @@ export function countFailing(t: Tables, recent: Statement, hasContent: boolean, 
 }
 
 /**
- * Counts the receipts that still wait for a delivery after one of the latest audited replays. The receipt of an old dead
- * letter is not in the recent part of the inbox.
+ * The messages that still wait for a delivery after one of the latest audited replays, with their number of such receipts.
+ * The receipt of an old dead letter is not in the recent part of the inbox.
  */
-export function countAuditedWaiting(t: Tables, hasContent: boolean, limit: number) {
+export function auditedWaiting(t: Tables, hasContent: boolean, now: Micros) {
   const { audit, inbox, syntax } = t;
 
-  return sql<{ waiting: Numeric | null }>`
-    select sum((
-      select count(*) from ${inbox} r ${syntax.useIndex('primary')}
-      where r.message_id = target and (${isReset} and not ${isStored(t, hasContent)}) is true
-    )) as waiting
-    from (
-      select distinct target
-      from (select action, answer, target from ${audit} order by id desc limit ${syntax.limit(limit)}) as latest
-      where action = 'replay_message' and answer = 'waits_for_delivery'
-    ) as replayed
+  return sql<{ id: string; waiting: Numeric }>`
+    select id, waiting from (
+      select target as id, (
+        select count(*) from ${inbox} r ${syntax.useIndex('primary')}
+        where r.message_id = target and (${isReset(now)} and not ${isStored(t, hasContent)}) is true
+      ) as waiting
+      from (
+        select distinct target
+        from (select action, answer, target from ${audit} order by id desc limit ${syntax.limit(auditedAtMost)}) as latest
+        where action = 'replay_message' and answer = 'waits_for_delivery'
+      ) as replayed
+    ) as counted
+    where waiting > 0
   `;
 }
+
+/** One more than a count shows. */
+const auditedAtMost = 10_001;

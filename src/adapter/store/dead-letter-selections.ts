@@ -8,7 +8,7 @@ import type {
   DeadLetterSelection,
   InboxScope,
 } from '../../core/contracts/messages.ts';
-import type { DeadLetterCounts, ReceiptName, StartedReplay } from '../../core/input/inbox-summary.ts';
+import type { DeadLetterCounts, ReceiptName } from '../../core/input/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
@@ -89,39 +89,25 @@ export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Pro
   }
   const { matched, scope, isSelected } = await count(deps, filter, { readsContent: false });
   const started = await startedReplaysOf(deps, filter, null);
-  let left = unerasable(started);
+  const erasable = started.filter(({ status }) => status === 'retrying').length;
 
   return {
     matched: matched + started.length,
-    changeable: matched + started.length - left.size,
-    get running() {
-      return left.size;
-    },
+    changeable: matched + erasable,
+    running: started.length - erasable,
     async *batches(nextSize) {
       yield* inBatches(nextSize, {
         endAfter: async after => (isLookup(scope) ? [] : read(finishedRangeEnd(tables, scope, after, rowsPerRange))),
         rowsWithin: async range => (await read(deadLetteredWithin(tables, scope, range))).filter(isSelected),
       });
 
-      const current = await startedReplaysOf(deps, filter, null);
-      left = unerasable(current);
       if (filter.isByFailure) return;
 
-      yield* batchesOf(current.map(receiptKeyOf), nextSize, 'started');
+      yield* batchesOf((await startedReplaysOf(deps, filter, null)).map(receiptKeyOf), nextSize, 'started');
       yield* batchesOf(await failedReplays(deps, filter, scope.until), nextSize, 'failed');
     },
-    async change(batch, by) {
-      const changed = await discard(deps, batch, by, batch.replay ? {} : scope);
-      const keyOfId = (id: string) => keyOf({ message_id: id, consumer: batch.consumer });
-      if (batch.replay === 'started') batch.ids.forEach(id => left.add(keyOfId(id)));
-      changed.forEach(id => left.delete(keyOfId(id)));
-      return changed;
-    },
+    change: (batch, by) => discard(deps, batch, by, batch.replay ? {} : scope),
   };
-}
-
-function unerasable(replays: readonly StartedReplay[]): Set<string> {
-  return new Set(replays.flatMap(replay => (replay.status === 'retrying' ? [] : keyOf(receiptKeyOf(replay)))));
 }
 
 function receiptKeyOf({ id, consumer }: ReceiptName): ReceiptKey {

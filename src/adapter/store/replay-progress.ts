@@ -7,7 +7,7 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';
 import {
-  countAuditedWaiting,
+  auditedWaiting,
   countFailing,
   replayPhases,
   startedReplays,
@@ -15,6 +15,7 @@ import {
 } from '../sql/replay-progress.ts';
 import { anyRow } from '../sql/search/messages.ts';
 import type { Session } from '../sql/session.ts';
+import type { Run } from '../sql/statement.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { canReadContent } from './stored-content.ts';
@@ -51,16 +52,24 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
   };
 }
 
-async function unfinishedOf({ dialect, clock }: StoreDeps, { tables, read }: Session, hasContent: boolean) {
-  const [recent] = await read(
-    countFailing(tables, dialect.recentReceipts(tables), hasContent, clock.now(), maxCounted + 1),
-  );
-  const hasAudit = await dialect.hasTable(read, tables.audit, 'select');
-  const [audited] = hasAudit ? await read(countAuditedWaiting(tables, hasContent, maxCounted + 1)) : [];
-  const waiting = Math.max(Number(recent!.waiting), Number(audited?.waiting ?? 0));
+async function unfinishedOf(deps: StoreDeps, { tables, read }: Session, hasContent: boolean) {
+  const recentReceipts = deps.dialect.recentReceipts(tables);
+  const [recent] = await read(countFailing(tables, recentReceipts, hasContent, deps.clock.now(), maxCounted + 1));
+  const audited = (await waitingAfterReplay(deps, read, hasContent)).reduce((sum, row) => sum + Number(row.waiting), 0);
+  const waiting = Math.max(Number(recent!.waiting), audited);
 
   const failing = bounded(Number(recent!.failing) - Number(recent!.waiting) + waiting);
   return { failing, waitingForDelivery: { ...bounded(waiting), isMore: failing.isMore } };
+}
+
+/** The unstored messages that wait for a delivery after an audited replay. None if the role can't read the audit log. */
+export async function waitingAfterReplay(
+  { dialect, clock, session: { tables } }: StoreDeps,
+  run: Run,
+  hasContent: boolean,
+) {
+  const hasAudit = await dialect.hasTable(run, tables.audit, 'select');
+  return hasAudit ? run(auditedWaiting(tables, hasContent, clock.now())) : [];
 }
 
 function bounded(found: Numeric): BoundedCount {

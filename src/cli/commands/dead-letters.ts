@@ -190,16 +190,21 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
 
 const maxNamedIds = 20;
 
-/** Names their IDs, because a group whose other messages are discarded can no longer be selected. */
 async function reportRunning(invocation: Invocation, filter: InboxFilter, running: number): Promise<void> {
   const output = previewOutputOf(invocation);
-  const { ids } = (await previewSelection(invocation.jobs.inbox, filter, Infinity, 'discard')).started;
-  const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
+  const messages = formatCount(running, 'message');
+  const { ids, uncertain } = (await previewSelection(invocation.jobs.inbox, filter, Infinity, 'discard')).started;
+  if (uncertain > 0) {
+    output.line(
+      styled('yellow', '! '),
+      `Unchanged: ${messages} whose replay has started, and may belong to another group or time.`,
+    );
+    output.line(`Check each before you discard it, beginning with: messages show ${shellQuote(ids[0]!)}`);
+    return;
+  }
 
-  output.line(
-    styled('red', '✗ '),
-    `Not discarded: ${formatCount(running, 'message')} whose replay has started, and may take effect.`,
-  );
+  const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
+  output.line(styled('red', '✗ '), `Not discarded: ${messages} whose replay has started, and may take effect.`);
   if (ids.length > 0) output.line(`While they wait for a retry, you can discard them by ID: ${named}`);
 }
 
@@ -227,7 +232,7 @@ async function select(invocation: Invocation, action: 'replay' | 'discard') {
 
 async function printPreview(
   invocation: Invocation,
-  { matched, sample, typed }: SelectionPreview & { readonly typed: InboxFilter },
+  { matched, sample, started, typed }: SelectionPreview & { readonly typed: InboxFilter },
   outcome: string,
 ): Promise<void> {
   const { jobs, values, stderr, terminal } = invocation;
@@ -237,7 +242,8 @@ async function printPreview(
   output.line(databaseLabel(invocation), `: ${matched === 0 ? 'no matching dead letters' : outcome}.`);
   output.line(`Selected: ${describeFilter(typed, terminal.now())}.`);
   printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
-  if (sample.length > 0 && matched > sample.length) output.line(`… and ${formatNumber(matched - sample.length)} more`);
+  const others = matched - started.ids.length - sample.length;
+  if (others > 0) output.line(`… and ${formatNumber(others)} more`);
   if (typed.keys !== undefined) stderr.line(`${await keyFilterNote(jobs.inbox, typed)} Select others by ID.`);
   // One mistyped value among several would otherwise go unnoticed.
   explainExactNames(values, stderr);
@@ -252,7 +258,7 @@ async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilte
 
   const { started } = await previewSelection(jobs.inbox, { ...filter, ids: [...missing] }, Infinity, 'discard');
   for (const id of missing) {
-    if (started.ids.includes(id)) stderr.line(`The replay of ${shellQuote(id)} has started.`);
+    if (started.ids.includes(id)) stderr.line(`${shellQuote(id)} is not listed, because it is being replayed.`);
     else stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`);
   }
 }

@@ -44,13 +44,17 @@ export async function inboxReport(
   };
 }
 
+export function hasUnfinished({ deadLetters, failing, replays }: InboxSummary): boolean {
+  return deadLetters.count + failing.count + replays.length > 0;
+}
+
 /** Prints nothing if no received message needs attention. */
 export function printInboxCounts({ stdout }: Invocation, report: InboxReport): void {
   const { deadLetters, failing, waitingForDelivery, replays } = report;
   if (report.areReplaysHidden) {
     stdout.line(styled('yellow', '! '), "Replays aren't counted, because this role can't read durable_inbox_content.");
   }
-  if (deadLetters.count + failing.count + replays.length === 0) return;
+  if (!hasUnfinished(report)) return;
 
   const queued = {
     count: replays.reduce((sum, progress) => sum + progress.queued, 0),

@@ -9,7 +9,7 @@ import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { groupKey } from './failure-group.ts';
-import { inboxReport, printGroupCommands, printInboxCounts, printReplays } from './inbox-report.ts';
+import { hasUnfinished, inboxReport, printGroupCommands, printInboxCounts, printReplays } from './inbox-report.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
 
@@ -39,7 +39,7 @@ export const status: Command = {
       });
     } else {
       const problems = await Promise.all(overview.problems.map(problem => recounted(jobs, problem, failedSince)));
-      printStatus(invocation, { ...overview, problems }, queues);
+      printStatus(invocation, { ...overview, problems }, queues, inbox !== null && hasUnfinished(inbox));
       if (inbox !== null) {
         printInboxCounts(invocation, inbox);
         printGroupCommands(invocation, inbox);
@@ -182,7 +182,12 @@ function atLeast(count: string, isMore: boolean): string {
   return isMore ? `at least ${count}` : count;
 }
 
-function printStatus(invocation: Invocation, overview: Overview, queues: readonly QueueSummary[]): void {
+function printStatus(
+  invocation: Invocation,
+  overview: Overview,
+  queues: readonly QueueSummary[],
+  hasMessages: boolean,
+): void {
   const { problems, executors, limitKeys } = overview;
   const { stdout, terminal } = invocation;
   const now = terminal.now();
@@ -202,7 +207,7 @@ function printStatus(invocation: Invocation, overview: Overview, queues: readonl
       queues.map(queue => queueRow(queue, now)),
     );
   } else if (findings.length === 0) {
-    stdout.line('No problems. No jobs are waiting.');
+    stdout.line(`${hasMessages ? '' : 'No problems. '}No jobs are waiting.`);
   }
   if (limitKeys !== undefined) {
     const { full, paused, isMore } = limitKeys;

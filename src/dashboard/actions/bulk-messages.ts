@@ -2,7 +2,14 @@ import type { InboxFilter } from '../../index.ts';
 import { maxBatchSize } from '../bulk-plan.ts';
 import { isMistyped, mistypedText } from '../components/confirmation.ts';
 import type { SelectionAction } from '../components/dead-letter-filter.ts';
-import { heldBackAdvice, mostHeldBack, runningAdvice, selectionOf, selectionView } from '../pages/bulk-messages.ts';
+import {
+  heldBackAdvice,
+  mostHeldBack,
+  runningAdvice,
+  selectionOf,
+  selectionView,
+  uncertainAdvice,
+} from '../pages/bulk-messages.ts';
 import type { Context } from '../pages/page.ts';
 import {
   activeFilters,
@@ -51,6 +58,8 @@ export const discardAllDeadLetters: Action = {
     running: warningNotice(
       `Discarded: {n}. Started replays that remain, and may take effect: {left}. ${runningAdvice}`,
     ),
+    uncertain: warningNotice(`Discarded: {n}. Started replays that are unchanged: {left}. ${uncertainAdvice}`),
+    changed: warningNotice('Discarded: {n}. Not discarded, because they have changed since the preview: {left}.'),
   },
   run: confirmed('discard-all-dead-letters', discard),
 };
@@ -113,7 +122,8 @@ function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' 
     const waiting = waitingIn(context.query);
     const changed = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
     const { affected: n, isWaiting, heldBack = 0 } = changed;
-    const running = changed.running ?? (limit === 0 ? selection.started.running + selection.started.uncertain : 0);
+    const { started } = selection;
+    const running = changed.running ?? (limit === 0 ? started.running + started.uncertain : 0);
     const to = rows ? deadLetterList(context.query) : pageAfterBulk(context.query);
     if (n + heldBack + running === 0) {
       return { to, code: `${action}.none` };
@@ -131,11 +141,18 @@ function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' 
       return { to: nextStep, code: `${action}.part${suffix}`, n, left };
     }
 
-    if (running > 0) {
-      return { to, code: `${action}.running`, n, left: { count: running, isMore: false } };
+    const missed = change === discard ? Number(form.get('most')) - n : 0;
+    if (running > 0 || missed > 0) {
+      const code = running === 0 ? 'changed' : isByFailure(context.query, rows) ? 'uncertain' : 'running';
+      return { to, code: `${action}.${code}`, n, left: { count: running || missed, isMore: false } };
     }
     return heldBack > 0
       ? { to, code: `${action}.held_back`, n, left: { count: heldBack, isMore: false } }
       : { to, code: `${action}.done${suffix}`, n };
   };
+}
+
+function isByFailure(query: URLSearchParams, rows: readonly string[] | undefined): boolean {
+  const { group, since, before } = activeFilters(query);
+  return rows === undefined && (group ?? since ?? before) !== undefined;
 }

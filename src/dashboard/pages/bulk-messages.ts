@@ -146,9 +146,12 @@ function discardWarnings(
     running > 0 &&
       `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
     uncertain > 0 &&
-      `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} may belong to the selection, and won’t be discarded: a started replay has lost its error and time of failure. ${runningAdvice}`,
+      `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} won’t be discarded. ${uncertainAdvice}`,
   ].filter(text => text !== false);
 }
+
+export const uncertainAdvice =
+  'A started replay has lost its error and time of failure, so it may or may not belong to the selection. Check each under Replays.';
 
 export const runningAdvice = 'Under Replays, you can discard one while it waits for a retry.';
 

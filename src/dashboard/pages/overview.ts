@@ -43,7 +43,10 @@ export const overviewPage: Page = {
   description: 'Overview',
   show: async context => {
     const { overview, rows, counts, inbox, letters, statistics } = await read(context);
-    const alerts = [...alertsFor(overview, letters, context.options, context.now), ...retryingReplayAlerts(inbox)];
+    const alerts = [
+      ...alertsFor(overview, letters, context.options, context.now),
+      ...(inbox ? replayAlerts(inbox) : []),
+    ];
 
     return {
       title: headingFor(alerts),
@@ -135,12 +138,15 @@ function alertsFor(
   });
 }
 
-/** A started replay is no dead letter, and counts as stuck only after three failures. */
-function retryingReplayAlerts(inbox: InboxSummary | null): Alert[] {
-  const count = inbox?.replays.reduce((sum, { retrying }) => sum + retrying, 0) ?? 0;
-  const text = html`${numberText(count)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for a retry.`;
+/** A replayed message is no dead letter, and counts as stuck only later. */
+function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
+  const retrying = replays.reduce((sum, each) => sum + each.retrying, 0);
+  const waiting = (count: number, what: string, view: string) => {
+    const text = html`${numberText(count)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for ${what}.`;
+    return count > 0 ? [alert('warn', text, linkTo({ page: 'messages', view }))] : [];
+  };
 
-  return count > 0 ? [alert('warn', text, linkTo({ page: 'messages', view: 'replays' }))] : [];
+  return [...waiting(retrying, 'a retry', 'replays'), ...waiting(waitingForDelivery.count, 'a redelivery', 'failing')];
 }
 
 /** The problem itself counts only to 100. */
