@@ -23,6 +23,8 @@ export const addresses = {
   limits: 'page=limits',
   recurring: 'page=recurring',
   messages: 'page=messages',
+  'messages-groups': 'page=messages&view=groups',
+  'messages-replays': 'page=messages&view=replays',
   'messages-received': 'page=messages&view=received',
   'messages-discard': 'page=bulk-messages&do=discard-all-dead-letters',
   'messages-failing': 'page=messages&view=failing',

@@ -79,7 +79,9 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await open('');
     await write(page.getByRole('searchbox'), 'order 42');
     await page.keyboard.press('Enter');
-    await press(page.getByRole('row').filter({ hasText: 'no account for CHF' }).getByRole('link'));
+    await press(
+      page.getByRole('row').filter({ hasText: 'no account for CHF' }).getByRole('link', { name: '0197f3c2' }),
+    );
     await page.getByText('"cardToken": "‹hidden').waitFor();
     await fits(page, 'the message');
   });

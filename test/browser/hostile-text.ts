@@ -37,6 +37,10 @@ export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em
       values,
     );
   await run(`update durable_job set result = '1', dedupe = '1', failure = '1' where name = 'attack'`);
+  await run(`
+    insert into durable_inbox_content (message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at, document)
+    select message_id, consumer, 'queue', 'key', true, 1, 'queued', 1, '{}' from durable_inbox_message where state <> 'processed'
+  `);
   const tables = await run<Array<{ name: string }>>(`select name from sqlite_master where name like 'durable_%' and type = 'table'`); // prettier-ignore
   for (const { name: table } of tables) {
     const columns = await run<Column[]>(`select name, type from pragma_table_info('${table}')`);
@@ -50,4 +54,8 @@ export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em
       await run(`update ${table} set ${name} = ?${own} where ${name} is not null`, [text]);
     }
   }
+  await run(`
+    update durable_inbox_content
+    set consumer = (select min(consumer) from durable_inbox_message r where r.message_id = durable_inbox_content.message_id)
+  `);
 }
