@@ -72,8 +72,9 @@ export interface KeptDeadLetters {
    * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
    *
-   * It also erases stored messages whose replay has started and waits for a retry. `running` is present if it has left
-   * started replays, which may still take effect: those whose handler is running, and with `group`, `since` or `before`
+   * It also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose replay waits for a
+   * delivery. `running` is present if matching replays have started and remain, and so may still take effect. Apart from
+   * the `limit`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or `before`
    * all that may match, because a started replay has lost its error and time of failure.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`

@@ -160,7 +160,7 @@ forEachDriver(driver => {
       await start('waiting', 'retrying');
       const { code, out, err } = await operator.types(...discard, 'waiting', ...confirmed);
 
-      expect(out).toMatch(/1 stored, with a replay that waits for a retry.*1 dead letter discarded/s);
+      expect(out).toMatch(/1 with a replay that waits for a retry.*1 dead letter discarded/s);
       expect(out + err).not.toMatch(/no matching|more/i);
       expect([code, await contents()]).toEqual([0, []]);
     });

@@ -110,20 +110,12 @@ forEachDriver(driver => {
       });
     });
 
-    test('stops expecting its delivery after a week', async () => {
-      await add({ id: 'a', state: null });
-      await on.jobs.inbox.replay('a', 'billing', { actor: 'ann' });
-      on.clock.advance(7 * 86_400_000);
-
-      expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 0 } });
-    });
-
-    test('counts it also if it is old, when the replay is audited', async () => {
+    test('counts it also if it is old, when the replay is audited, and after a large discard', async () => {
       await add({ id: 'old', state: null });
-      await add(
-        ...Array.from({ length: 20_001 }, (_, n) => ({ id: `m${n}`, state: null, receipt: 'processed' as const })),
-      );
+      await add(...Array.from({ length: 20_001 }, (_, n) => ({ id: `m${n}`, state: null })));
       await on.jobs.inbox.replay('old', 'billing', { actor: 'ann' });
+      await on.jobs.inbox.discard({}, { ...all, actor: 'ann' });
+      on.clock.advance(30 * 86_400_000);
 
       expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 1 } });
       expect((await search(on.jobs, { by: 'failure', depth: 10, limit: 5 })).receipts).toMatchObject([{ id: 'old' }]);
@@ -179,13 +171,22 @@ forEachDriver(driver => {
       expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 1 });
     });
 
-    test('takes the claim on an unreadable delivery for running, because its handler leases another receipt', async () => {
+    test("leaves the started replay of an unreadable delivery, because it can't close the message's own receipt", async () => {
       await add({ id: 'unreadable:1', name: 'unreadable' }, { id: 'b' });
       const owner = await start('unreadable:1');
+      await owner.requeue(['unreadable:1'], 60_000);
 
       expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 2, affected: 1, running: 1 });
-      await owner.requeue(['unreadable:1'], 60_000);
-      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 1 });
+    });
+
+    test('erases an unstored message that waits for a delivery, but only by its id', async () => {
+      await add({ id: 'a', state: null });
+      await handle('live', new SnoozeError('1h'));
+      await on.jobs.inbox.replay('a', 'billing');
+
+      expect(await on.jobs.inbox.discard({ consumers: ['billing'] }, all)).toEqual({ matched: 0, affected: 0 });
+      expect(await on.jobs.inbox.discard({ ids: ['a', 'live'] }, all)).toEqual({ matched: 1, affected: 1 });
+      expect(await handle('a')).toMatchObject({ outcome: 'already_processed' });
     });
 
     test('leaves live messages that are failing, and the started replays that its filter excludes', async () => {

@@ -1,4 +1,4 @@
-import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import type { DeadLetterBatch, InboxFilter } from '../../core/contracts/messages.ts';
 import { oneOf } from './conditions.ts';
 import { isContentOf, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
@@ -73,7 +73,7 @@ export type StartedRow = TableRow<'content', 'message_id' | 'consumer'> & {
  */
 export function startedReplays(t: Tables, filter: InboxFilter, consumer: string, now: Micros, latest: number | null) {
   const candidates = latest === null ? candidatesOf(t, filter, consumer) : dueLast(t, consumer, latest);
-  const isRunning = sql`case when ${isLeased(now)} or (${isUnreadable} and ${isClaimed(now)}) then 1 else 0 end`;
+  const isRunning = sql`case when ${isLeased(now)} or ${isUnreadable} then 1 else 0 end`;
 
   return sql<StartedRow>`
     select message_id, consumer, ${ofReceipt(t, sql`r.received_at`)} as received_at,
@@ -102,24 +102,28 @@ function isStarted({ since: _, ...filter }: InboxFilter): Statement {
   return sql`r.state <> 'processed' and r.finished_at is null ${receiptConditions(filter, sql`r.received_at`)}`;
 }
 
-/** The replay of an unreadable delivery leases the receipt of the message that it turns out to be, and not its own. */
+/**
+ * The replay of an unreadable delivery runs on the receipt of the message that it turns out to be. A discard can't find
+ * that one, so it takes the replay for running until it has ended.
+ */
 const isUnreadable = sql`(r.name = 'unreadable' and substr(r.message_id, 1, 11) = 'unreadable:')`;
+
+/** Whether a replay has reset the receipt `r`, and no attempt has failed since. */
+const isReset = sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null`;
+
+/** Like `startedReplays`, for unstored messages that wait for a delivery. No index has them, so it needs their ids. */
+export function waitingReplays(t: Tables, filter: InboxFilter, ids: readonly string[], hasContent: boolean) {
+  return sql<StartedRow>`
+    select message_id, consumer, received_at, ${errorHead} as error, 0 as is_running
+    from ${t.inbox} r ${t.syntax.useIndex('primary')}
+    where (${isStarted(filter)} and ${isReset} and not ${isStored(t, hasContent)}) is true ${oneOf(sql`message_id`, ids)}
+  `;
+}
 
 /** Leaves the replays whose handler may be running. The next attempt of the others finds their receipt processed. */
 export function discardStartedReplays(t: Tables, { consumer, ids }: DeadLetterBatch, now: Micros) {
-  const isIdle = contentMeets(t, sql`and not (${isUnreadable} and ${isClaimed(now)})`);
-  const where = sql`${withIds(consumer, ids)} and (${isStarted({})} and not ${isLeased(now)} and ${isIdle}) is true`;
-
-  return discardWhere(t, where, now);
-}
-
-/** A delivery that hasn't come for this long is no longer expected. */
-const longestWait = microsOfMs(7 * 86_400_000);
-
-/** Whether a replay has recently reset the receipt `r`, and no attempt has followed. */
-function isReset(now: Micros): Statement {
-  return sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null
-    and r.next_attempt_at > ${now - longestWait}`;
+  const isErasable = sql`${isStarted({})} and not ${isLeased(now)} and not ${isUnreadable}`;
+  return discardWhere(t, sql`${withIds(consumer, ids)} and (${isErasable}) is true`, now);
 }
 
 function isStored(t: Tables, hasContent: boolean): Statement {
@@ -134,7 +138,7 @@ function isStored(t: Tables, hasContent: boolean): Statement {
 export function countFailing(t: Tables, recent: Statement, hasContent: boolean, now: Micros, limit: number) {
   return sql<{ failing: Numeric; waiting: Numeric }>`
     select count(*) as failing, count(is_waiting) as waiting from (
-      select case when ${isReset(now)} then 1 end as is_waiting
+      select case when ${isReset} then 1 end as is_waiting
       from (${recent}) as r
       where finished_at is null
         and (failure_count > 0 or (coalesce(lease_until, next_attempt_at, 0) <= ${now} and not ${isStored(t, hasContent)}))
@@ -144,27 +148,25 @@ export function countFailing(t: Tables, recent: Statement, hasContent: boolean, 
 }
 
 /**
- * The messages that still wait for a delivery after one of the latest audited replays, with their number of such receipts.
- * The receipt of an old dead letter is not in the recent part of the inbox.
+ * The messages that still wait for a delivery after an audited replay, with their number of such receipts. The receipt of
+ * an old dead letter is not in the recent part of the inbox. It reads all audit entries without a scope, because a later
+ * bulk call adds one for each of its messages.
  */
-export function auditedWaiting(t: Tables, hasContent: boolean, now: Micros) {
+export function auditedWaiting(t: Tables, hasContent: boolean, limit: number) {
   const { audit, inbox, syntax } = t;
 
   return sql<{ id: string; waiting: Numeric }>`
     select id, waiting from (
       select target as id, (
         select count(*) from ${inbox} r ${syntax.useIndex('primary')}
-        where r.message_id = target and (${isReset(now)} and not ${isStored(t, hasContent)}) is true
+        where r.message_id = target and (${isReset} and not ${isStored(t, hasContent)}) is true
       ) as waiting
       from (
-        select distinct target
-        from (select action, answer, target from ${audit} order by id desc limit ${syntax.limit(auditedAtMost)}) as latest
-        where action = 'replay_message' and answer = 'waits_for_delivery'
+        select target from ${audit}
+        where scope_hash is null and action = 'replay_message' and answer = 'waits_for_delivery'
+        group by target order by max(id) desc limit ${syntax.limit(limit)}
       ) as replayed
     ) as counted
     where waiting > 0
   `;
 }
-
-/** One more than a count shows. */
-const auditedAtMost = 10_001;

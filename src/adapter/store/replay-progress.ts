@@ -11,6 +11,8 @@ import {
   countFailing,
   replayPhases,
   startedReplays,
+  waitingReplays,
+  type StartedRow,
   type ReplayPhase,
 } from '../sql/replay-progress.ts';
 import { anyRow } from '../sql/search/messages.ts';
@@ -63,13 +65,9 @@ async function unfinishedOf(deps: StoreDeps, { tables, read }: Session, hasConte
 }
 
 /** The unstored messages that wait for a delivery after an audited replay. None if the role can't read the audit log. */
-export async function waitingAfterReplay(
-  { dialect, clock, session: { tables } }: StoreDeps,
-  run: Run,
-  hasContent: boolean,
-) {
+export async function waitingAfterReplay({ dialect, session: { tables } }: StoreDeps, run: Run, hasContent: boolean) {
   const hasAudit = await dialect.hasTable(run, tables.audit, 'select');
-  return hasAudit ? run(auditedWaiting(tables, hasContent, clock.now())) : [];
+  return hasAudit ? run(auditedWaiting(tables, hasContent, maxCounted + 1)) : [];
 }
 
 function bounded(found: Numeric): BoundedCount {
@@ -104,22 +102,26 @@ export async function startedReplaysOf(
 ): Promise<StartedReplay[]> {
   const session = deps.bulkSearching ?? deps.session;
   const { tables, read } = session;
-  if (!(await canReadContent(deps, read))) return [];
+  const hasContent = await canReadContent(deps, read);
+  const { ids, keys } = scope;
 
-  const found: StartedReplay[] = [];
-  for (const consumer of new Set(scope.consumers ?? (await replayingConsumers(session)))) {
-    for (const row of await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest))) {
-      const name = { id: row.message_id, consumer };
-      // A message at its delivery limit was listed with another error than its own.
-      const errors = row.error === null ? [undefined] : [firstLineOf(row.error), discardedError];
-      if (errors.every(error => scope.isMember?.({ ...name, error }) === false)) continue;
-
-      const status = scope.isByFailure ? 'uncertain' : Number(row.is_running) === 1 ? 'running' : 'retrying';
-      found.push({ ...name, receivedAt: dateOf(Number(row.received_at)), status });
-    }
+  let rows = ids !== undefined && keys === undefined ? await read(waitingReplays(tables, scope, ids, hasContent)) : [];
+  for (const consumer of hasContent ? new Set(scope.consumers ?? (await replayingConsumers(session))) : []) {
+    rows = rows.concat(await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest)));
     // SQLite is synchronous: yield to the event loop.
     await nextTurn();
   }
 
-  return found;
+  return rows.filter(row => mayBeMember(row, scope)).map(row => toStarted(row, scope));
+}
+
+function mayBeMember({ message_id: id, consumer, error }: StartedRow, { isMember }: InboxScope): boolean {
+  // A message at its delivery limit was listed with another error than its own.
+  const errors = error === null ? [undefined] : [firstLineOf(error), discardedError];
+  return errors.some(each => isMember?.({ id, consumer, error: each }) !== false);
+}
+
+function toStarted(row: StartedRow, { isByFailure }: InboxScope): StartedReplay {
+  const status = isByFailure ? 'uncertain' : Number(row.is_running) === 1 ? 'running' : 'retrying';
+  return { id: row.message_id, consumer: row.consumer, receivedAt: dateOf(Number(row.received_at)), status };
 }

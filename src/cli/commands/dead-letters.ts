@@ -154,7 +154,7 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
   printCounts(output, [
     [counts.stored, 'stored'],
     [counts.replaying, 'stored, with a replay requested'],
-    [started.retrying, 'stored, with a replay that waits for a retry'],
+    [started.retrying, 'with a replay that waits for a retry or a delivery'],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
     [started.running, "skipped: a running replay can't be discarded while its handler runs"],
@@ -166,7 +166,7 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
     isStopped: false,
   };
   if (matched > 0) {
-    if (isUnfiltered) output.line(styled('red', `! ${unfilteredWarning}`));
+    if (isUnfiltered && count > 0) output.line(styled('red', `! ${unfilteredWarning}`));
     output.line(styled('yellow', '! '), 'Their content and errors are erased, and a redelivery is skipped.');
     await confirm(invocation, 'delete');
     run = await withProgress(invocation, onProgress =>
@@ -205,7 +205,8 @@ async function reportRunning(invocation: Invocation, filter: InboxFilter, runnin
 
   const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
   output.line(styled('red', '✗ '), `Not discarded: ${messages} whose replay has started, and may take effect.`);
-  if (ids.length > 0) output.line(`While they wait for a retry, you can discard them by ID: ${named}`);
+  const advice = 'Except for unreadable records, while they wait for a retry you can discard them by ID';
+  if (ids.length > 0) output.line(`${advice}: ${named}`);
 }
 
 function previewOutputOf({ isJson, stdout, stderr }: Invocation): Printer {
@@ -258,7 +259,7 @@ async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilte
 
   const { started } = await previewSelection(jobs.inbox, { ...filter, ids: [...missing] }, Infinity, 'discard');
   for (const id of missing) {
-    if (started.ids.includes(id)) stderr.line(`${shellQuote(id)} is not listed, because it is being replayed.`);
+    if (started.ids.includes(id)) stderr.line(`${shellQuote(id)} has a replay that has started.`);
     else stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`);
   }
 }

@@ -9,6 +9,7 @@ import {
   selectionOf,
   selectionView,
   uncertainAdvice,
+  type Selection,
 } from '../pages/bulk-messages.ts';
 import type { Context } from '../pages/page.ts';
 import {
@@ -22,7 +23,7 @@ import {
 } from '../queries/dead-letters.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { limitedTo, replaySelection } from '../queries/replay-selection.ts';
-import { successNotice, warningNotice, type Action } from './action.ts';
+import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 const none = warningNotice('Nothing was changed: the dead letters have changed since the preview.');
 const releasesText = 'Nothing was changed: this would now replay messages that the preview held back.';
@@ -55,6 +56,9 @@ export const discardAllDeadLetters: Action = {
     none,
     done: { ...successNotice('{n} dead letters were discarded.'), singular: 'The dead letter was discarded.' },
     part: warningNotice(`{n} dead letters were discarded. ${remaining}`),
+    part_changed: warningNotice(
+      `{n} dead letters were discarded. Some others have changed since the preview, such as by a replay. ${remaining}`,
+    ),
     running: warningNotice(
       `Discarded: {n}. Started replays that remain, and may take effect: {left}. ${runningAdvice}`,
     ),
@@ -121,35 +125,51 @@ function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' 
     const limit = selection.isMore ? maxBatchSize : Math.min(selection.count, maxBatchSize);
     const waiting = waitingIn(context.query);
     const changed = limit === 0 ? { affected: 0 } : await change(context, filter, limit, waiting);
-    const { affected: n, isWaiting, heldBack = 0 } = changed;
-    const { started } = selection;
-    const running = changed.running ?? (limit === 0 ? started.running + started.uncertain : 0);
-    const to = rows ? deadLetterList(context.query) : pageAfterBulk(context.query);
-    if (n + heldBack + running === 0) {
-      return { to, code: `${action}.none` };
-    }
+    const { running, uncertain } = selection.started;
+    const expected = change === discard ? Number(form.get('most')) : 0;
 
-    const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter, waiting);
-    const suffix = isWaiting ? '_waiting' : '';
+    return resultOf(context, { ...selection, waiting }, until, {
+      ...(limit === 0 && { running: running + uncertain }),
+      ...changed,
+      expected,
+    });
+  };
+}
+
+/** @param expected how many messages the preview of a discard has shown, or 0 */
+async function resultOf(
+  context: Context,
+  { action, filter, waiting, rows }: Selection,
+  until: Date,
+  { affected: n, expected, isWaiting, heldBack = 0, running = 0 }: Changed & { readonly expected: number },
+): Promise<ActionResult> {
+  const { query } = context;
+  const to = rows ? deadLetterList(query) : pageAfterBulk(query);
+  const result = (code: string, count = 0) => ({
+    to,
+    code: `${action}.${code}`,
+    n,
+    ...(count > 0 && { left: { count, isMore: false } }),
+  });
+  if (n + heldBack + running === 0) {
+    return { to, code: `${action}.none` };
+  }
+
+  const left = n < maxBatchSize ? { count: 0, isMore: false } : await selectionOf(context, action, filter, waiting);
+  const missed = expected - n - left.count;
+  if (left.count > 0 || left.isMore) {
     const bounds = {
       since: filter.since?.toISOString(),
       until: until.toISOString(),
       waiting: waitingParameter(waiting),
     };
-    const nextStep = { page: 'bulk-messages', do: action, ...activeFilters(context.query), ...bounds } as const;
-    if (left.count > 0 || left.isMore) {
-      return { to: nextStep, code: `${action}.part${suffix}`, n, left };
-    }
+    const nextStep = { page: 'bulk-messages', do: action, ...activeFilters(query), ...bounds } as const;
+    return { ...result(isWaiting ? 'part_waiting' : missed > 0 ? 'part_changed' : 'part'), to: nextStep, left };
+  }
 
-    const missed = change === discard ? Number(form.get('most')) - n : 0;
-    if (running > 0 || missed > 0) {
-      const code = running === 0 ? 'changed' : isByFailure(context.query, rows) ? 'uncertain' : 'running';
-      return { to, code: `${action}.${code}`, n, left: { count: running || missed, isMore: false } };
-    }
-    return heldBack > 0
-      ? { to, code: `${action}.held_back`, n, left: { count: heldBack, isMore: false } }
-      : { to, code: `${action}.done${suffix}`, n };
-  };
+  if (running > 0) return result(isByFailure(query, rows) ? 'uncertain' : 'running', running);
+  if (missed > 0) return result('changed', missed);
+  return heldBack > 0 ? result('held_back', heldBack) : result(isWaiting ? 'done_waiting' : 'done');
 }
 
 function isByFailure(query: URLSearchParams, rows: readonly string[] | undefined): boolean {

@@ -167,7 +167,7 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
     columns: [
       ...receivedColumns(context),
       { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context) },
-      { label: 'Actions', kind: 'actions', cell: receipt => (isDeadLetter(receipt) || receipt.stored) && deadLetterButtons(context, receipt) },
+      { label: 'Actions', kind: 'actions', cell: receipt => (isDeadLetter(receipt) || receipt.stored || waitsForDelivery(receipt)) && deadLetterButtons(context, receipt) },
     ],
   }); // prettier-ignore
 }

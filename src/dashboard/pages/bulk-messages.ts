@@ -153,7 +153,8 @@ function discardWarnings(
 export const uncertainAdvice =
   'A started replay has lost its error and time of failure, so it may or may not belong to the selection. Check each under Replays.';
 
-export const runningAdvice = 'Under Replays, you can discard one while it waits for a retry.';
+export const runningAdvice =
+  'Under Replays, you can discard one while it waits for a retry, unless it is an unreadable record.';
 
 async function orderWarnings({ authorized }: Context, selection: Selection): Promise<string[]> {
   const { filter, waiting, isMore } = selection;
