@@ -2,7 +2,7 @@ const hash = '0'.repeat(64);
 
 /**
  * Processed receipts, and then stored dead letters of three consumers with four causes, on PostgreSQL. Every error has
- * its own id and a stack trace. The oldest `queued` of them wait for their replay, and have its audit entry.
+ * its own id and a stack trace. The oldest `queued` of them wait for their replay.
  */
 export async function fillWithDeadLetters(em, { receipts, letters, queued = 0, contentBytes = 500 }) {
   const now = Date.now() * 1000;
@@ -29,8 +29,4 @@ export async function fillWithDeadLetters(em, { receipts, letters, queued = 0, c
       case when n <= ${queued} then 'queued' else 'stored' end, case when n <= ${queued} then ${now} end,
       '{"key":"order:' || n || '","content":' || to_json(${content})::text || '}'
     from generate_series(1, ${letters}) as n`);
-  await em.execute(`
-    insert into durable_job_audit (id, at, actor, action, target, answer, details)
-    select ${id('entry')}, ${now}, 'ann', 'replay_message', ${id('letter')}, 'resent', '{"consumer":"billing"}'
-    from generate_series(1, ${queued}) as n`);
 } // prettier-ignore

@@ -73,7 +73,7 @@ export interface KeptDeadLetters {
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
    *
    * It also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose replay waits for a
-   * delivery. `running` is present if matching replays have started and remain, and so may still take effect. Apart from
+   * delivery. `running` is present if such replays have started and remain, and so may still take effect. Apart from
    * the `limit`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or `before`
    * all that may match, because a started replay has lost its error and time of failure.
    *

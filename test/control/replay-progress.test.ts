@@ -5,7 +5,7 @@ import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-cal
 import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { search, useDeadLetters } from './support/dead-letters.ts';
+import { useDeadLetters } from './support/dead-letters.ts';
 
 const all = { limit: 'all' } as const;
 
@@ -110,18 +110,13 @@ forEachDriver(driver => {
       });
     });
 
-    test('counts it also if it is old, when the replay is audited, and after a large discard', async () => {
-      await add({ id: 'old', state: null });
-      await add(...Array.from({ length: 20_001 }, (_, n) => ({ id: `m${n}`, state: null })));
-      await on.jobs.inbox.replay('old', 'billing', { actor: 'ann' });
-      await on.jobs.inbox.discard({}, { ...all, actor: 'ann' });
-      on.clock.advance(30 * 86_400_000);
+    test('counts one that had reached its delivery limit without an error', async () => {
+      await add({ id: 'a', state: null, receipt: 'failed' });
+      await execute('update durable_inbox_message set last_error = null');
+      await on.jobs.inbox.replay('a', 'billing');
 
-      expect(await summary()).toMatchObject({ failing: { count: 1 }, waitingForDelivery: { count: 1 } });
-      expect((await search(on.jobs, { by: 'failure', depth: 10, limit: 5 })).receipts).toMatchObject([{ id: 'old' }]);
-      await handle('old');
-      expect(await summary()).toMatchObject({ failing: { count: 0 }, waitingForDelivery: { count: 0 } });
-    }, 60_000);
+      expect((await summary()).waitingForDelivery).toEqual({ count: 1, isMore: false });
+    });
 
     test('stops at 10,000, and still finds the running replay', async () => {
       await add(...Array.from({ length: 10_050 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
@@ -129,6 +124,7 @@ forEachDriver(driver => {
 
       expect(await summary()).toMatchObject({
         deadLetters: { count: 10_000, isMore: true },
+        failing: { count: 0, isMore: true },
         replays: [{ queued: 9999, running: 1, isMore: true }],
       });
     }, 60_000);

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
 import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
 import { encodeReceipt } from '../../src/dashboard/queries/dead-letters.ts';
@@ -12,6 +13,9 @@ const groups = { page: 'messages', view: 'groups' };
 const list = { page: 'messages', view: 'received' };
 const replays = { page: 'messages', view: 'replays' };
 const discardAll = { page: 'bulk-messages', do: 'discard-all-dead-letters' };
+
+/** Runs a function outside the caller's transaction. */
+const outside = AsyncLocalStorage.snapshot();
 
 const queryOf = (link: string): Fields => Object.fromEntries(new URLSearchParams(link.replaceAll('&#38;', '&')));
 const linksIn = ({ text }: Answer, label: string) =>
@@ -239,7 +243,19 @@ forEachDriver(driver => {
     await on.jobs.inbox.replay('a', 'billing');
 
     expect(await read({})).toContain('1 replayed message is waiting for a redelivery');
+    expect(await read(discardAll)).toContain('wait for a redelivery aren’t discarded');
   });
+
+  if (driver === 'postgresql') {
+    test("the overview doesn't call a count that has timed out healthy", async () => {
+      await add({ id: 'a', state: 'queued', receipt: 'failed', at: null });
+
+      await on.orm.em.fork().transactional(async em => {
+        await em.execute('lock table durable_inbox_content');
+        expect(await outside(() => read({}))).toContain('Counting the received messages has timed out');
+      });
+    });
+  }
 
   test('the preview of a discard warns if nothing but a consumer narrows it', async () => {
     await add({ id: 'a' });

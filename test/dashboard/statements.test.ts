@@ -34,7 +34,7 @@ forEachDriver(driver => {
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],
     ['messages', { page: 'messages' }, 4],
-    ['failing messages', { page: 'messages', view: 'failing' }, 8],
+    ['failing messages', { page: 'messages', view: 'failing' }, 5],
     ['a search for messages, if there are none', { page: 'messages', text: 'order:42' }, 4],
     ['the audit trail', { page: 'audit' }, 2],
   ];

@@ -146,27 +146,3 @@ export function countFailing(t: Tables, recent: Statement, hasContent: boolean, 
     ) as failing
   `;
 }
-
-/**
- * The messages that still wait for a delivery after an audited replay, with their number of such receipts. The receipt of
- * an old dead letter is not in the recent part of the inbox. It reads all audit entries without a scope, because a later
- * bulk call adds one for each of its messages.
- */
-export function auditedWaiting(t: Tables, hasContent: boolean, limit: number) {
-  const { audit, inbox, syntax } = t;
-
-  return sql<{ id: string; waiting: Numeric }>`
-    select id, waiting from (
-      select target as id, (
-        select count(*) from ${inbox} r ${syntax.useIndex('primary')}
-        where r.message_id = target and (${isReset} and not ${isStored(t, hasContent)}) is true
-      ) as waiting
-      from (
-        select target from ${audit}
-        where scope_hash is null and action = 'replay_message' and answer = 'waits_for_delivery'
-        group by target order by max(id) desc limit ${syntax.limit(limit)}
-      ) as replayed
-    ) as counted
-    where waiting > 0
-  `;
-}

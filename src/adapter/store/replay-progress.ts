@@ -7,7 +7,6 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';
 import {
-  auditedWaiting,
   countFailing,
   replayPhases,
   startedReplays,
@@ -15,9 +14,8 @@ import {
   type StartedRow,
   type ReplayPhase,
 } from '../sql/replay-progress.ts';
-import { anyRow } from '../sql/search/messages.ts';
+import { allReceipts, anyRow, partEnd, rangePart } from '../sql/search/messages.ts';
 import type { Session } from '../sql/session.ts';
-import type { Run } from '../sql/statement.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { canReadContent } from './stored-content.ts';
@@ -54,20 +52,16 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
   };
 }
 
-async function unfinishedOf(deps: StoreDeps, { tables, read }: Session, hasContent: boolean) {
-  const recentReceipts = deps.dialect.recentReceipts(tables);
-  const [recent] = await read(countFailing(tables, recentReceipts, hasContent, deps.clock.now(), maxCounted + 1));
-  const audited = (await waitingAfterReplay(deps, read, hasContent)).reduce((sum, row) => sum + Number(row.waiting), 0);
-  const waiting = Math.max(Number(recent!.waiting), audited);
+/** No index covers unfinished receipts, so the counts of a large inbox are lower bounds. */
+async function unfinishedOf({ dialect, clock }: StoreDeps, { tables, read }: Session, hasContent: boolean) {
+  const isMore = (await read(partEnd(tables, allReceipts, null, maxCounted))).length > 0;
+  const examined = isMore ? dialect.recentReceipts(tables) : rangePart(tables, allReceipts, null, null);
+  const [row] = await read(countFailing(tables, examined, hasContent, clock.now(), maxCounted));
 
-  const failing = bounded(Number(recent!.failing) - Number(recent!.waiting) + waiting);
-  return { failing, waitingForDelivery: { ...bounded(waiting), isMore: failing.isMore } };
-}
-
-/** The unstored messages that wait for a delivery after an audited replay. None if the role can't read the audit log. */
-export async function waitingAfterReplay({ dialect, session: { tables } }: StoreDeps, run: Run, hasContent: boolean) {
-  const hasAudit = await dialect.hasTable(run, tables.audit, 'select');
-  return hasAudit ? run(auditedWaiting(tables, hasContent, maxCounted + 1)) : [];
+  return {
+    failing: { count: Number(row!.failing), isMore },
+    waitingForDelivery: { count: Number(row!.waiting), isMore },
+  };
 }
 
 function bounded(found: Numeric): BoundedCount {

@@ -1,4 +1,5 @@
-import { maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
+import { waitingWarning } from '../../dashboard/queries/incident.ts';
+import { findMessages, maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
 import {
   countHeldBack,
   countOvertaken,
@@ -58,7 +59,7 @@ const storedAdvice =
 const heldBackAdvice =
   'The held-back ones could overtake a message that waits for your broker. Redeliver those first, wait until `messages` no longer lists them as waiting, and then repeat this command.';
 const resetWarning =
-  "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it.";
+  "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it. In a large inbox, `status` can miss it meanwhile, so check with `messages --depth`.";
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
   '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. Copies of over a week are in the archive, and one that is older than you keep receipts takes effect again.',
@@ -157,9 +158,12 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
     [started.retrying, 'with a replay that waits for a retry or a delivery'],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
-    [started.running, "skipped: a running replay can't be discarded while its handler runs"],
+    [started.running, "skipped: a running replay can't be discarded"],
     [started.uncertain, 'skipped: a started replay may match, but has lost its error and time of failure'],
   ]);
+
+  const waiting = await waitingWarning(jobs, preview.typed);
+  if (waiting) output.line(styled('yellow', '! '), waiting);
 
   let run: BulkRun<BulkAnswer & { readonly running?: number }> = {
     result: { matched: 0, affected: 0 },
@@ -248,19 +252,22 @@ async function printPreview(
   if (typed.keys !== undefined) stderr.line(`${await keyFilterNote(jobs.inbox, typed)} Select others by ID.`);
   // One mistyped value among several would otherwise go unnoticed.
   explainExactNames(values, stderr);
-  if (typed.ids !== undefined) await reportMissingIds(invocation, typed, typed.ids);
+  if (typed.ids !== undefined) await reportMissingIds(invocation, typed, started.ids);
   if (matched === 0) await suggestConsumers(invocation, typed);
 }
 
-async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilter, ids: readonly string[]) {
-  const missing = new Set(ids);
+async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilter, selected: readonly string[]) {
+  const missing = new Set(filter.ids);
+  selected.forEach(id => missing.delete(id));
   for await (const page of deadLetterPages(jobs.inbox, filter)) page.forEach(({ id }) => missing.delete(id));
-  if (missing.size === 0) return;
 
-  const { started } = await previewSelection(jobs.inbox, { ...filter, ids: [...missing] }, Infinity, 'discard');
+  const found = await findMessages(jobs, { by: 'id', ids: [...missing] }, { redact: 'none' });
+  const unfinished = found?.receipts.filter(each => !each.finishedAt && filter.consumers?.includes(each.consumer));
   for (const id of missing) {
-    if (started.ids.includes(id)) stderr.line(`${shellQuote(id)} has a replay that has started.`);
-    else stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.`);
+    const note = unfinished?.some(each => each.id === id)
+      ? ' It is being replayed, handled or retried, and may take effect.'
+      : '';
+    stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.${note}`);
   }
 }
 

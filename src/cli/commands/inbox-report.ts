@@ -1,5 +1,5 @@
 import type { InboxSummary, ReplayProgress } from '../../core/input/inbox-summary.ts';
-import { displayedGroups, inboxSummary, isUnclaimed } from '../../dashboard/queries/incident.ts';
+import { countInbox, displayedGroups, isUnclaimed } from '../../dashboard/queries/incident.ts';
 import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
 import type { BoundedCount, InboxFilter, InboxGroup } from '../../index.ts';
 import { formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
@@ -19,13 +19,16 @@ export interface InboxReport extends InboxSummary {
   readonly searchedTo: Date | null;
 }
 
-/** Null if the database role can't read the inbox, or counting takes too long. */
+const timedOutWarning = 'Counting the received messages has timed out, so replays may be unfinished.';
+
+/** Null if the database role can't read the inbox, or after a warning that counting has timed out. */
 export async function inboxReport(
-  { jobs, terminal }: Invocation,
+  { jobs, stderr, terminal }: Invocation,
   { group, ...filter }: InboxFilter,
   limit: number,
 ): Promise<InboxReport | null> {
-  const summary = await inboxSummary(jobs);
+  const { summary, hasTimedOut } = await countInbox(jobs);
+  if (hasTimedOut) stderr.line(styled('yellow', '! '), timedOutWarning);
   if (summary === null) return null;
 
   const only = (each: InboxGroup) => group === undefined || messageGroupKey(each) === messageGroupKey({ id: group });
@@ -60,9 +63,10 @@ export function printInboxCounts({ stdout }: Invocation, report: InboxReport): v
     count: replays.reduce((sum, progress) => sum + progress.queued, 0),
     isMore: replays.some(({ isMore }) => isMore),
   };
-  const waiting = waitingForDelivery.count > 0 ? ` (${textOf(waitingForDelivery)} waiting for a redelivery)` : '';
+  const waiting =
+    waitingForDelivery.count > 0 ? ` (${formatNumber(waitingForDelivery.count)} waiting for a redelivery)` : '';
   stdout.line(
-    `Received messages in total: ${textOf(deadLetters)} dead · ${textOf(failing)} failing${waiting} · ${textOf(queued)} queued for a replay`,
+    `Received messages in total: ${textOf(deadLetters)} dead · ${formatNumber(failing.count)} failing${failing.isMore ? ' among the recent ones' : ''}${waiting} · ${textOf(queued)} queued for a replay`,
   );
 }
 

@@ -27,16 +27,16 @@ export interface ReceiptName {
   readonly consumer: string;
 }
 
-/** `isMore`: counting has stopped at its limit. */
+/** `isMore`: counting has stopped early, so there may be more. */
 type Count = { readonly count: number; readonly isMore: boolean };
 
 /** How many received messages need attention. */
 export interface InboxSummary {
   /** What `inbox.list()` lists. That includes a requested replay until it starts. */
   readonly deadLetters: Count;
-  /** The recent unfinished receipts that have failed or are overdue. */
+  /** The unfinished receipts that have failed or are overdue. In an inbox of over 10,000, only the recent ones. */
   readonly failing: Count;
-  /** Those of `failing` that aren't stored, and whose replay waits for a delivery. Older ones count if they are audited. */
+  /** Those of `failing` that aren't stored, and whose replay waits for a delivery. */
   readonly waitingForDelivery: Count;
   readonly replays: readonly ReplayProgress[];
   /** Present if the database role can't read the stored messages, so that `replays` may lack some. */

@@ -4,7 +4,7 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { encodeReceipt, type DeadLetterField } from '../queries/dead-letters.ts';
-import { waitsForDelivery } from '../queries/messages.ts';
+import { isUnreadable, waitsForDelivery } from '../queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../queries/replay-selection.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
@@ -167,9 +167,14 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
     columns: [
       ...receivedColumns(context),
       { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context) },
-      { label: 'Actions', kind: 'actions', cell: receipt => (isDeadLetter(receipt) || receipt.stored || waitsForDelivery(receipt)) && deadLetterButtons(context, receipt) },
+      { label: 'Actions', kind: 'actions', cell: receipt => isDiscardable(receipt) && deadLetterButtons(context, receipt) },
     ],
   }); // prettier-ignore
+}
+
+function isDiscardable(receipt: ReceiptSnapshot): boolean {
+  const isReplayed = receipt.stored !== undefined || waitsForDelivery(receipt);
+  return isDeadLetter(receipt) || (isReplayed && !isUnreadable(receipt));
 }
 
 function receiptState(receipt: ReceiptSnapshot, context: Context): Content {

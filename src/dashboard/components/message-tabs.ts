@@ -3,7 +3,7 @@ import type { BoundedCount } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { replayCount } from '../queries/incident.ts';
-import { numberText } from './elements.ts';
+import { countText } from './tabs.ts';
 
 type Tab = readonly [view: string, label: string, count?: BoundedCount | null];
 
@@ -33,7 +33,7 @@ export function messageTabs(current: string | null, inbox: InboxSummary | null, 
 }
 
 function countBadge(found: BoundedCount | null | undefined): Content {
-  return found && html`<span class="badge">${numberText(found.count, found.isMore)}</span>`;
+  return found && html`<span class="badge">${countText(found)}</span>`;
 }
 
 /** The overview's counts of received messages, each a link to its tab. Nothing while all are 0. */
@@ -45,6 +45,6 @@ export function inboxTiles(inbox: InboxSummary): Content {
   ] as const;
 
   return tiles.some(([, , { count }]) => count > 0) && html`<nav class="tiles card" aria-label="Received messages">
-    ${tiles.map(([view, label, { count, isMore }]) => html`<a href="${linkTo({ page: 'messages', view })}"><span class="quiet">${label}</span> <strong>${numberText(count, isMore)}</strong></a>`)}
+    ${tiles.map(([view, label, count]) => html`<a href="${linkTo({ page: 'messages', view })}"><span class="quiet">${label}</span> <strong>${countText(count)}</strong></a>`)}
   </nav>`; // prettier-ignore
 }

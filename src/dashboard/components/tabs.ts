@@ -47,9 +47,9 @@ function countIn(view: Exclude<JobViewName, 'signals'>, counts: StateCounts): Bo
   return { count: parts.reduce((sum, { count }) => sum + count, 0), isMore: parts.some(({ isMore }) => isMore) };
 }
 
-function countText({ count, isMore }: BoundedCount): Content {
+export function countText({ count, isMore }: BoundedCount): Content {
   if (isMore && count === 0) {
-    return html`<span title="Counting stopped before it found a job, so there may be some">?</span>`;
+    return html`<span title="Counting stopped before it found any, so there may be some">?</span>`;
   }
 
   return isMore

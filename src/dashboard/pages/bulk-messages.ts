@@ -22,6 +22,7 @@ import {
   pageAfterBulk,
   waitingIn,
 } from '../queries/dead-letters.ts';
+import { waitingWarning } from '../queries/incident.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
   countHeldBack,
@@ -85,7 +86,7 @@ export async function selectionView(context: Context, selection: Selection, erro
     >Back to dead letters</a
   >`;
   const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.keptDeadLetters(), filter)}</p>`;
-  const warnings = isDiscard ? discardWarnings(query, selection) : await orderWarnings(context, selection);
+  const warnings = isDiscard ? await discardWarnings(context, selection) : await orderWarnings(context, selection);
   const notices = warnings.map(text => notice({ kind: 'warn', text }));
   const sample = await displayedDeadLetters(context, selection.sample);
   const summary = html`<p>${rows ? 'The selected inbox dead letters' : filterText(query, filter, sample)}</p>
@@ -133,10 +134,9 @@ export function mostHeldBack(selection: Selection): number {
   return countHeldBack(selection, selection.waiting, selection.mayWait);
 }
 
-function discardWarnings(
-  query: URLSearchParams,
-  { count, started: { running, uncertain }, rows }: Selection,
-): string[] {
+async function discardWarnings({ query, authorized }: Context, selection: Selection): Promise<string[]> {
+  const { count, filter, rows } = selection;
+  const { running, uncertain } = selection.started;
   const { consumer, ...others } = activeFilters(query);
   const isUnfiltered = count > 0 && rows === undefined && Object.keys(others).length === 0;
 
@@ -147,6 +147,7 @@ function discardWarnings(
       `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
     uncertain > 0 &&
       `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} won’t be discarded. ${uncertainAdvice}`,
+    await waitingWarning(authorized.allScopes(), filter),
   ].filter(text => text !== false);
 }
 

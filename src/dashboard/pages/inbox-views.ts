@@ -92,8 +92,9 @@ export async function replayView(context: Context, summary: InboxSummary | null)
 /** Not every replay that has failed again is marked, so this names what remains. */
 function noneReplaying(summary: InboxSummary): Html {
   return empty({
-    title: 'No unfinished replays',
-    text: remainingText(summary) || 'Replays of stored messages appear here until they are processed or dead-lettered.',
+    title: 'No unfinished replays of stored messages',
+    text: html`${remainingText(summary)} Messages that aren’t stored wait for their redelivery under
+      <a href="${linkTo({ page: 'messages', view: 'failing' })}">Failing</a>.`,
   });
 }
 

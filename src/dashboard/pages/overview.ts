@@ -1,5 +1,5 @@
 import type { InboxSummary } from '../../core/input/inbox-summary.ts';
-import type { DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
+import type { BoundedCount, DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText, numberText } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
 import { groupFilters, patternText } from '../components/message-groups.ts';
@@ -11,7 +11,7 @@ import { age, duration } from '../components/time.ts';
 import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
-import { displayedGroups, inboxSummary, type DisplayedGroups } from '../queries/incident.ts';
+import { countInbox, displayedGroups, type DisplayedGroups } from '../queries/incident.ts';
 import { nullIfTooSlow, sharedQuery } from '../queries/shared-query.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
@@ -29,7 +29,7 @@ const read = sharedQuery(async (jobs, { options, now }) => {
 
   const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
   const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
-  const inbox = await inboxSummary(jobs);
+  const inbox = await countInbox(jobs);
   const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
   const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
     ? await nullIfTooSlow(displayedGroups(jobs, recent, options, { limit: maxGroupsShown }))
@@ -45,7 +45,7 @@ export const overviewPage: Page = {
     const { overview, rows, counts, inbox, letters, statistics } = await read(context);
     const alerts = [
       ...alertsFor(overview, letters, context.options, context.now),
-      ...(inbox ? replayAlerts(inbox) : []),
+      ...(inbox?.hasTimedOut ? [uncountedAlert] : inbox?.summary ? replayAlerts(inbox.summary) : []),
     ];
 
     return {
@@ -53,7 +53,7 @@ export const overviewPage: Page = {
       body: html`<div class="stack">
         <div data-live="concerns">${alerts.length === 0 ? noProblems : listOf(alerts)}</div>
         ${counts !== null && stateTiles(counts)}
-        <div data-live="inbox">${inbox !== null && inboxTiles(inbox)}</div>
+        <div data-live="inbox">${inbox?.summary && inboxTiles(inbox.summary)}</div>
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
         <section data-live="queues">
           ${
@@ -138,15 +138,25 @@ function alertsFor(
   });
 }
 
+const uncountedAlert = alert(
+  'warn',
+  html`Counting the received messages has timed out, so replays may be unfinished.`,
+  linkTo({ page: 'messages', view: 'replays' }),
+);
+
 /** A replayed message is no dead letter, and counts as stuck only later. */
 function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
   const retrying = replays.reduce((sum, each) => sum + each.retrying, 0);
-  const waiting = (count: number, what: string, view: string) => {
-    const text = html`${numberText(count)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for ${what}.`;
+  const waiting = ({ count, isMore }: BoundedCount, what: string, view: string) => {
+    const text = html`${numberText(count, isMore)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for
+    ${what}.`;
     return count > 0 ? [alert('warn', text, linkTo({ page: 'messages', view }))] : [];
   };
 
-  return [...waiting(retrying, 'a retry', 'replays'), ...waiting(waitingForDelivery.count, 'a redelivery', 'failing')];
+  return [
+    ...waiting({ count: retrying, isMore: false }, 'a retry', 'replays'),
+    ...waiting(waitingForDelivery, 'a redelivery', 'failing'),
+  ];
 }
 
 /** The problem itself counts only to 100. */

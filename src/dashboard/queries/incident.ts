@@ -19,8 +19,21 @@ type Masking = Pick<CheckedOptions, 'redact'>;
 
 /** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
 export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {
+  return (await countInbox(jobs)).summary;
+}
+
+/** Like `inboxSummary()`, for a report that must not call a timeout healthy. */
+export async function countInbox(jobs: DashboardJobs) {
   const inbox: InboxControl & { [summarizeInbox]?: () => Promise<InboxSummary | null> } = jobs.inbox;
-  return nullIfTooSlow(inbox[summarizeInbox]?.() ?? Promise.resolve(null));
+  const found = await nullIfTooSlow(Promise.all([inbox[summarizeInbox]?.()]));
+
+  return { summary: found?.[0] ?? null, hasTimedOut: found === null };
+}
+
+/** A warning for the preview of a discard without ids. */
+export async function waitingWarning(jobs: DashboardJobs, { ids }: InboxFilter): Promise<string | false> {
+  const count = ids === undefined ? ((await inboxSummary(jobs))?.waitingForDelivery.count ?? 0) : 0;
+  return count > 0 && 'Replayed messages that wait for a redelivery aren’t discarded, unless you select them by ID.';
 }
 
 /** The number of unfinished replays of stored messages. */
