@@ -3,7 +3,8 @@ const comparedLength = 300;
 
 const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
 
-const wordWithDigits = /[\p{L}\p{N}]*\p{N}[\p{L}\p{N}]*/gu;
+/** The lookbehind keeps a word without digits from being scanned again from each of its letters. */
+const wordWithDigits = /(?<![\p{L}\p{N}])\p{L}*\p{N}[\p{L}\p{N}]*/gu;
 
 /** Matches adjacent placeholders, so that `10.0.0.7:5432` counts as one number. */
 const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
