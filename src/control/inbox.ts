@@ -77,6 +77,8 @@ export interface KeptDeadLetters {
    * the `limit`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or `before`
    * all that may match, because a started replay has lost its error and time of failure.
    *
+   * An unstored replay that has been redelivered is a live message again. It stays, and only `ids` count it as `running`.
+   *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    * @throws SchemaMissingError if there may be content that the database role can't delete
    */
@@ -236,7 +238,7 @@ async function changeAll(
   (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
   // Replays change their state during the call, so only a last read tells what is left.
-  const running = action === 'discard' ? (await inbox.startedReplays(checked, null)).length : 0;
+  const running = (await selection.countLeft?.()) ?? 0;
   return { matched: Math.max(matched, affected + running), affected, ...(running > 0 && { running }) };
 }
 

@@ -170,8 +170,8 @@ forEachDriver(driver => {
       await start('running', 'running');
       const { code, out } = await operator.types(...discard, ...confirmed);
 
-      expect(out).toMatch(/1 skipped: a running replay.*1 dead letter discarded.*Not discarded: 1 message whose/s);
-      expect(out).toContain('discard them by ID: running\n');
+      expect(out).toMatch(/1 skipped: running.*1 dead letter discarded.*Not discarded: 1 message whose/s);
+      expect(out).toContain('wait for a retry: running\n');
       expect([code, await contents()]).toEqual([1, ['running']]);
       expect(await json(...discard, 'running', ...confirmed)).toEqual({ matched: 1, affected: 0, running: 1 });
     });

@@ -185,11 +185,21 @@ forEachDriver(driver => {
       expect(await handle('a')).toMatchObject({ outcome: 'already_processed' });
     });
 
+    test('counts an unstored replay that has failed since its redelivery, and leaves it to its broker', async () => {
+      await add({ id: 'a', state: null }, { id: 'b', state: null });
+      await on.jobs.inbox.replay('a', 'billing');
+      await handle('a', new Error('bank down'));
+      const answer = { matched: 2, affected: 1, running: 1 };
+
+      expect(await on.jobs.inbox.discard({ ids: ['a', 'b'] }, { ...all, preview: true })).toEqual(answer);
+      expect(await on.jobs.inbox.discard({ ids: ['a', 'b'] }, all)).toEqual(answer);
+    });
+
     test('leaves live messages that are failing, and the started replays that its filter excludes', async () => {
       await add({ id: 'a', key: 'k', received: 5_000_000 }, { id: 'live', state: null, receipt: 'failed', at: null });
       await start('a');
       const excluding: InboxFilter[] = [
-        ...[{ keys: ['other'] }, { ids: ['live'] }, { ids: ['a'], keys: ['other'] }, { names: ['order.placed'] }],
+        ...[{ keys: ['other'] }, { ids: ['a'], keys: ['other'] }, { names: ['order.placed'] }],
         ...[{ consumers: ['mail'] }, { before: new Date(5000) }],
       ];
 
@@ -229,6 +239,20 @@ forEachDriver(driver => {
       const answer = await on.jobs.inbox.discard({}, { limit: 2, onProgress: () => on.clock.advance(1000) });
 
       expect(answer).toEqual({ matched: 3, affected: 2, running: 1 });
+    });
+
+    test('counts a replay that fails again just after the last batch', async () => {
+      await add({ id: 'a' });
+      const owner = await start('a');
+      await lease('a', 1000);
+      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
+      for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
+
+      on.clock.advance(1000);
+      await handle('a', new PermanentError('still no tariff'));
+      await owner.abandon(['a']);
+
+      expect([await stored(), await selection.countLeft!()]).toEqual([['a'], 1]);
     });
 
     test('takes the replays that start or fail again during the call, but no new dead letter', async () => {

@@ -243,7 +243,22 @@ forEachDriver(driver => {
     await on.jobs.inbox.replay('a', 'billing');
 
     expect(await read({})).toContain('1 replayed message is waiting for a redelivery');
-    expect(await read(discardAll)).toContain('wait for a redelivery aren’t discarded');
+    expect(await read(discardAll)).toContain('this doesn’t discard or count them');
+  });
+
+  test("a discard's preview warns of unstored replays only if a message is failing", async () => {
+    await add({ id: 'a' });
+    expect(await read(discardAll)).not.toContain('this doesn’t discard or count them');
+
+    await add({ id: 'redelivered', state: null, receipt: 'failed', at: null });
+    expect(await read(discardAll)).toContain('this doesn’t discard or count them');
+  });
+
+  test("a group's preview names its consumer and message", async () => {
+    await add({ id: 'a' });
+    const [address] = linksIn(await visitor.get(groups), 'Discard group');
+
+    expect(await read(address!)).toMatch(/Consumer billing · .*order\.paid/);
   });
 
   if (driver === 'postgresql') {

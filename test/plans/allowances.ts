@@ -39,6 +39,9 @@ const allowances: readonly Allowance[] = [
   { statement: /^bulk calls: select .*(created_at <= \? and created_at >=? \?| as few\b)/, rows: () => 10_000 },
   // No index has the unfinished receipts, so about the last 20,000 are read. A test of its own checks that bound.
   { statement: /: select consumer from \( ?select \* from durable_inbox_message where/, rows: () => 20_000 },
+  // The failing messages are counted among all receipts if there are at most 10,000, and otherwise among those last ones.
+  { statement: /^the dashboard: select message_id as part_end from durable_inbox_message /, rows: () => 10_001 },
+  { statement: /: select count\(\*\) as failing, count\(is_waiting\)/, rows: () => 20_000 },
 ];
 
 /** MySQL's counters include the rows of temporary tables, and the lookup of each running job's executor. */

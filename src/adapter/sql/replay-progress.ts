@@ -111,12 +111,17 @@ const isUnreadable = sql`(r.name = 'unreadable' and substr(r.message_id, 1, 11) 
 /** Whether a replay has reset the receipt `r`, and no attempt has failed since. */
 const isReset = sql`r.state = 'failed' and r.failure_count = 0 and r.last_error is not null and r.finished_at is null`;
 
-/** Like `startedReplays`, for unstored messages that wait for a delivery. No index has them, so it needs their ids. */
-export function waitingReplays(t: Tables, filter: InboxFilter, ids: readonly string[], hasContent: boolean) {
+/**
+ * Like `startedReplays`, for unstored messages. No index has them, so it needs their ids. Once such a replay has been
+ * delivered, nothing tells it from a live message that has failed, so both count as running.
+ */
+export function unstoredReplays(t: Tables, filter: InboxFilter, ids: readonly string[], hasContent: boolean) {
   return sql<StartedRow>`
-    select message_id, consumer, received_at, ${errorHead} as error, 0 as is_running
+    select message_id, consumer, received_at, case when r.failure_count = 0 then ${errorHead} end as error,
+      case when ${isReset} then 0 else 1 end as is_running
     from ${t.inbox} r ${t.syntax.useIndex('primary')}
-    where (${isStarted(filter)} and ${isReset} and not ${isStored(t, hasContent)}) is true ${oneOf(sql`message_id`, ids)}
+    where (${isStarted(filter)} and r.last_error is not null and not ${isStored(t, hasContent)}) is true
+      ${oneOf(sql`message_id`, ids)}
   `;
 }
 

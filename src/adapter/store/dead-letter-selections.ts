@@ -8,7 +8,7 @@ import type {
   DeadLetterSelection,
   InboxScope,
 } from '../../core/contracts/messages.ts';
-import type { DeadLetterCounts, ReceiptName } from '../../core/input/inbox-summary.ts';
+import type { DeadLetterCounts, ReceiptName, StartedReplay } from '../../core/input/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
@@ -89,7 +89,7 @@ export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Pro
   }
   const { matched, scope, isSelected } = await count(deps, filter, { readsContent: false });
   const started = await startedReplaysOf(deps, filter, null);
-  const erasable = started.filter(({ status }) => status === 'retrying').length;
+  const erasable = started.filter(isRetrying).length;
 
   return {
     matched: matched + started.length,
@@ -103,11 +103,22 @@ export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Pro
 
       if (filter.isByFailure) return;
 
-      yield* batchesOf((await startedReplaysOf(deps, filter, null)).map(receiptKeyOf), nextSize, 'started');
-      yield* batchesOf(await failedReplays(deps, filter, scope.until), nextSize, 'failed');
+      const retrying = (await startedReplaysOf(deps, filter, null)).filter(isRetrying);
+      yield* batchesOf(retrying.map(receiptKeyOf), nextSize, 'started');
+      yield* batchesOf((await failedReplays(deps, filter, scope.until)).map(receiptKeyOf), nextSize, 'failed');
+    },
+    async countLeft() {
+      const running = await startedReplaysOf(deps, filter, null);
+      const failed = filter.isByFailure ? [] : await failedReplays(deps, filter, scope.until);
+
+      return new Set([...running, ...failed.filter(({ at }) => at > scope.until)].map(receiptKeyOf).map(keyOf)).size;
     },
     change: (batch, by) => discard(deps, batch, by, batch.replay ? {} : scope),
   };
+}
+
+function isRetrying({ status }: StartedReplay): boolean {
+  return status === 'retrying';
 }
 
 function receiptKeyOf({ id, consumer }: ReceiptName): ReceiptKey {
@@ -116,14 +127,14 @@ function receiptKeyOf({ id, consumer }: ReceiptName): ReceiptKey {
 
 /** The replays that have failed for good since `until`. Other new dead letters don't belong to the call. */
 async function failedReplays(deps: StoreDeps, { before, isMember, ...filter }: InboxScope, until: Micros) {
-  const found: ReceiptKey[] = [];
+  const found: BriefDeadLetter[] = [];
   for await (const letters of allBriefDeadLetters(deps, { ...filter, since: dateOf(until) })) {
     // The content stays `running` until its consumer has written the outcome.
     const replayed = letters.filter(({ storage }) => storage === 'failed_again' || storage === 'running');
     const selected = replayed.filter(
       each => dateOf(each.receivedAt) < (before ?? Infinity) && isMember?.(each) !== false,
     );
-    found.push(...selected.map(receiptKeyOf));
+    found.push(...selected);
   }
 
   return found;

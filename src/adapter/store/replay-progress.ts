@@ -10,7 +10,7 @@ import {
   countFailing,
   replayPhases,
   startedReplays,
-  waitingReplays,
+  unstoredReplays,
   type StartedRow,
   type ReplayPhase,
 } from '../sql/replay-progress.ts';
@@ -99,7 +99,7 @@ export async function startedReplaysOf(
   const hasContent = await canReadContent(deps, read);
   const { ids, keys } = scope;
 
-  let rows = ids !== undefined && keys === undefined ? await read(waitingReplays(tables, scope, ids, hasContent)) : [];
+  let rows = ids !== undefined && keys === undefined ? await read(unstoredReplays(tables, scope, ids, hasContent)) : [];
   for (const consumer of hasContent ? new Set(scope.consumers ?? (await replayingConsumers(session))) : []) {
     rows = rows.concat(await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest)));
     // SQLite is synchronous: yield to the event loop.

@@ -1,4 +1,4 @@
-import { waitingWarning } from '../../dashboard/queries/incident.ts';
+import { unstoredWarning } from '../../dashboard/queries/incident.ts';
 import { findMessages, maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
 import {
   countHeldBack,
@@ -59,7 +59,7 @@ const storedAdvice =
 const heldBackAdvice =
   'The held-back ones could overtake a message that waits for your broker. Redeliver those first, wait until `messages` no longer lists them as waiting, and then repeat this command.';
 const resetWarning =
-  "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it. In a large inbox, `status` can miss it meanwhile, so check with `messages --depth`.";
+  "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it. In a large inbox, `status` can miss it meanwhile, so check with `messages --depth 1000000`.";
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
   '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. Copies of over a week are in the archive, and one that is older than you keep receipts takes effect again.',
@@ -158,12 +158,12 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
     [started.retrying, 'with a replay that waits for a retry or a delivery'],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
-    [started.running, "skipped: a running replay can't be discarded"],
+    [started.running, 'skipped: running, or retried by the broker'],
     [started.uncertain, 'skipped: a started replay may match, but has lost its error and time of failure'],
   ]);
 
-  const waiting = await waitingWarning(jobs, preview.typed);
-  if (waiting) output.line(styled('yellow', '! '), waiting);
+  const warning = await unstoredWarning(jobs, preview.typed);
+  if (warning) output.line(styled('yellow', '! '), warning);
 
   let run: BulkRun<BulkAnswer & { readonly running?: number }> = {
     result: { matched: 0, affected: 0 },
@@ -209,7 +209,7 @@ async function reportRunning(invocation: Invocation, filter: InboxFilter, runnin
 
   const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
   output.line(styled('red', '✗ '), `Not discarded: ${messages} whose replay has started, and may take effect.`);
-  const advice = 'Except for unreadable records, while they wait for a retry you can discard them by ID';
+  const advice = 'If they are stored and readable, you can discard them by ID while they wait for a retry';
   if (ids.length > 0) output.line(`${advice}: ${named}`);
 }
 

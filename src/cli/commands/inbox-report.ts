@@ -21,21 +21,21 @@ export interface InboxReport extends InboxSummary {
 
 const timedOutWarning = 'Counting the received messages has timed out, so replays may be unfinished.';
 
-/** Null if the database role can't read the inbox, or after a warning that counting has timed out. */
+/** `inbox` is null if the database role can't read the inbox, or after a warning that counting has timed out. */
 export async function inboxReport(
   { jobs, stderr, terminal }: Invocation,
   { group, ...filter }: InboxFilter,
   limit: number,
-): Promise<InboxReport | null> {
+): Promise<{ inbox: InboxReport | null; hasTimedOut: boolean }> {
   const { summary, hasTimedOut } = await countInbox(jobs);
   if (hasTimedOut) stderr.line(styled('yellow', '! '), timedOutWarning);
-  if (summary === null) return null;
+  if (summary === null) return { inbox: null, hasTimedOut };
 
   const only = (each: InboxGroup) => group === undefined || messageGroupKey(each) === messageGroupKey({ id: group });
   const found = await nullIfTooSlow(displayedGroups(jobs, filter, { redact: 'secrets' }, { limit, only }));
   const now = new Date(terminal.now());
 
-  return {
+  const inbox = {
     ...summary,
     replays: summary.replays
       .filter(({ consumer }) => filter.consumers?.includes(consumer) ?? true)
@@ -45,6 +45,7 @@ export async function inboxReport(
     failedAgain: found?.total.failedAgain ?? 0,
     searchedTo: found?.searchedTo ?? null,
   };
+  return { inbox, hasTimedOut };
 }
 
 export function hasUnfinished({ deadLetters, failing, replays }: InboxSummary): boolean {

@@ -28,7 +28,7 @@ export const status: Command = {
     const queues = await queueSummaries(jobs);
     const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
     const overview = await jobs.admin.overview({ failedSince });
-    const inbox = await inboxReport(invocation, {}, maxGroups);
+    const { inbox, hasTimedOut } = await inboxReport(invocation, {}, maxGroups);
     const isHealthy = overview.problems.length === 0;
 
     if (invocation.isJson) {
@@ -39,7 +39,12 @@ export const status: Command = {
       });
     } else {
       const problems = await Promise.all(overview.problems.map(problem => recounted(jobs, problem, failedSince)));
-      printStatus(invocation, { ...overview, problems }, queues, inbox !== null && hasUnfinished(inbox));
+      printStatus(
+        invocation,
+        { ...overview, problems },
+        queues,
+        hasTimedOut || (inbox !== null && hasUnfinished(inbox)),
+      );
       if (inbox !== null) {
         printInboxCounts(invocation, inbox);
         printGroupCommands(invocation, inbox);
@@ -186,7 +191,7 @@ function printStatus(
   invocation: Invocation,
   overview: Overview,
   queues: readonly QueueSummary[],
-  hasMessages: boolean,
+  mayHaveMessages: boolean,
 ): void {
   const { problems, executors, limitKeys } = overview;
   const { stdout, terminal } = invocation;
@@ -207,7 +212,7 @@ function printStatus(
       queues.map(queue => queueRow(queue, now)),
     );
   } else if (findings.length === 0) {
-    stdout.line(`${hasMessages ? '' : 'No problems. '}No jobs are waiting.`);
+    stdout.line(`${mayHaveMessages ? '' : 'No problems. '}No jobs are waiting.`);
   }
   if (limitKeys !== undefined) {
     const { full, paused, isMore } = limitKeys;

@@ -22,7 +22,7 @@ import {
   pageAfterBulk,
   waitingIn,
 } from '../queries/dead-letters.ts';
-import { waitingWarning } from '../queries/incident.ts';
+import { unstoredWarning } from '../queries/incident.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
   countHeldBack,
@@ -147,7 +147,7 @@ async function discardWarnings({ query, authorized }: Context, selection: Select
       `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
     uncertain > 0 &&
       `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} won’t be discarded. ${uncertainAdvice}`,
-    await waitingWarning(authorized.allScopes(), filter),
+    await unstoredWarning(authorized.allScopes(), filter),
   ].filter(text => text !== false);
 }
 
@@ -155,7 +155,7 @@ export const uncertainAdvice =
   'A started replay has lost its error and time of failure, so it may or may not belong to the selection. Check each under Replays.';
 
 export const runningAdvice =
-  'Under Replays, you can discard one while it waits for a retry, unless it is an unreadable record.';
+  'Under Replays, you can discard one while it waits for a retry, if it is stored and readable.';
 
 async function orderWarnings({ authorized }: Context, selection: Selection): Promise<string[]> {
   const { filter, waiting, isMore } = selection;
@@ -183,7 +183,12 @@ export const heldBackAdvice =
 const batchText = `Each confirmation changes up to ${numberText(maxBatchSize)} messages. The command line changes any number at once.`;
 
 function filterText(query: URLSearchParams, filter: InboxFilter, sample: readonly DeadLetteredMessage[]): Html {
-  const active = { ...activeFilters(query), ...(filter.group !== undefined && { group: groupText(sample) }) };
+  const [member] = filter.group === undefined ? [] : sample;
+  const active = {
+    ...activeFilters(query),
+    ...(filter.group !== undefined && { group: groupText(sample) }),
+    ...(member && { consumer: member.consumer, name: member.name }),
+  };
   const parts = deadLetterFields
     .filter(name => name in active)
     .map(name => html` · ${filterLabels[name]} <strong>${name === 'since' || name === 'before' ? time(filter[name]!) : untrustedText(active[name]!)}</strong>`); // prettier-ignore

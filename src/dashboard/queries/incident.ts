@@ -30,10 +30,16 @@ export async function countInbox(jobs: DashboardJobs) {
   return { summary: found?.[0] ?? null, hasTimedOut: found === null };
 }
 
-/** A warning for the preview of a discard without ids. */
-export async function waitingWarning(jobs: DashboardJobs, { ids }: InboxFilter): Promise<string | false> {
-  const count = ids === undefined ? ((await inboxSummary(jobs))?.waitingForDelivery.count ?? 0) : 0;
-  return count > 0 && 'Replayed messages that wait for a redelivery aren’t discarded, unless you select them by ID.';
+/** A warning for the preview of a discard without ids, which can't find the replays of unstored messages. */
+export async function unstoredWarning(jobs: DashboardJobs, { ids }: InboxFilter): Promise<string | false> {
+  if (ids !== undefined) return false;
+
+  const { summary, hasTimedOut } = await countInbox(jobs);
+  const mayHaveSome = hasTimedOut || (summary !== null && (summary.failing.count > 0 || summary.failing.isMore));
+  return (
+    mayHaveSome &&
+    'If you have replayed messages that aren’t stored, this doesn’t discard or count them, and they can still take effect. Look for them among the failing messages.'
+  );
 }
 
 /** The number of unfinished replays of stored messages. */
