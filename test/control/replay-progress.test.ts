@@ -241,6 +241,19 @@ forEachDriver(driver => {
       expect(answer).toEqual({ matched: 3, affected: 2, running: 1 });
     });
 
+    test('leaves a replay whose handler starts between the read and the write', async () => {
+      await add({ id: 'a' });
+      await start('a');
+      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
+
+      for await (const batch of selection.batches(() => 250)) {
+        await lease('a', 1000);
+        expect([batch.ids, await selection.change(batch, {})]).toEqual([['a'], []]);
+      }
+
+      expect.assertions(1);
+    });
+
     test('counts a replay that fails again just after the last batch', async () => {
       await add({ id: 'a' });
       const owner = await start('a');
