@@ -96,7 +96,9 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
 
     await run('inbox.list(');
     expect(printed).toEqual([expect.stringContaining('a bad deployment'), '{"of":"stored"}']);
-    await run('inbox.replayAll(');
+    await run('inbox.groups(');
+    expect(await jobs.inbox.get('stored', 'billing')).toMatchObject({ isReplaying: false });
+    await run('inbox.replayAll(filter');
     expect(await jobs.inbox.get('stored', 'billing')).toMatchObject({ isReplaying: true });
     await run('inbox.discard(');
     expect(await jobs.inbox.get('stored', 'billing')).toBeNull();

@@ -34,7 +34,7 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
       const orm = await createOrm(driver, jobEntities, { file: true });
       const logger = new Log();
       const jobs = withoutReplayNotice(new Jobs({ orm, logger, notifications: false }));
-      const target = { driver, orm };
+      const target = { driver, orm, jobs };
       const consume = (tenant: string, handle: (id: string) => unknown) =>
         rabbitmq({ url: `${server.url}/${tenant}`, logger }).consume(
           jobs,

@@ -1,4 +1,5 @@
 import { expect } from '@jest/globals';
+import { inboxSummary } from '../../../src/dashboard/queries/incident.ts';
 import type { Jobs } from '../../../src/index.ts';
 import { Operator } from '../../cli/support/operator.ts';
 import type { TestJobs } from '../../support/builders.ts';
@@ -52,10 +53,8 @@ export async function runCommand(target: Target, command: string): Promise<void>
   expect(code === 0 ? '' : out + err).toBe('');
 }
 
-/** The query with which the guide shows that a consumer's replays have finished. */
-export async function haveReplaysFinished({ orm }: Pick<Target, 'orm'>, consumer: string): Promise<boolean> {
-  const [query] = sqlIn(sectionOf('docs/dead-messages.md', 'Replay after a bad deployment'));
-  const [row] = await orm.em.fork().execute<object[]>(query!.replace('billing', consumer));
-
-  return Number(Object.values(row!)[0]) === 0;
+/** Whether `messages` and the dashboard, which the guide names, count no more replays of a consumer. */
+export async function haveReplaysFinished({ jobs }: Pick<Target, 'jobs'>, consumer: string): Promise<boolean> {
+  const summary = await inboxSummary(jobs as never);
+  return !summary!.replays.some(replays => replays.consumer === consumer);
 }
