@@ -208,8 +208,12 @@ async function reportRunning(invocation: Invocation, filter: InboxFilter, runnin
   }
 
   const named = `${ids.slice(0, maxNamedIds).map(shellQuote).join(' ')}${ids.length > maxNamedIds ? ' …' : ''}`;
-  output.line(styled('red', '✗ '), `Not discarded: ${messages} whose replay has started, and may take effect.`);
-  const advice = 'If they are stored and readable, you can discard them by ID while they wait for a retry';
+  output.line(
+    styled('red', '✗ '),
+    `Not discarded: ${messages} whose replay or retry has started, and may take effect.`,
+  );
+  const advice =
+    'Try again when they are dead letters, or if they are stored and readable, while they wait for a retry';
   if (ids.length > 0) output.line(`${advice}: ${named}`);
 }
 

@@ -47,7 +47,7 @@ export const discardDeadLetter: Action = {
   notices: {
     done: successNotice('The dead letter was discarded. It counts as processed from now on.'),
     running: warningNotice(
-      'The message wasn’t discarded, because its replay is running. Try again if that attempt fails.',
+      'The message wasn’t discarded, because its replay is running. Try again if it is dead-lettered again.',
     ),
     unchanged,
   },
