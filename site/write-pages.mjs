@@ -18,7 +18,10 @@ export function writeManual() {
   write('public/llms.txt', llmsIndex(texts));
   write('public/llms-full.txt', llmsFullText(texts));
   write('public/icon.svg', textOf('src/dashboard/browser/icon.svg'));
-  fs.cpSync(path.join(root, 'docs/pictures'), path.join(pagesFolder, 'public/docs/pictures'), { recursive: true });
+  // Vite bundles a Markdown image from beside its page, and serves those of HTML tags from `public`.
+  for (const folder of ['docs/pictures', 'public/docs/pictures']) {
+    fs.cpSync(path.join(root, 'docs/pictures'), path.join(pagesFolder, folder), { recursive: true });
+  }
 }
 
 export function writeApiReference() {
