@@ -85,7 +85,9 @@ forEachDriver(driver => {
       expect(await listed(filter)).toEqual(ids);
       expect(await on.jobs.inbox.replayAll(filter, all)).toEqual(answer);
       expect(await stored('queued')).toEqual(ids.toSorted());
-      expect(await on.jobs.inbox.discard(filter, all)).toEqual(answer);
+      // A failing message may be an unstored replay, so a discard reports that it has left it.
+      const left = filter.ids?.includes('live') && { matched: ids.length + 1, running: 1 };
+      expect(await on.jobs.inbox.discard(filter, all)).toEqual({ ...answer, ...left });
       expect(await stored()).toEqual(before.filter(id => !ids.includes(id)));
     });
 
