@@ -105,11 +105,11 @@ export async function selectForDiscard(deps: StoreDeps, filter: InboxScope): Pro
 
       const retrying = (await startedReplaysOf(deps, filter, null)).filter(isRetrying);
       yield* batchesOf(retrying.map(receiptKeyOf), nextSize, 'started');
-      yield* batchesOf((await failedReplays(deps, filter, scope.until)).map(receiptKeyOf), nextSize, 'failed');
+      yield* batchesOf((await failedReplays(deps, filter, scope)).map(receiptKeyOf), nextSize, 'failed');
     },
     async countLeft() {
       const running = await startedReplaysOf(deps, filter, null);
-      const failed = filter.isByFailure ? [] : await failedReplays(deps, filter, scope.until);
+      const failed = filter.isByFailure ? [] : await failedReplays(deps, filter, scope);
 
       return new Set([...running, ...failed.filter(({ at }) => at > scope.until)].map(receiptKeyOf).map(keyOf)).size;
     },
@@ -126,9 +126,14 @@ function receiptKeyOf({ id, consumer }: ReceiptName): ReceiptKey {
 }
 
 /** The replays that have failed for good since `until`. Other new dead letters don't belong to the call. */
-async function failedReplays(deps: StoreDeps, { before, isMember, ...filter }: InboxScope, until: Micros) {
+async function failedReplays(
+  deps: StoreDeps,
+  { before, isMember, ...filter }: InboxScope,
+  { until, scansKeys }: { readonly until: Micros; readonly scansKeys: boolean },
+) {
+  const newer: DeadLetterScope = { ...filter, since: dateOf(until), scansKeys };
   const found: BriefDeadLetter[] = [];
-  for await (const letters of allBriefDeadLetters(deps, { ...filter, since: dateOf(until) })) {
+  for await (const letters of allBriefDeadLetters(deps, newer)) {
     // The content stays `running` until its consumer has written the outcome.
     const replayed = letters.filter(({ storage }) => storage === 'failed_again' || storage === 'running');
     const selected = replayed.filter(
