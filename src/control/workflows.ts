@@ -1,27 +1,28 @@
 import { describeKey, InvalidOptionError, shown } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { ListedJob } from '../core/contracts/job-queries.ts';
 import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
 import type { Signal } from '../core/contracts/step-store.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
+import { checkedId, checkedReason } from '../core/job/option-checks.ts';
 import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
+import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
 import { nextRound } from '../core/input/next-round.ts';
 import { timeLimited } from '../core/input/time-limited.ts';
+import { batchOwners, markOwners } from '../core/stores/workflow-members.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
 import { checkedSignal, sendNextRound, sendSignal, signalValueText } from './steps.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
 
-const membersPerPage = 200;
-
 /** An operator's repairs of a workflow. */
 export interface WorkflowControl {
   /**
    * Cancels a job, the members of its batches, the members of theirs, and so on. It also does so below jobs that have
-   * finished. It isn't atomic; repeat it after an error.
+   * finished. It isn't atomic; repeat it after an error. An `onCancel` job waits for the cancelled members that are still
+   * running, for up to five minutes.
    *
    * @returns `job`: what `cancel()` returns for the job itself. `descendants`: how many others were cancelled, or asked to stop
    */
@@ -48,13 +49,14 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   const { scope } = control;
 
   return {
-    cancelWorkflow: async (id, options = {}) => {
-      const job = await control.cancel(id, checkKnown(options, ['actor', 'reason']));
-      const descendants = await withStores('cancelWorkflow()', stores =>
-        cancelDescendants(stores, { scope, id }, options),
-      );
+    cancelWorkflow: (id, options = {}) => {
+      return withStores('cancelWorkflow()', stores => {
+        const { reason, ...by } = checkKnown(options, ['actor', 'reason']);
+        checkedReason(reason);
+        doneBy(by);
 
-      return Object.freeze({ job, descendants });
+        return cancelWorkflow(stores, { scope, id: checkedId(id) }, () => control.cancel(id, options), options);
+      });
     },
     sendSignal: (id, name, options = {}) => {
       return withStores('sendSignal()', async ({ jobs, events }) => {
@@ -81,30 +83,27 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   };
 }
 
-/**
- * Works from the top down. A cancel request refuses the checkpoints that add members, so once an owner is cancelled, its
- * batches are complete.
- */
-async function cancelDescendants(stores: ControlStores, { scope, id }: JobKey, options: ActorOption): Promise<number> {
-  const { batches } = stores.jobs.steps;
-  const owners = new Set(await batches.ownersAmong(scope, [id]));
+/** The marks stay after an error, so that a cancel job finishes the work. */
+async function cancelWorkflow(
+  stores: ControlStores,
+  key: JobKey,
+  cancel: () => Promise<CancelAnswer>,
+  options: ActorOption,
+) {
+  const { jobs } = stores;
+  const { scope } = key;
   const all = { ...options, limit: 'all' } as const;
-  const hasTimeout = timeLimited in options;
-  let cancelled = 0;
+  const marked = (await jobs.steps.markCancellingMembers(key, true)) ? [key] : [];
+  const mark = async (members: JobSnapshot[]) => void marked.push(...(await markOwners(jobs, scope, members)));
 
-  for (const batchOf of owners) {
-    cancelled += (await cancelAll(stores, { scope, batchOf }, all)).affected;
-
-    let page: ListedJob[] = [];
-    do {
-      const after = page.at(-1)?.position ?? null;
-      page = await stores.jobs.list({ scope, batchOf }, { after, limit: membersPerPage, hasTimeout });
-      const started = page.filter(({ job }) => job.attemptCount > 0).map(({ job }) => job.id);
-      (await batches.ownersAmong(scope, started)).forEach(owner => owners.add(owner));
-    } while (page.length === membersPerPage);
+  const job = await cancel();
+  let descendants = 0;
+  for await (const batchOf of batchOwners(jobs, key, timeLimited in options)) {
+    descendants += (await cancelAll(stores, { scope, batchOf }, all, mark)).affected;
   }
+  for (const each of marked) await jobs.steps.markCancellingMembers(each, false);
 
-  return cancelled;
+  return Object.freeze({ job, descendants });
 }
 
 async function freeRound({ steps }: ControlStores['jobs'], job: JobKey, name: string): Promise<FreeRound> {

@@ -39,6 +39,7 @@ export function completeStore(store: JobStore & Partial<ExecutorStore & StoreFla
     ...forwarded(store, [
       'register', 'renew', 'retire', 'retireUnleased', 'subscribe', 'claim', 'progress', 'status', 'settle', 'release',
       'running', 'recover', 'recoverLapsed', 'resolve', 'prune', 'counts', 'results', 'replaceAttemptLog', 'expireLane',
+      'get', 'list', 'cancelAll',
     ]), // prettier-ignore
     get steps() {
       return store.steps!;

@@ -10,7 +10,7 @@ import {
   type Signal,
   type StepStore,
 } from '../core/contracts/step-store.ts';
-import { isCancelRow } from '../core/job/cancel-job.ts';
+import { cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { firstRoundNames, roundName, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
@@ -128,6 +128,14 @@ export class MemoryStepStore implements StepStore {
       }
     });
     return 'sent';
+  }
+
+  async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
+    const declared = this.#database.steps.get(key, cancelRows.declared);
+    if (declared !== undefined)
+      this.#database.atomically(() => this.#put(key, { ...declared, total: Number(isMarked) }));
+
+    return declared !== undefined;
   }
 
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {

@@ -74,7 +74,7 @@ export class MikroOrmBatchStore implements BatchStore {
 
   async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
     const { tables } = this.#deps.session;
-    const rows = ids.length === 0 ? [] : await readIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
+    const rows = ids.length === 0 ? [] : await runIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
 
     return rows.map(row => row.job_id);
   }
@@ -157,7 +157,7 @@ export class WaitingOwners {
 
     for (let after = ''; ; await nextTurn()) {
       const probe = dialect.steps.probe(session.tables, batchesAfter(session.tables, after, pageSize, clock.now()));
-      const page = await readIfMigrated(this.#deps, probe);
+      const page = await runIfMigrated(this.#deps, probe);
       await this.#wakeCompleted(page);
       if (page.length < pageSize) {
         return;
@@ -223,16 +223,17 @@ function makeDue({ state, nextRunAt }: JobRecord, { now }: TransitionContext): T
  * database that was set up for an earlier release. It looks for the table first only in an open transaction, which a
  * failed statement would abort: otherwise an idle executor would send more than one statement every three seconds.
  */
-export async function readIfMigrated<R>(
+export async function runIfMigrated<R>(
   { session, dialect }: Pick<TransitionDeps, 'session' | 'dialect'>,
   command: Command<R>,
+  run = session.read,
 ): Promise<R[]> {
   const { read, tables, isTransaction } = session;
   if (isTransaction) {
-    return (await dialect.hasTable(read, tables.step, 'select')) ? read(command) : [];
+    return (await dialect.hasTable(read, tables.step, 'select')) ? run(command) : [];
   }
 
-  return read(command).catch((error: unknown) => {
+  return run(command).catch((error: unknown) => {
     if (error instanceof SchemaMissingError || isPermissionDenied(error)) {
       return [];
     }

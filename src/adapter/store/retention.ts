@@ -25,7 +25,7 @@ import { list, sql, type Statement } from '../sql/statement.ts';
 import { pageOfStepOwners, type StepOwner } from '../sql/steps.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { Continuations } from './continuations.ts';
-import { readIfMigrated } from './batches.ts';
+import { runIfMigrated } from './batches.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** Deletes finished jobs: those past their retention (prune), and those that an operator names (purge). */
@@ -223,7 +223,7 @@ async function unlessMember(
   now: Micros,
 ): Promise<Statement> {
   const { tables } = session;
-  if ((await readIfMigrated({ session, dialect }, anyBatch(tables))).length === 0) {
+  if ((await runIfMigrated({ session, dialect }, anyBatch(tables))).length === 0) {
     return sql``;
   }
 

@@ -4,6 +4,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
+import { cancelRows } from '../../core/job/cancel-job.ts';
 import type { StoredRounds } from '../../core/job/signal-rounds.ts';
 import { isFinished } from '../../core/job/states.ts';
 import {
@@ -36,11 +37,11 @@ import {
 } from '../sql/signals.ts';
 import { readLatest } from '../sql/read-latest.ts';
 import { sql, type Run, type Statement } from '../sql/statement.ts';
-import { armJob, isStepOf, readSteps, renewBudget, toStoredStep } from '../sql/steps.ts';
+import { armJob, isStepOf, readSteps, renewBudget, setStepTotal, toStoredStep } from '../sql/steps.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import type { Tables } from '../sql/tables.ts';
 import { AuditTrail } from './audit-trail.ts';
-import { MikroOrmBatchStore } from './batches.ts';
+import { MikroOrmBatchStore, runIfMigrated } from './batches.ts';
 import { withIdleTimeout, type StoreDeps } from './store-deps.ts';
 
 /** Stores the steps and signals of jobs. */
@@ -89,6 +90,14 @@ export class MikroOrmStepStore implements StepStore {
 
   signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
     return sendSignal(this.#deps, key, signal);
+  }
+
+  async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
+    const { session, clock } = this.#deps;
+    const mark = { name: cancelRows.declared, total: Number(isMarked) };
+    const update = setStepTotal(session.tables, hashedKey(key), mark, clock.now());
+
+    return (await runIfMigrated(this.#deps, update, session.write)).length > 0;
   }
 
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {

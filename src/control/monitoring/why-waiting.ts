@@ -3,6 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
+import { awaitedMembersNote } from '../../core/job/cancel-job.ts';
 import { awaitsKey } from '../../core/job/dedupe.ts';
 import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
@@ -147,6 +148,12 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
         return (
           "Its stored steps or payload don't fit the deployed code (workflow_unknown). Deploy a release that knows this " +
           `workflow, or cancel the job. It is tried again at ${found.dueAt.toISOString()}.`
+        );
+      }
+      if (job.progressMessage === awaitedMembersNote) {
+        return (
+          'It is an `onCancel` job, and waits for the cancelled batch members of its workflow to end, for up to five minutes. ' +
+          `To list them, use the filter \`batchOf\`. It checks again at ${found.dueAt.toISOString()}.`
         );
       }
       if (found.retriedStep !== undefined) {

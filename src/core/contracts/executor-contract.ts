@@ -17,6 +17,7 @@ export interface ExecutorStore
 type StoreMember =
   | 'register' | 'updateExecutor' | 'renew' | 'retire' | 'retireUnleased' | 'subscribe'
   | 'claim' | 'progress' | 'status' | 'settle' | 'release' | 'results' | 'steps' | 'replaceAttemptLog'
+  | 'get' | 'list' | 'cancelAll'
   | 'running' | 'recover' | 'recoverLapsed' | 'resolve'
   | 'attempts' | 'counts' | 'executors' | 'lanes' | 'writeStatistics'
   | 'prune' | 'pruneAudit' | 'pruneStatistics';

@@ -46,6 +46,14 @@ export interface StepStore {
   /** Reads the rounds of a signal without locks, so the result may be outdated. Its cost doesn't depend on their number. */
   rounds(key: JobKey, name: string): Promise<StoredRounds>;
 
+  /**
+   * Marks a workflow with `onCancel` for as long as `cancelWorkflow()` is cancelling its members, so that its cancel job
+   * waits for them, and can finish that work after a crash.
+   *
+   * @returns false if the job hasn't stored the option, or the role can't change steps
+   */
+  markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean>;
+
   readonly batches: BatchStore;
 }
 

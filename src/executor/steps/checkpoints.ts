@@ -4,9 +4,11 @@ import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { CheckpointWriter } from '../../core/contracts/step-environment.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { cancelJobOptionsOf } from '../../core/job/cancel-job.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { listedName, StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
+import { InterruptedSteps } from './interrupted-steps.ts';
 import { NewestCheckpoints } from './newest-checkpoints.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { StepParts, SteppedAttempt } from './step-parts.ts';
@@ -16,6 +18,8 @@ type CheckpointParts = Pick<StepParts, 'store' | 'environment' | 'clock' | 'even
 /** Reads and writes the steps of one attempt, and counts its progress. */
 export class Checkpoints implements CheckpointWriter {
   readonly newest: NewestCheckpoints;
+  /** Null without `onCancel`. */
+  readonly interrupted: InterruptedSteps | null;
   readonly #run: SteppedAttempt;
   readonly #history: StepHistory;
   readonly #budget: RetryBudget;
@@ -23,6 +27,7 @@ export class Checkpoints implements CheckpointWriter {
 
   constructor(run: SteppedAttempt, history: StepHistory, budget: RetryBudget, parts: CheckpointParts) {
     this.newest = new NewestCheckpoints(run.ref);
+    this.interrupted = cancelJobOptionsOf(history.definition) === undefined ? null : new InterruptedSteps(run);
     this.#run = run;
     this.#history = history;
     this.#budget = budget;
@@ -49,6 +54,7 @@ export class Checkpoints implements CheckpointWriter {
       return false;
     }
 
+    this.interrupted?.remove(step.name);
     // The notification of the cancel may come too late to keep the next step from beginning.
     if (answer === 'cancel_requested') {
       this.#run.abort('cancelled');
@@ -100,6 +106,7 @@ export class Checkpoints implements CheckpointWriter {
     const { clock, events } = this.#parts;
     const now = clock.now();
     this.newest.committed(step);
+    this.interrupted?.remove(name);
     this.#budget.renewed(now);
     this.#run.stepped(now);
     this.#parts.replay?.progressed();

@@ -141,7 +141,7 @@ export class StepRetries {
 }
 
 function attemptsUsedBy(stored: Checkpoint | undefined): number {
-  return stored === undefined ? 0 : failureOf(stored).used;
+  return stored?.isFailure ? failureOf(stored).used : 0;
 }
 
 function describe(error: unknown, used: number): StepFailure {

@@ -42,6 +42,7 @@ export class WorkSteps {
       isWorking = true;
       const step = await this.#doneStep(name, stored, work);
       isWorking = false;
+      this.#parts.checkpoints.interrupted?.add(step, true);
       this.#refuseOpenTransaction(name);
       sequence.throwIfCutShort();
       return step;
@@ -73,9 +74,11 @@ export class WorkSteps {
 
     let hasBegun = false;
     const run = () =>
-      this.#transactions.commit({ name, kind: 'step' }, em => {
+      this.#transactions.commit({ name, kind: 'step' }, async em => {
         hasBegun = true;
-        return this.#doneStep(name, stored, () => work(em));
+        const step = await this.#doneStep(name, stored, () => work(em));
+        this.#parts.checkpoints.interrupted?.add(step);
+        return step;
       });
 
     return this.#transactions.inTurn(() =>
@@ -106,6 +109,8 @@ export class WorkSteps {
     while (!(step instanceof Suspension) && step.state !== 'done') {
       const last: Checkpoint = step;
       const work = async (em: unknown) => {
+        // The cursor that the page returns would make a later attempt skip the page.
+        if (last.total === 0) this.#parts.checkpoints.interrupted?.add(last);
         const next = await page(em, storedValue(last.value) as never);
         return this.#warnOfLostValue(afterPage(last, next, visited), next);
       };
@@ -115,15 +120,18 @@ export class WorkSteps {
     return step;
   }
 
-  async #doneStep(name: string, failure: Checkpoint | undefined, work: () => unknown): Promise<Checkpoint> {
-    const startedAt = this.#parts.store.steps.nextTime();
+  async #doneStep(name: string, stored: Checkpoint | undefined, work: () => unknown): Promise<Checkpoint> {
+    const begun = {
+      ...openStep(name, 'step'),
+      total: stored?.total ?? 0,
+      startedAt: this.#parts.store.steps.nextTime(),
+    };
+    // A stored row shows the step already, perhaps with the value of an earlier attempt.
+    if (stored === undefined) this.#parts.checkpoints.interrupted?.add(begun);
     const returned = await work();
     const value = stepValueText(name, returned, this.#transactions.stagedIdBytes);
 
-    return this.#warnOfLostValue(
-      { ...openStep(name, 'step'), state: 'done', value, total: failure?.total ?? 0, startedAt },
-      returned,
-    );
+    return this.#warnOfLostValue({ ...begun, state: 'done', value }, returned);
   }
 
   /** A payload with such a value is refused. A step has had its effect by now, and handlers often ignore its value. */

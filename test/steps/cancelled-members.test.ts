@@ -1,0 +1,208 @@
+import { expect, jest, test } from '@jest/globals';
+import type { BatchStore } from '../../src/core/contracts/step-store.ts';
+import { defineJob, defineWorkflow } from '../../src/index.ts';
+import { latch } from '../executor/support/latch.ts';
+import { until } from '../support/until.ts';
+import { aDay, fail, tap } from './flow.ts';
+import { forEachStore, type StepWorld } from './support.ts';
+
+/** The number of levels of workflows below this one. Those of the last level have rooms as members. */
+type Levels = number;
+
+const undo = defineJob<Levels>()({ name: 'undo', maxAttempts: 1 });
+const room = defineJob<null>()({ name: 'room' });
+const trip = defineWorkflow<Levels>()({ name: 'trip', steps: ['stage', 'parts'], onCancel: undo });
+const minute = 60_000;
+
+function tripsOf(world: StepWorld) {
+  const [reserved, effects] = [latch(), [] as string[]];
+  const { jobs } = world;
+  const handlers = {
+    trip: jobs.handler(trip, async job => {
+      const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
+      await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
+      await job.waitForBatch('parts', aDay);
+    }),
+    room: jobs.handler(room, () => reserved.opened.then(() => void effects.push('reserved'))),
+    undo: jobs.handler(undo, job => void effects.push(`undone ${job.failure!.id}`)),
+  };
+  const submit = async (levels: Levels) => {
+    await jobs.submit(trip.create(levels, { id: 'trip' }));
+    await world.drain(handlers.trip);
+  };
+
+  return {
+    effects,
+    handlers,
+    submit,
+    async withRunningRoom(levels: Levels = 0) {
+      await submit(levels);
+      await world.start([handlers.room], { abortGrace: '1h', drainTimeout: 1 });
+      await until(async () => (await world.stateOf('room')) === 'running');
+    },
+    async endRoom() {
+      reserved.open();
+      await world.settled('room');
+    },
+    async undoAfter(ms: number) {
+      world.clock.advance(ms);
+      await world.drain(handlers.undo);
+    },
+    cancelJobId: async () => (await jobs.admin.list({ names: [undo.name] })).jobs[0]!.id,
+  };
+}
+
+forEachStore(world => {
+  /** Makes `cancelWorkflow()` lose its database right after it has cancelled this job. */
+  async function failCancelWorkflowAfter(id: string): Promise<void> {
+    const unsubscribe = world.jobs.events.subscribe(event => {
+      if (event.event !== 'cancel_requested' || event.id !== id) return;
+      // Each call has a store of its own.
+      const read = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'ownersAmong');
+      read.mockImplementation(async () => (read.mockRestore(), fail()));
+    });
+
+    await expect(world.jobs.cancelWorkflow('trip', { reason: 'withdrawn' })).rejects.toThrow('boom');
+    unsubscribe();
+  }
+
+  test.each([
+    ['its members', 0, ['undone trip']],
+    ["its members' members", 1, ['undone trip', 'undone leg']],
+  ])('after `cancelWorkflow()`, a cancel job waits for %s without using an attempt', async (_, levels, undone) => {
+    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
+    await withRunningRoom(levels);
+
+    await world.jobs.cancelWorkflow('trip');
+    for (const ms of [0, 1000, 4 * minute]) await undoAfter(ms);
+    expect(effects).toEqual([]);
+    await endRoom();
+    await undoAfter(5000);
+
+    expect([effects[0], effects.slice(1).sort()]).toEqual(['reserved', undone.sort()]);
+    expect(world.log.troubles).toEqual([]);
+  });
+
+  test('`whyWaiting()` explains the wait', async () => {
+    const { withRunningRoom, undoAfter, endRoom, cancelJobId } = tripsOf(world);
+    await withRunningRoom();
+    await world.jobs.cancelWorkflow('trip');
+    await undoAfter(0);
+
+    expect(await world.jobs.whyWaiting(await cancelJobId()).finally(endRoom)).toMatchObject({
+      reason: 'due_later',
+      text: expect.stringContaining('waits for the cancelled batch members of its workflow'),
+    });
+  });
+
+  test('it also waits for the members that `cancelAll()` has cancelled with the workflow', async () => {
+    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
+    await withRunningRoom();
+
+    await world.jobs.admin.cancelAll({}, { limit: 'all' });
+    await undoAfter(0);
+    await endRoom();
+    await undoAfter(5000);
+
+    expect(effects).toEqual(['reserved', 'undone trip']);
+  });
+
+  test('it starts in its first attempt if no member is running', async () => {
+    const { submit, undoAfter, effects, cancelJobId } = tripsOf(world);
+    await submit(0);
+
+    expect(await world.jobs.cancelWorkflow('trip')).toEqual({ job: 'cancelled', descendants: 1 });
+    await undoAfter(0);
+
+    expect([effects, (await world.jobs.get(await cancelJobId()))!.attemptCount]).toEqual([['undone trip'], 1]);
+  });
+
+  test('it starts after five minutes beside a member that only it can stop, and warns if that one runs on', async () => {
+    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
+    await withRunningRoom();
+    await world.jobs.cancelWorkflow('trip');
+
+    await undoAfter(5 * minute);
+    await endRoom();
+
+    expect(effects).toEqual(['undone trip', 'reserved']);
+    expect(world.log.of('batch_still_running')).toMatchObject([{ workflowId: 'trip' }]);
+  });
+
+  test.each([0, 1])('after `cancel()` it starts at once, and warns of members (%i levels between)', async levels => {
+    const { submit, undoAfter, effects } = tripsOf(world);
+    await submit(levels);
+
+    await world.jobs.cancel('trip');
+    await undoAfter(0);
+
+    expect([effects, await world.stateOf('room')]).toEqual([['undone trip'], 'queued']);
+    expect(world.log.troubles).toEqual(['batch_still_running']);
+  });
+
+  test("it doesn't warn if it has stopped the members itself", async () => {
+    await tripsOf(world).submit(1);
+    await world.jobs.cancel('trip');
+
+    await world.drain(world.jobs.handler(undo, async job => void (await world.jobs.cancelWorkflow(job.failure!.id))));
+
+    expect([await world.stateOf('room'), world.log.troubles]).toEqual(['cancelled', []]);
+  });
+
+  test('a member that is retried after `cancelWorkflow()` stays queued', async () => {
+    const { submit, undoAfter, effects } = tripsOf(world);
+    await submit(0);
+    await world.jobs.cancelWorkflow('trip');
+    await world.jobs.retry('room');
+
+    await undoAfter(minute);
+
+    expect([effects, await world.stateOf('room')]).toEqual([['undone trip'], 'queued']);
+  });
+
+  test('it finishes a `cancelWorkflow()` that has not reached the members within 30 s, and then waits for them', async () => {
+    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
+    await withRunningRoom(1);
+    await failCancelWorkflowAfter('trip');
+
+    await undoAfter(20_000);
+    expect([effects, await world.stateOf('leg')]).toEqual([[], 'queued']);
+    await undoAfter(11_000);
+    expect([effects, await world.jobs.get('leg')]).toMatchObject([
+      [],
+      { state: 'cancelled', cancelReason: 'withdrawn' },
+    ]);
+    await endRoom();
+    await undoAfter(5000);
+
+    expect([effects[0], effects.slice(1).sort()]).toEqual(['reserved', ['undone leg', 'undone trip']]);
+  });
+
+  test("a member's cancel job waits until `cancelWorkflow()` has reached the members below it", async () => {
+    const { submit, undoAfter, effects } = tripsOf(world);
+    await submit(1);
+    await failCancelWorkflowAfter('leg');
+
+    await undoAfter(0);
+    expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
+    await undoAfter(minute);
+
+    expect([effects.sort(), await world.stateOf('room')]).toEqual([['undone leg', 'undone trip'], 'cancelled']);
+  });
+
+  test("a failed read of the members doesn't use the job's only attempt", async () => {
+    const { submit, effects, handlers, cancelJobId } = tripsOf(world);
+    await submit(0);
+    await world.jobs.cancelWorkflow('trip');
+    let reads = 0;
+    tap(world.steps.batches, 'ownersAmong', async call => (reads++ === 0 ? fail() : call()));
+
+    await world.start([handlers.undo]);
+    const id = await cancelJobId();
+    await world.settled(id);
+    await world.jobs.runNow(id);
+    await world.settled(id, 2);
+
+    expect([effects, world.log.troubles]).toEqual([['undone trip'], ['checkpoint_failed']]);
+  });
+});
