@@ -99,6 +99,10 @@ export declare const bus: { send(messages: object[], options: { readonly signal:
 export declare const registry: { decode(value: Buffer): Promise<{ orderId: string }> };
 export declare const book: (content: string) => Promise<void>;
 export declare const warehouse: { reserve(orderId: string): Promise<void>; release(orderId: string): Promise<void> };
+export declare const hotel: {
+  reserve(room: { bookingId: string; room: string }, options: { readonly signal: AbortSignal }): Promise<void>;
+  release(filter: { readonly bookingId: string }): Promise<void>;
+};
 export declare const place: JobDefinition<{ orderId: string }, { orderId: string }>;
 export declare const handlePlace: RegisteredHandler<EntityManager>;
 export declare const refundCharge: (chargeId: string) => Promise<void>;
