@@ -1,7 +1,7 @@
 import { dateOf } from '../core/basics/clock.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import { isFinished } from '../core/job/states.ts';
-import { failedStepsOf, failureOf } from '../core/job/step-failures.ts';
+import { failedStepsOf, failureIn } from '../core/job/step-failures.ts';
 import type { StepKind, StepSnapshot, StoredStep } from '../core/job/steps.ts';
 
 /** One step of a job with its outcome, as `jobs.timeline()` returns it. */
@@ -83,7 +83,8 @@ function isSkipped({ status, endedAt }: TimelineEntry, newest: TimelineEntry, la
 
 function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | 'retrying'): TimelineEntry {
   const { state, createdAt, updatedAt } = snapshot;
-  const { isFailure = false } = step;
+  const failure = failureIn(step);
+  const isFailure = failure !== undefined && !failure.isInterrupted;
 
   return {
     ...snapshot,
@@ -91,7 +92,7 @@ function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | '
     startedAt: createdAt,
     endedAt: isFailure || state === 'done' ? updatedAt : null,
     attempts: (step.kind === 'step' ? step.total : 0) + (isFailure || state === 'sent' ? 0 : 1),
-    error: isFailure ? failureOf(step).text : null,
+    error: isFailure ? failure.text : null,
     isStored: true,
   };
 }

@@ -79,6 +79,29 @@ forEachStore(world => {
       expect(await steps()).toEqual(['charge open "ch-1"']);
     });
 
+    test("keeps the count of a step's own attempts, and its value until it has used them all", async () => {
+      const outcomes = [fail, () => cancel().then(() => 'ch-1'), fail, fail];
+      const runCharge = async () => {
+        await run(async job => {
+          await job.step('quote', () => 7);
+          await job.step('charge', () => job.signal && outcomes.shift()!(), { maxAttempts: 3 });
+        });
+        world.clock.advance(hour);
+        const { status, valueText } = (await world.jobs.timeline('j', { payload: true })).find(
+          s => s.name === 'charge',
+        )!;
+        return [status, valueText];
+      };
+      await submit();
+
+      expect(await runCharge()).toEqual(['retrying', null]);
+      expect(await runCharge()).toEqual(['open', '"ch-1"']);
+      await world.drain(world.jobs.handler(undo, () => {}));
+      await world.jobs.resurrect('j', { redo: ['quote'] });
+      expect(await runCharge()).toEqual(['retrying', '"ch-1"']);
+      expect(await runCharge()).toEqual(['failed', null]);
+    });
+
     test('leaves a step that runs again after a `redo` of another, with all its own attempts', async () => {
       let charges = 0;
       await submit();
@@ -184,6 +207,7 @@ forEachDatabase(world => {
         ['charge open "ch-1"'],
         [],
       ]);
+      expect(world.log.of('step_rolled_back')).toMatchObject([{ id: 'j', step: 'charge' }]);
     });
 
     test('leaves an iteration open before its rolled-back first page', async () => {

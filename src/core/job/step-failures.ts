@@ -33,10 +33,30 @@ export interface StepFailure {
   readonly text: string;
   /** How many of the step's `maxAttempts` are used. */
   readonly used: number;
+  /** Set if the step hasn't failed, but was interrupted (see `asInterruptedFailure`). */
+  readonly isInterrupted?: true;
+  /** The JSON that the callback returned in an attempt that was interrupted. */
+  readonly returned?: string | undefined;
 }
 
 export function failureOf({ value }: Checkpoint): StepFailure {
   return JSON.parse(value!) as StepFailure;
+}
+
+/** The stored failure of a step, if it has one. */
+export function failureIn(step: Checkpoint | undefined): StepFailure | undefined {
+  return step?.isFailure ? failureOf(step) : undefined;
+}
+
+/**
+ * Encodes an interrupted step with its own `maxAttempts` as a failure that uses none of them. That keeps their count, and
+ * executors of 1.4 can't read any other open row of such a step.
+ */
+export function asInterruptedFailure(step: Checkpoint, used: number): Checkpoint {
+  const message = 'The step was interrupted.';
+  const failure: StepFailure = { name: 'Error', message, text: message, used, isInterrupted: true };
+
+  return { ...step, isFailure: true, value: JSON.stringify({ ...failure, returned: step.value ?? undefined }) };
 }
 
 export function stepFailedError(step: Checkpoint): StepFailedError {

@@ -27,7 +27,8 @@ export class Checkpoints implements CheckpointWriter {
 
   constructor(run: SteppedAttempt, history: StepHistory, budget: RetryBudget, parts: CheckpointParts) {
     this.newest = new NewestCheckpoints(run.ref);
-    this.interrupted = cancelJobOptionsOf(history.definition) === undefined ? null : new InterruptedSteps(run);
+    const hasOnCancel = cancelJobOptionsOf(history.definition) !== undefined;
+    this.interrupted = hasOnCancel ? new InterruptedSteps(run, parts.logger) : null;
     this.#run = run;
     this.#history = history;
     this.#budget = budget;

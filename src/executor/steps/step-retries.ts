@@ -8,7 +8,7 @@ import { cutToBytes, shortened, storable } from '../../core/basics/text.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
-import { failureOf, type StepFailure } from '../../core/job/step-failures.ts';
+import { failureIn, type StepFailure } from '../../core/job/step-failures.ts';
 import { listedName, permanentStepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
 import { Suspension } from './step-sequence.ts';
@@ -77,12 +77,14 @@ export class StepRetries {
     const used = attemptsUsedBy(stored) + 1;
     const isFinal = used >= policy.maxAttempts || asked.kind === 'permanent';
     const deadline = isFinal ? null : this.#retryAt(policy, used, asked);
+    // A cancel job still needs the value of an interrupted attempt. A step that is `done` has none unless it succeeded.
+    const returned = isFinal ? undefined : failureIn(stored)?.returned;
     const step: Checkpoint = {
       ...openStep(name, 'step'),
       isFailure: true,
       startedAt: sequence.enclosing?.startedAt,
       state: isFinal ? 'done' : 'open',
-      value: JSON.stringify(describe(error, used)),
+      value: JSON.stringify({ ...describe(error, used), returned }),
       total: (stored?.total ?? 0) + 1,
       deadline,
     };
@@ -140,8 +142,8 @@ export class StepRetries {
   }
 }
 
-function attemptsUsedBy(stored: Checkpoint | undefined): number {
-  return stored?.isFailure ? failureOf(stored).used : 0;
+export function attemptsUsedBy(stored: Checkpoint | undefined): number {
+  return failureIn(stored)?.used ?? 0;
 }
 
 function describe(error: unknown, used: number): StepFailure {

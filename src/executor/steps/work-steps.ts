@@ -8,7 +8,7 @@ import { attemptFields } from '../../core/events/events.ts';
 import { jsonText, jsonTextWithoutEntities, refuseLost } from '../../core/job/payload.ts';
 import { listedName, maxStepValueBytes, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
-import type { StepRetries } from './step-retries.ts';
+import { attemptsUsedBy, type StepRetries } from './step-retries.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
 
@@ -35,6 +35,9 @@ export class WorkSteps {
     if (stored?.state === 'done') {
       return stored;
     }
+
+    const usedAttempts = policy && attemptsUsedBy(stored);
+    this.#parts.checkpoints.interrupted?.describe(name, { isTransactional: false, usedAttempts });
 
     // Once the callback has returned, its effect has happened, and a failed checkpoint must not lead to a compensation.
     let isWorking = false;
@@ -71,6 +74,9 @@ export class WorkSteps {
       if (!stored.isFailure) this.#parts.mode.skipped?.(name);
       return stored;
     }
+
+    const usedAttempts = policy && attemptsUsedBy(stored);
+    this.#parts.checkpoints.interrupted?.describe(name, { isTransactional: true, usedAttempts });
 
     let hasBegun = false;
     const run = () =>
