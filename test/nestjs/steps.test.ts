@@ -1,9 +1,12 @@
 import { expect, test } from '@jest/globals';
 import type { EntityRepository } from '@mikro-orm/core';
 import { Inject } from '@nestjs/common';
+import { AsyncResource } from 'node:async_hooks';
 import { defineJob, defineWorkflow, InvalidOptionError, Jobs, type JobOf } from '../../src/index.ts';
 import { HandleJob, handlersOf } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
+import { latch } from '../executor/support/latch.ts';
+import { until } from '../support/until.ts';
 import { decorate, openShop, Payment } from './shop.ts';
 
 const shop = openShop();
@@ -95,6 +98,55 @@ test('decorated methods receive a repeated signal, and compensate for a cancelle
 
   const payments = await shop.orm.em.fork().find(Payment, { id: { $like: 'plan%' } });
   expect(payments.map(({ id }) => id).sort()).toEqual(['plan 1', 'plan 2', 'plan refund of p']);
+});
+
+test('a decorated cancel job waits for a running member, and sees the step that was interrupted', async () => {
+  const undo = defineJob<null>()({ name: 'trip.undo' });
+  const room = defineJob<null>()({ name: 'trip.room' });
+  const trip = defineWorkflow<null>()({ name: 'trip', steps: ['stage', 'rooms', 'charge'], onCancel: undo });
+  const [reserving, reserved, effects] = [latch(), latch(), [] as string[]];
+  class Trips {
+    async run(job: JobOf<typeof trip>): Promise<void> {
+      await job.transactionalStep('stage', em => job.stageBatch(em, 'rooms', [room.create(null)]));
+      await job.step('charge', async () => {
+        await reserving.opened;
+        await cancel();
+        job.em.create(Payment, { id: 'trip' });
+        return 'ch-1';
+      });
+    }
+
+    async reserve(): Promise<void> {
+      reserving.open();
+      await reserved.opened;
+      effects.push('reserved');
+    }
+
+    async undo(job: JobOf<typeof undo>): Promise<void> {
+      const { state, valueText } = (await jobs.steps(job.failure!.id, { payload: true })).at(-1)!;
+      effects.push(`undone ${state} ${valueText}`);
+    }
+  }
+  decorate(Trips, 'run', HandleJob(trip));
+  decorate(Trips, 'reserve', HandleJob(room));
+  decorate(Trips, 'undo', HandleJob(undo));
+  const module = await shop.compile({ providers: [Trips] });
+  const jobs = module.get(Jobs);
+  const cancel = AsyncResource.bind(() => jobs.cancelWorkflow('trip'));
+  const executor = jobs.executor({ handlers: handlersOf(module), concurrency: 3, pollInterval: 20 });
+
+  await jobs.submit(trip.create(null, { id: 'trip' }));
+  await executor.start();
+  try {
+    const undos = async () => (await jobs.admin.list({ names: [undo.name], states: ['queued'] })).jobs;
+    await until(async () => (await undos()).some(({ attemptCount }) => attemptCount > 0)).finally(reserved.open);
+    await until(() => effects.length === 2);
+  } finally {
+    await executor.stop();
+  }
+
+  expect(effects).toEqual(['reserved', 'undone open "ch-1"']);
+  expect(await shop.orm.em.fork().count(Payment, 'trip')).toBe(0);
 });
 
 test('`transactional` is refused for a job with steps', () => {

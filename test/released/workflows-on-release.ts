@@ -1,18 +1,18 @@
-// Runs workflow-app.ts with 1.3.0. Each line of stdin is a numbered call, and is answered on stdout.
+// Runs an application of this folder with a release. Each line of stdin is a numbered call, and is answered on stdout.
 import { createInterface } from 'node:readline';
 import type * as Library from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { openOrm, type Driver } from '../support/orm.ts';
-import { appOf, type App } from './workflow-app.ts';
 
-const [url, driver, dbName] = process.argv.slice(2) as [string, Driver, string];
+const [appFile, url, driver, dbName] = process.argv.slice(2) as [string, string, Driver, string];
 const library = (await import(url)) as typeof Library;
+const { appOf } = await import(`./${appFile}`);
 
 const orm = await openOrm(driver, library.jobEntities, { dbName });
 const app = appOf(library, new library.Jobs({ orm, logger: new Log(), notifications: false }));
 
 for await (const line of createInterface(process.stdin.ref())) {
-  const [call, method, ...args] = JSON.parse(line) as [number, keyof App, ...unknown[]];
-  const result: unknown = await Reflect.apply(app[method], app, args);
+  const [call, method, ...args] = JSON.parse(line) as [number, string, ...unknown[]];
+  const result: unknown = await app[method](...args);
   console.log(JSON.stringify({ call, result: result ?? null }));
 }

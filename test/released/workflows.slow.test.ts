@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, beforeEach, describe, expect } from '@jest/globals';
 import * as library from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { hasCommit, libraryAt } from '../matrix/harness/libraries.ts';
+import { hasCommit } from '../matrix/harness/libraries.ts';
 import { hostWithList } from '../migrations/host.ts';
-import { spawnNode, type Child } from '../support/child.ts';
+import type { Child } from '../support/child.ts';
 import { testIf } from '../support/describe-with.ts';
-import { dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { spawnApp } from './remote-app.ts';
 import { appOf, type App, type Options } from './workflow-app.ts';
 
 const release = 'ab4af04b';
@@ -22,8 +23,7 @@ describe.each(drivers)('workflows beside 1.3.0 on %s', driver => {
   beforeAll(async () => {
     orm = await hostWithList(driver, { file: true });
     await orm.migrator.up();
-    child = spawnNode('test/released/workflows-on-1.3.ts', [libraryAt(release), driver, dbNameOf(orm)]);
-    old = appIn(child);
+    [old, child] = spawnApp<App>('workflow-app.ts', release, driver, orm);
   });
   beforeEach(async () => {
     log = new Log();
@@ -187,19 +187,4 @@ describe.each(drivers)('workflows beside 1.3.0 on %s', driver => {
 async function begin(app: App, waits: string[]): Promise<void> {
   await app.submit('order', waits);
   expect(await app.run()).toEqual(['charge order']);
-}
-
-function appIn(child: Child): App {
-  // Each `line()` adds a listener.
-  child.process.stdout!.setMaxListeners(0);
-  let calls = 0;
-  const callOf =
-    (method: string) =>
-    async (...args: unknown[]) => {
-      const call = ++calls;
-      child.process.stdin!.write(`${JSON.stringify([call, method, ...args])}\n`);
-      return (JSON.parse(await child.line(`{"call":${call},`)) as { result: unknown }).result;
-    };
-
-  return Object.fromEntries(['submit', 'send', 'cancel', 'result', 'run'].map(name => [name, callOf(name)])) as App;
 }

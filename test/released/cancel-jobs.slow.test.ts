@@ -1,0 +1,119 @@
+import { afterAll, beforeAll, beforeEach, describe, expect } from '@jest/globals';
+import * as library from '../../src/index.ts';
+import { Log } from '../executor/support/log.ts';
+import { hasCommit } from '../matrix/harness/libraries.ts';
+import { hostWithList } from '../migrations/host.ts';
+import type { Child } from '../support/child.ts';
+import { testIf } from '../support/describe-with.ts';
+import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { spawnApp } from './remote-app.ts';
+import { appOf, type App } from './trip-app.ts';
+
+const release = 'cd7b86ac';
+const test = testIf(hasCommit(release));
+
+describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
+  let orm: TestOrm;
+  let child: Child;
+  let old: App;
+  let current: App;
+  let jobs: library.Jobs;
+  let log: Log;
+
+  beforeAll(async () => {
+    orm = await hostWithList(driver, { file: true });
+    await orm.migrator.up();
+    [old, child] = spawnApp<App>('trip-app.ts', release, driver, orm);
+  });
+  beforeEach(async () => {
+    for (const table of ['durable_job_step', 'durable_job_attempt', 'durable_job']) {
+      await orm.em.execute(`delete from ${table}`);
+    }
+    log = new Log();
+    jobs = new library.Jobs({ orm, logger: log, notifications: false });
+    current = appOf(library, jobs);
+  });
+  afterAll(async () => {
+    await child.kill();
+    await dropOrm(orm);
+  });
+
+  const stateOf = async (id: string) => (await jobs.get(id))!.state;
+  const makeDue = () => orm.em.execute(`update durable_job set next_run_at = 1 where state = 'queued'`);
+
+  async function interruptCharge(options?: library.StepOptions): Promise<void> {
+    await old.submit();
+    expect(await current.run(['trip'], 'is cancelled', options)).toEqual(['charge']);
+    expect((await jobs.steps('trip')).at(-1)).toMatchObject({ name: 'charge', state: 'open' });
+  }
+
+  async function crashInCancelWorkflow(): Promise<void> {
+    await current.submit();
+    await current.run(['trip']);
+    const [crashing, { exited }] = spawnApp<App>('trip-app.ts', null, driver, orm);
+
+    await expect(crashing.crashInCancelWorkflow()).rejects.toThrow('SIGKILL');
+    await exited;
+    expect([await stateOf('trip'), await stateOf('room')]).toEqual(['cancelled', 'queued']);
+  }
+
+  test('a workflow that 1.4 began finishes, and repeats no step', async () => {
+    await old.submit();
+    expect(await old.run(['trip'])).toEqual(['charge']);
+
+    expect(await current.run(['trip', 'room'])).toEqual(['reserve']);
+    await makeDue();
+    await current.run(['trip']);
+
+    expect([await stateOf('trip'), log.troubles]).toEqual(['succeeded', []]);
+  });
+
+  test.each(['1.4', 'this release'])('the other one runs the cancel job after a `cancelWorkflow()` of %s', async by => {
+    const [canceller, other] = by === '1.4' ? [old, current] : [current, old];
+    await other.submit();
+    await other.run(['trip']);
+
+    await canceller.cancelWorkflow();
+
+    expect(await other.run(['room', 'undo'])).toEqual(['undo "ch-1"']);
+  });
+
+  test('a cancel job on 1.4 reads the value of an interrupted step', async () => {
+    await interruptCharge();
+
+    expect(await old.run(['undo'])).toEqual(['undo "ch-1"']);
+  });
+
+  test('1.4 runs an interrupted step again, and counts its own attempts', async () => {
+    const options = { maxAttempts: 3 };
+    await interruptCharge(options);
+    await current.run(['undo']);
+    await jobs.resurrect('trip', { redo: ['quote'] });
+
+    expect(await old.run(['trip'], 'throws', options)).toEqual(['charge']);
+    expect(await stateOf('trip')).toBe('queued');
+    await makeDue();
+
+    expect(await old.run(['trip', 'room'], 'returns', options)).toEqual(['charge', 'reserve']);
+  });
+
+  test('after a crash in `cancelWorkflow()`, the cancel job cancels the members before it starts', async () => {
+    await crashInCancelWorkflow();
+
+    expect(await current.run(['undo'])).toEqual([]);
+    await orm.em.execute('update durable_job_step set updated_at = updated_at - 30000000');
+    await makeDue();
+
+    expect(await current.run(['undo'])).toEqual(['undo "ch-1"']);
+    expect([await stateOf('room'), log.troubles]).toEqual(['cancelled', []]);
+  });
+
+  test('1.4 runs a cancel job that has waited for members', async () => {
+    await crashInCancelWorkflow();
+    await current.run(['undo']);
+    await old.cancelWorkflow();
+    await makeDue();
+
+    expect(await old.run(['room', 'undo'])).toEqual(['undo "ch-1"']);
+  });
+});
