@@ -72,7 +72,8 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
       await until(async () => {
         world.clock.advance(250);
         const [first, ...others] = await unfinished();
-        return first && others.length === 0 && (await world.history(first.id)).includes('late-requests open');
+        if (first === undefined || others.length > 0) return false;
+        return (await world.history(first.id)).includes('late-requests open');
       });
     },
     async undoneTwice() {
