@@ -1,7 +1,8 @@
 import type { EntityManager } from '@mikro-orm/postgresql';
 import type { TestingModule } from '@nestjs/testing';
-import { Jobs, type Message, type Unit, type UnitOfWorkOptions } from '../../src/index.ts';
-import { JobsModule } from '../../src/nestjs/index.ts';
+import { defineMessage, Jobs, type Message, type Unit, type UnitOfWorkOptions } from '../../src/index.ts';
+import { ConsumeMessage, JobsModule, type ConsumeMessageOptions } from '../../src/nestjs/index.ts';
+import type { KafkaRecord } from '../../src/transports/kafka/index.ts';
 import type { CoreEntityManager } from './hosts.ts';
 import { expectType } from './same-type.ts';
 
@@ -38,3 +39,37 @@ JobsModule.forRootAsync({
 // Options that were written for a driver's EntityManager.
 declare const unitOfWork: UnitOfWorkOptions<EntityManager>;
 JobsModule.forRoot({ unitOfWork });
+
+// A custom broker has its own `filter` and `config`.
+interface ClientConfig {
+  sessionTimeout: number;
+}
+interface WithConfig extends ConsumeMessageOptions {
+  config: ClientConfig;
+}
+interface WithFilter extends Omit<ConsumeMessageOptions, 'filter'> {
+  filter: ClientConfig | RegExp | string[];
+}
+declare const custom: WithConfig | WithFilter;
+const placed = defineMessage<{ id: number }>()({ name: 'placed', key: null });
+const withStrings = { queue: 'orders', filter: 'orders.>', config: 'fast' };
+
+ConsumeMessage(custom);
+ConsumeMessage(withStrings);
+ConsumeMessage(placed, withStrings);
+ConsumeMessage({ ...withStrings, batch: {} });
+ConsumeMessage(placed, { queue: 'orders', filter: { region: 'eu' }, batch: {} });
+
+// Kafka's `filter` keeps its parameter's contextual type, and both options stay readable.
+declare const isOurs: (record: KafkaRecord) => boolean;
+const ofKafka: ConsumeMessageOptions = { group: 'billing', filter: record => isOurs(record), config: { debug: 'all' } };
+
+ConsumeMessage(ofKafka);
+ConsumeMessage({ group: 'billing', filter: isOurs });
+ConsumeMessage(placed, { group: 'billing', filter: record => isOurs(record) });
+expectType<boolean | undefined>()(ofKafka.filter?.(message as never));
+export const config: Record<string, unknown> = { ...ofKafka.config, debug: ofKafka.config?.debug };
+// @ts-expect-error `filter` is synchronous
+ConsumeMessage({ group: 'billing', filter: async () => true });
+// @ts-expect-error a misspelt option
+ConsumeMessage({ group: 'billing', filters: isOurs });
