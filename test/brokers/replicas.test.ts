@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { constants } from 'node:os';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
@@ -177,6 +178,78 @@ for (const broker of topicServers) {
         return child;
       }
     });
+
+    // These rules don't depend on the broker, so one is enough.
+    if (broker.title === 'NATS') {
+      describe('with a deferred listener', () => {
+        test.each([
+          ['SIGHUP', 'executor'],
+          ['SIGUSR2', 'relay'],
+        ] as const)('a process that survives %s keeps its consumer when its %s stops', async (signal, stopped) => {
+          const child = await signalService(signal, 'survive', stopped);
+          await child.line('a minute later');
+          await send(['later'], null);
+
+          await child.line('running later');
+          expect(logOf(child)).toEqual([]);
+        });
+
+        test('a process that survives SIGTERM logs once that its consumer has stopped', async () => {
+          const child = await signalService('SIGTERM', 'survive');
+          await child.line('a minute later');
+
+          expect(logOf(child)).toEqual([{ event: 'consumer_stopped_by_signal', queue }]);
+        });
+
+        test.each([
+          ['the listener stops the consumer itself', 'stop'],
+          ['the listener only closes the ORM, and the process ends by itself', 'close'],
+        ])('nothing is logged at SIGTERM if %s', async (_, listener) => {
+          const child = await signalService('SIGTERM', listener);
+
+          expect(await child.exited).toEqual({ code: 0, signal: null });
+          expect(logOf(child)).toEqual([]);
+        });
+
+        test.each([
+          ['exits at SIGINT', 'SIGINT', 'exit', 0],
+          ['exits at SIGQUIT', 'SIGQUIT', 'exit', 0],
+          ['raises SIGUSR2 again, as for nodemon', 'SIGUSR2', 'raise', 128 + constants.signals.SIGUSR2],
+          ['exits 25 s after a shutdown of a minute', 'SIGTERM', 'exit slowly', 0],
+          ['stops the consumer at SIGHUP', 'SIGHUP', 'stop', 0],
+        ] as const)('a running callback commits if the listener %s', async (_, signal, listener, code) => {
+          await send(['slow'], null);
+          const child = await signalService(signal, listener, 'executor', 'running slow');
+
+          expect(await child.exited).toEqual({ code, signal: null });
+          expect(await namesIn('processed')).toEqual(['slow']);
+          expect(logOf(child)).toEqual([]);
+        });
+
+        test('the log names a callback that an exit at SIGHUP cuts off', async () => {
+          await send(['slow'], null);
+          const child = await signalService('SIGHUP', 'exit', 'executor', 'running slow');
+          await child.exited;
+
+          expect(logOf(child)).toEqual([{ event: 'stop_incomplete', queue, messageIds: [idOf('slow')] }]);
+        });
+
+        async function signalService(
+          signal: NodeJS.Signals,
+          listener: string,
+          stopped = 'executor',
+          ready = 'started',
+        ) {
+          const args = [dbNameOf(orm), server.url, queue, signal, listener, stopped];
+          const child = spawnNode('test/brokers/programs/deferred-listener.ts', args);
+          cleanups.push(() => child.kill());
+          await Promise.all([child.line('started'), child.line(ready)]);
+          child.process.kill(signal);
+
+          return child;
+        }
+      });
+    }
 
     test('a process whose broker is silent exits by itself once its relay and consumer have stopped', async () => {
       const proxy = await LoadBalancer.start([server.url]);

@@ -98,6 +98,23 @@ test('a shutdown listens for a repeated signal until those calls have ended', as
   expect([listeners, process.listenerCount('SIGTERM')]).toEqual([1, 0]);
 });
 
+test.each([
+  ['logs that SIGTERM has stopped its consumer if it keeps running', false, ['billing']],
+  ["doesn't log that SIGTERM has stopped its consumer if it closes", true, []],
+])('an application %s', async (_, closes, queues) => {
+  const [broker, logger] = [new Broker(), new Log()];
+  const app = await shop.start([Refunds], { broker, logger });
+  process.once('SIGTERM', () => {});
+
+  jest.useFakeTimers({ doNotFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'nextTick', 'queueMicrotask'] });
+  process.emit('SIGTERM', 'SIGTERM');
+  await eventually(() => process.listenerCount('SIGTERM') === 0);
+  if (closes) await app.close();
+  await jest.advanceTimersByTimeAsync(60_000).finally(() => jest.useRealTimers());
+
+  expect(logger.of('consumer_stopped_by_signal').map(({ queue }) => queue)).toEqual(queues);
+});
+
 test('a shutdown logs that it gives up on a consumer after 25 s', async () => {
   const logger = new Log();
   const stopping = latch();
