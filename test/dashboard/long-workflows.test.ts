@@ -1,9 +1,12 @@
 import { expect, test } from '@jest/globals';
+import { AsyncResource } from 'node:async_hooks';
 import { hostname } from 'node:os';
 import { z } from 'zod';
 import { defineJob, defineWorkflow } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
+import { aborted, latch } from '../executor/support/latch.ts';
 import { useJobs } from '../support/builders.ts';
+import { until } from '../support/until.ts';
 import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
 
 const release = defineJob<null>()({ name: 'cart.release' });
@@ -84,4 +87,39 @@ test('both explain a cancel job, and why its workflow needs `redo`', async () =>
   }
   expect((await operator.types('resurrect', 'c', '--redo', 'reserve')).err).toContain('has succeeded');
   expect((await on.jobs.get('c'))!.state).toBe('cancelled');
+});
+
+test('both show an interrupted step, and a cancel job that waits for a member', async () => {
+  const pack = defineJob<null>()({ name: 'cart.pack' });
+  const order = defineWorkflow<null>()({ name: 'order', steps: ['stage', 'parts', 'charge'], onCancel: release });
+  const [packing, packed] = [latch(), latch()];
+  const handlers = [
+    on.jobs.handler(order, async job => {
+      await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [pack.create(null)]));
+      await job.step('charge', () => packing.opened.then(cancel).then(() => aborted(job.signal)));
+    }),
+    on.jobs.handler(pack, () => (packing.open(), packed.opened)),
+    on.jobs.handler(release, () => {}),
+  ];
+  const cancel = AsyncResource.bind(() => on.jobs.cancelWorkflow('c'));
+  const executor = on.jobs.executor({ lease: false, handlers, concurrency: 3, pollInterval: 20 });
+  const waiting = async () => {
+    const { jobs } = await on.jobs.admin.list({ names: [release.name], states: ['queued'] });
+    return jobs.find(job => job.attemptCount > 0);
+  };
+  await on.jobs.submit(order.create(null, { id: 'c' }));
+  await executor.start();
+
+  try {
+    await until(async () => (await waiting()) !== undefined);
+    const { id } = (await waiting())!;
+
+    expect(textOf((await visitor.get({ ...page, id })).text)).toContain('waits for the cancelled members');
+    expect((await operator.types('show', id)).out).toMatch(/waits for the cancelled\s+batch\s+members/);
+    expect(textOf((await visitor.get(page)).text)).toContain('charge step interrupted');
+    expect((await operator.types('show', 'c')).out).toMatch(/^charge +step +interrupted/m);
+  } finally {
+    packed.open();
+    await executor.stop();
+  }
 });

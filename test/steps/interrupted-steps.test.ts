@@ -183,6 +183,23 @@ forEachDatabase(world => {
     );
 
     expect([await steps(), await world.notes()]).toEqual([['charge open "ch-1"'], []]);
+    expect(world.log.of('step_rolled_back')).toMatchObject([{ id: 'j', step: 'charge' }]);
+  });
+
+  describe.each(modes)('an aborted step in the %s mode', (_, definition) => {
+    const { submit, run, cancel } = callsOf(world, definition);
+
+    test.each([true, false])('warns of a rollback only if it has changed an entity (%s)', async hasChanged => {
+      await submit();
+      await run(job =>
+        job.step('charge', () => {
+          if (hasChanged) job.em.persist(Object.assign(new Note(), { id: 'paid', text: '' }));
+          return cancel().then(() => aborted(job.signal));
+        }),
+      );
+
+      expect([world.log.of('step_rolled_back').length, await world.notes()]).toEqual([Number(hasChanged), []]);
+    });
   });
 
   describe.each(modes)('a cancel during a transaction in the %s mode', (_, definition) => {

@@ -87,6 +87,8 @@ export interface PlainStep {
   /** Whether it has the option `maxAttempts`. */
   readonly hasOwnAttempts: boolean;
   readonly work: () => Promise<Checkpoint>;
+  /** Call if `work` has ended with unflushed changes, which are lost unless its checkpoint commits. */
+  readonly onUnflushed?: (() => void) | undefined;
 }
 
 export interface StepTransaction<Em, T> {

@@ -6,12 +6,6 @@ import { asInterruptedFailure } from '../../core/job/step-failures.ts';
 import type { Checkpoint } from '../../core/job/steps.ts';
 import type { SteppedAttempt } from './step-parts.ts';
 
-interface StepCall {
-  readonly isTransactional: boolean;
-  /** Null unless the step has its own `maxAttempts`. */
-  readonly usedAttempts: number | null;
-}
-
 /**
  * The steps whose callback has begun, and that aren't stored. They may have had an effect in another system, so a
  * workflow with `onCancel` stores them for its cancel job. They stay `open`, and run again if the workflow continues.
@@ -20,7 +14,9 @@ export class InterruptedSteps {
   readonly #run: SteppedAttempt;
   readonly #logger: Logger;
   readonly #steps = new Map<string, { readonly step: Checkpoint; readonly hasTakenEffect: boolean }>();
-  readonly #calls = new Map<string, StepCall>();
+  /** Has the steps with their own `maxAttempts`. */
+  readonly #usedAttempts = new Map<string, number>();
+  readonly #withChanges = new Set<string>();
 
   constructor(run: SteppedAttempt, logger: Logger) {
     this.#run = run;
@@ -36,8 +32,13 @@ export class InterruptedSteps {
     this.#steps.set(step.name, { step: { ...step, state: 'open' }, hasTakenEffect });
   }
 
-  describe(name: string, call: StepCall): void {
-    this.#calls.set(name, call);
+  setUsedAttempts(name: string, used: number): void {
+    this.#usedAttempts.set(name, used);
+  }
+
+  /** Notes that an interruption of this step discards database changes. */
+  markChanges(name: string): void {
+    this.#withChanges.add(name);
   }
 
   remove(name: string): void {
@@ -47,8 +48,8 @@ export class InterruptedSteps {
   /** Call when the handler has ended or is abandoned, and no transaction is open. Can be repeated after an error. */
   async store(steps: StepStore): Promise<void> {
     const write = (step: Checkpoint) => {
-      const used = this.#calls.get(step.name)?.usedAttempts ?? null;
-      return steps.checkpoint(this.#run.ref, used === null ? step : asInterruptedFailure(step, used));
+      const used = this.#usedAttempts.get(step.name);
+      return steps.checkpoint(this.#run.ref, used === undefined ? step : asInterruptedFailure(step, used));
     };
 
     for (const [name, { step, hasTakenEffect }] of this.#steps) {
@@ -59,7 +60,7 @@ export class InterruptedSteps {
         return step.kind === 'step' && write({ ...step, value: null });
       });
       this.#steps.delete(name);
-      if (this.#calls.get(name)?.isTransactional) this.#warnOfRollback(name);
+      if (this.#withChanges.has(name)) this.#warnOfRollback(name);
     }
   }
 
@@ -67,8 +68,8 @@ export class InterruptedSteps {
   #warnOfRollback(step: string): void {
     this.#logger.warn(
       { event: 'step_rolled_back', ...attemptFields(this.#run.attempt), step },
-      'a cancel has rolled back a transactional step, which `steps()` lists as `open`; ' +
-        'the `onCancel` job must undo database changes only for steps that are `done`',
+      'a step was interrupted, and `steps()` lists it as `open`, but its transaction or its unflushed changes were ' +
+        'rolled back, so an `onCancel` job must not undo those',
     );
   }
 }

@@ -36,8 +36,8 @@ export class WorkSteps {
       return stored;
     }
 
-    const usedAttempts = policy && attemptsUsedBy(stored);
-    this.#parts.checkpoints.interrupted?.describe(name, { isTransactional: false, usedAttempts });
+    const { interrupted } = this.#parts.checkpoints;
+    if (policy !== null) interrupted?.setUsedAttempts(name, attemptsUsedBy(stored));
 
     // Once the callback has returned, its effect has happened, and a failed checkpoint must not lead to a compensation.
     let isWorking = false;
@@ -45,12 +45,13 @@ export class WorkSteps {
       isWorking = true;
       const step = await this.#doneStep(name, stored, work);
       isWorking = false;
-      this.#parts.checkpoints.interrupted?.add(step, true);
+      interrupted?.add(step, true);
       this.#refuseOpenTransaction(name);
       sequence.throwIfCutShort();
       return step;
     };
-    const plain = { name, hasOwnAttempts: policy !== null, work: checkedWork };
+    const onUnflushed = interrupted?.markChanges.bind(interrupted, name);
+    const plain = { name, hasOwnAttempts: policy !== null, work: checkedWork, onUnflushed };
     const run = () => mode.step(plain).catch((error: unknown) => sequence.suspendIfCutShort(error));
 
     try {
@@ -75,15 +76,16 @@ export class WorkSteps {
       return stored;
     }
 
-    const usedAttempts = policy && attemptsUsedBy(stored);
-    this.#parts.checkpoints.interrupted?.describe(name, { isTransactional: true, usedAttempts });
+    const { interrupted } = this.#parts.checkpoints;
+    if (policy !== null) interrupted?.setUsedAttempts(name, attemptsUsedBy(stored));
+    interrupted?.markChanges(name);
 
     let hasBegun = false;
     const run = () =>
       this.#transactions.commit({ name, kind: 'step' }, async em => {
         hasBegun = true;
         const step = await this.#doneStep(name, stored, () => work(em));
-        this.#parts.checkpoints.interrupted?.add(step);
+        interrupted?.add(step);
         return step;
       });
 

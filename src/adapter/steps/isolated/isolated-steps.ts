@@ -101,10 +101,10 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     }
   }
 
-  step({ name, work }: PlainStep): Promise<Checkpoint> {
-    return this.#isolated(name, (scope, check) =>
-      this.#once.duringStep(name, [scope.em, ...scope.others], returned =>
-        this.#runAndStore(scope, work, returned, check),
+  step(step: PlainStep): Promise<Checkpoint> {
+    return this.#isolated(step.name, (scope, check) =>
+      this.#once.duringStep(step.name, [scope.em, ...scope.others], returned =>
+        this.#runAndStore(scope, step, returned, check),
       ),
     );
   }
@@ -149,12 +149,13 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     }
   }
 
-  async #runAndStore(scope: StepScope<Em>, work: PlainStep['work'], returned: () => void, check: () => void) {
-    const { name } = scope;
+  async #runAndStore(scope: StepScope<Em>, plain: PlainStep, returned: () => void, check: () => void) {
+    const { name, work, onUnflushed } = plain;
     const rollbacks = (scope.rollbacks = new CaughtRollbacks(scope.em));
     const step = await work().catch((error: unknown) => {
       // The executor's error for an open transaction would be retried, and repeat the callback's effect each time.
       if (error instanceof StepError && scope.hasOpenTransaction()) this.#refuse(refusals.leftOpen(name));
+      if (onUnflushed && firstUnflushed(scope.em)) onUnflushed();
       throw error;
     });
     scope.rollbacks = undefined;
@@ -164,6 +165,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     scope.forgetDeleted();
 
     if (this.#hasChanges(scope, rollbacks)) {
+      onUnflushed?.();
       await this.#commits.commit(scope.em, step, check);
     } else {
       check();

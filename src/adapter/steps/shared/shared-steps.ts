@@ -64,7 +64,7 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     }
   }
 
-  async step({ name, work, hasOwnAttempts }: PlainStep): Promise<Checkpoint> {
+  async step({ name, work, hasOwnAttempts, onUnflushed }: PlainStep): Promise<Checkpoint> {
     if (this.#deferred.length > 0) await this.#storeFlushed();
     while (this.#flushing !== null) await this.#flushing;
 
@@ -73,12 +73,18 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (++this.#working > 1) this.#overlaps++;
     let step: Checkpoint | undefined;
     const runAndStore = async (returned: () => void) => {
-      step = await this.#entities.siblingFlushes.watch(name, checkedWork);
+      try {
+        step = await this.#entities.siblingFlushes.watch(name, checkedWork);
+      } catch (error) {
+        if (onUnflushed && isOfStep(this.#entities.changes())) onUnflushed();
+        throw error;
+      }
       returned();
       this.#working--;
       const changes = this.#entities.changes();
+      if (isOfStep(changes)) onUnflushed?.();
       // This warns even if nothing fails, so that the first test of a saga shows the risk.
-      if (hasOwnAttempts && this.#overlaps > overlaps && (changes === 'ready' || changes === 'unready')) {
+      if (hasOwnAttempts && this.#overlaps > overlaps && isOfStep(changes)) {
         this.#entities.warnings.changedInParallel(name);
       }
       await this.#store(step, changes);
@@ -293,4 +299,8 @@ export class SharedSteps<Em extends EntityManager> implements StepMode<Em> {
 
 function ignoreRefusal(error: unknown): void {
   if (!(error instanceof Refused)) throw error;
+}
+
+function isOfStep(changes: StepChanges): boolean {
+  return changes === 'ready' || changes === 'unready';
 }

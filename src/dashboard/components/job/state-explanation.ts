@@ -1,3 +1,4 @@
+import { awaitedMembersNote } from '../../../core/input/awaited-members.ts';
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
 import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../queries/job.ts';
@@ -47,6 +48,10 @@ export function stateExplanation(
     case 'dedupe':
       return html`The job starts after <a class="id" href="${linkTo({ page: 'job', scope: job.scope, id: found.holderId })}">${untrustedText(found.holderId)}</a>, which has the same dedupe key.`; // prettier-ignore
     case 'due_later':
+      if (job.progressMessage === awaitedMembersNote) {
+        return html`This onCancel job waits for the cancelled members of its workflow to end, for up to five minutes. It
+        checks again ${age(found.dueAt, now)}.`;
+      }
       return html`The job is due ${age(found.dueAt, now)}.`;
     case 'waits_for_retry':
       return html`The last attempt failed. The next one is due ${age(found.dueAt, now)}.`;

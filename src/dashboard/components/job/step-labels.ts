@@ -16,6 +16,7 @@ export function stepStateText({ kind, status, deadline, valueText, counts }: Tim
     case 'retrying':
       return status;
     case 'open':
+      if (kind === 'step') return 'interrupted';
       return deadline === null ? 'started' : 'waiting';
     case 'sent':
       return 'unread';

@@ -76,6 +76,7 @@ export function stepsCard(context: Context, job: JobDetails, steps: StepList): H
 const markers: Readonly<Record<string, string>> = {
   done: 'succeeded',
   failed: 'failed',
+  interrupted: 'interrupted',
   retrying: 'interrupted',
   incomplete: 'interrupted',
   'timed out': 'interrupted',

@@ -1,0 +1,2 @@
+/** The progress message of a cancel job that is snoozed before its handler. Other releases and the dashboard read it. */
+export const awaitedMembersNote = 'Waiting for the cancelled members of its workflow to end.';
