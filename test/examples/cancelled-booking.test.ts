@@ -56,7 +56,7 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
   const code = ['handleBooking', 'handleUndo', 'bookingWithdrawn'].map(text => sampleWith('docs/sagas.md', text));
   const sample = await runSample<Sample>(
     code.join('\n'),
-    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, ...systems },
+    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, Payment, ...systems },
     '{ booking, handlers: [handleBooking, handleRoom, handleUndo], withdrawn: bookingWithdrawn, withdraw }',
   );
   const unfinished = async () => (await jobs.admin.list({ states: ['awaiting', 'queued', 'running'] })).jobs;
@@ -66,7 +66,7 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
     start: (options = {}) => world.start(sample.handlers, { pollInterval: 20, ...options }),
     book: (id: string, rooms: string[]) => jobs.submit(sample.booking.create({ orderId: 'order-1', rooms }, { id })),
     withdraw: (bookingId: string) =>
-      jobs.unitOfWork.consume(sample.withdrawn.create({ bookingId }), 'bookings', sample.withdraw),
+      jobs.unitOfWork.consume(sample.withdrawn.create({ tenant: '', bookingId }), 'bookings', sample.withdraw),
     /** Waits until the only unfinished job is the cancel job, in its sleep. */
     async undoneOnce() {
       await until(async () => {
@@ -162,7 +162,7 @@ forEachDatabase(world => {
     expect(hotel.state()).toEqual({ charged: ['b-2'], refunds: ['b-1'], rooms: { 101: 'b-2' } });
   });
 
-  test('a booking that fails is undone too', async () => {
+  test("a booking that is sold out is undone too, and can't be retried", async () => {
     const hotel = await bookingsOf(world);
     await hotel.book('b-1', ['101', 'taken']);
     await hotel.start();
@@ -170,7 +170,14 @@ forEachDatabase(world => {
     await hotel.undoneOnce();
     await hotel.undoneTwice();
 
-    expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'failed']);
+    expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'cancelled']);
+    await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
+  });
+
+  test('a withdrawal that overtakes its booking is retried', async () => {
+    const hotel = await bookingsOf(world);
+
+    expect(await hotel.withdraw('b-1')).toMatchObject({ outcome: 'failed' });
   });
 
   test("`eraseJobsOf()` of docs/retention.md lets a compensation's refunds run, however often it is called", async () => {
@@ -191,6 +198,9 @@ forEachDatabase(world => {
     expect([await erase(), await erase()]).toEqual([false, false]);
     await world.drain(...handlers);
     expect(await erase()).toBe(false);
+    await world.drain(jobs.handler(refund, () => Promise.reject(new PermanentError('The bank is down.'))));
+    await expect(erase()).rejects.toThrow('retry the refunds');
+    await jobs.deadLetters.resurrect({ queues: ['refunds'] }, { limit: 'all' });
     await world.drain(jobs.handler(refund, job => void refunded.push(job.payload)));
 
     expect([refunded.sort(), await erase()]).toEqual([[1, 2, 3], true]);
