@@ -12,7 +12,7 @@ import {
 } from '../core/contracts/step-store.ts';
 import { cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
-import { firstRoundNames, roundName, type StoredRounds } from '../core/job/signal-rounds.ts';
+import { firstRoundNames, isClosedRound, roundName, wasAwaited, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
   batchCountsOf,
   endedMemberStates,
@@ -21,8 +21,7 @@ import {
   signalRefusal,
   type BatchCounts,
   type Checkpoint,
-  type SignalAnswer,
-  type SignalLimit,
+  type SignalOutcome,
   type StepUsage,
   type StoredStep,
 } from '../core/job/steps.ts';
@@ -100,7 +99,7 @@ export class MemoryStepStore implements StepStore {
     this.#update(attempt, () => ({ nextRunAt: deadline }));
   }
 
-  async signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
+  async signal(key: JobKey, signal: Signal): Promise<SignalOutcome> {
     const { definition, name, value, actor } = signal;
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
@@ -140,10 +139,9 @@ export class MemoryStepStore implements StepStore {
 
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {
     const { jobs, steps } = this.#database;
-    const isClosed = (round: number) => (steps.get(key, roundName(name, round))?.state ?? 'open') !== 'open';
     let lastClosed = 1;
     for (let stride = 1024; stride > 0; stride >>= 1) {
-      if (isClosed(lastClosed + stride)) lastClosed += stride;
+      if (isClosedRound(steps.get(key, roundName(name, lastClosed + stride)))) lastClosed += stride;
     }
 
     const first = firstRoundNames(name).flatMap(each => steps.get(key, each) ?? []);
@@ -186,7 +184,12 @@ function usageOf(steps: readonly StoredStep[]): StepUsage {
   const unread = steps.filter(({ state }) => state === 'sent');
   const bytesOf = (some: readonly StoredStep[]) => some.reduce((sum, { value }) => sum + byteLength(value ?? ''), 0);
 
-  return { unreadSignals: unread.length, unreadBytes: bytesOf(unread), bytes: bytesOf(steps) };
+  return {
+    steps: steps.filter(wasAwaited).length,
+    unreadSignals: unread.length,
+    unreadBytes: bytesOf(unread),
+    bytes: bytesOf(steps),
+  };
 }
 
 class MemoryBatchStore implements BatchStore {

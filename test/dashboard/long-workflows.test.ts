@@ -65,6 +65,25 @@ test('the command line sends the next round, or an exact one, and shows a reject
   expect([await send('item:4', '"pot"'), await send('item:4', '"pot"')]).toEqual([0, 1]);
 });
 
+test('both refuse a signal after a timeout with `isLast`', async () => {
+  await runCart();
+  const { text } = await visitor.get(page, sender);
+  const [, step, since] = /name="step" value="(\d+)".*?name="since" value="(\d+)"/s.exec(text)!;
+  const handler = on.jobs.handler(cart, async job => {
+    await job.waitForSignal('item', { timeout: '1d', isLast: true });
+    await job.sleep('reserve:later', '1d');
+  });
+  await on.orm.em.execute(`update durable_job_step set deadline = 1 where name = 'item'`);
+  await on.jobs.runNow('c');
+  await on.jobs.executor({ lease: false, handlers: [handler] }).runUntilIdle();
+
+  const posted = await visitor.post(page, { action: 'signal', step: step!, since: since!, value: '"cup"' }, sender);
+  const typed = await operator.types('signal', 'c', 'item', '"cup"');
+
+  expect(noticeOf(posted)).toBe('signal.timed_out');
+  expect([typed.code, typed.out + typed.err]).toEqual([1, expect.stringContaining('has stopped waiting')]);
+});
+
 test('both explain a cancel job, and why its workflow needs `redo`', async () => {
   await runCart();
   await on.jobs.cancel('c');

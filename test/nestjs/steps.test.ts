@@ -149,6 +149,32 @@ test('a decorated cancel job waits for a running member, and sees the step that 
   expect(await shop.orm.em.fork().count(Payment, 'trip')).toBe(0);
 });
 
+test('a decorated method ends a repeated signal with `isLast`', async () => {
+  const chat = defineWorkflow<null>()({
+    name: 'chat',
+    steps: ['nap'],
+    signals: { text: true },
+    repeatedSignals: ['text'],
+  });
+  const texts = new Set<unknown>();
+  class Chats {
+    async run(job: JobOf<typeof chat>): Promise<void> {
+      for (let text; (text = await job.waitForSignal('text', { timeout: 0, isLast: true }));) texts.add(text.value);
+      await job.sleep('nap', '1d');
+    }
+  }
+  decorate(Chats, 'run', HandleJob(chat));
+  const module = await shop.compile({ providers: [Chats] });
+  const jobs = module.get(Jobs);
+
+  await jobs.submit(chat.create(null, { id: 'c' }));
+  await jobs.signal(chat, 'c', 'text', 'hello');
+  await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true, replay: true });
+
+  expect([await jobs.signal(chat, 'c', 'text', 'late'), ...texts]).toEqual(['timed_out', 'hello']);
+  await jobs.cancel('c');
+});
+
 test('`transactional` is refused for a job with steps', () => {
   const decorator = () => HandleJob(fulfil, { transactional: true });
 

@@ -4,7 +4,7 @@ import { defineWorkflow, InvalidOptionError, PermanentError, type JobOf } from '
 import { latch } from '../executor/support/latch.ts';
 import { untilBlocked } from '../support/lock-waits.ts';
 import { until } from '../support/until.ts';
-import { aDay, fail, hour } from './flow.ts';
+import { aDay, fail, hour, ignore } from './flow.ts';
 import { forEachDatabase, forEachStore, type Em, type StepWorld } from './support.ts';
 
 const options = { name: 'cart', result: true, steps: ['pay'], signals: { item: z.string() } } as const;
@@ -27,6 +27,20 @@ async function collect(job: Cart): Promise<Array<string | null>> {
     items.push(item?.value ?? null);
   }
 }
+
+const untilIdle = { ...aDay, isLast: true };
+
+/** Collects values until a timeout, and then runs a closing step. */
+async function collectUntilIdle(job: Cart, close: () => unknown = ignore): Promise<string[]> {
+  const items = [];
+  for (let item; (item = await job.waitForSignal('item', untilIdle));) items.push(item.value);
+  await job.step('pay', async () => void (await close()));
+
+  return items;
+}
+
+/** Leaves the job failed in its closing step, where it would still accept signals. */
+const failWhenIdle = (job: Cart) => collectUntilIdle(job, () => fail(new PermanentError('unpaid')));
 
 function callsOf(world: StepWorld) {
   const run = (handler: (job: Cart) => unknown = collect, definition = cart) => {
@@ -163,6 +177,121 @@ forEachStore(world => {
     expect(await result()).toEqual(['tea', 'pot']);
   });
 
+  describe('`isLast`', () => {
+    test.each([0, 1, 2, 4])('refuses senders once the wait after %i values has timed out', async count => {
+      const values = Array.from({ length: count }, (_, index) => `item ${index}`);
+      const answers: string[] = [];
+      const handler = (job: Cart) => collectUntilIdle(job, async () => answers.push(...(await send('late', 'later'))));
+      await submit();
+      for (const value of values) await run(handler).then(() => send(value));
+      await run(handler);
+      await aDayLater(handler);
+
+      expect([...answers, ...(await send('latest'))]).toEqual(['timed_out', 'timed_out', 'timed_out']);
+      expect(await result()).toEqual(values);
+      expect(world.eventsOf('signal_sent')).toHaveLength(count);
+      expect(world.log.troubles).toEqual([]);
+    });
+
+    test('reads a value that arrives after the deadline, but before the job has resumed', async () => {
+      await submit();
+      await run(collectUntilIdle);
+      world.clock.advance(25 * hour);
+
+      expect(await send('tea', 'cup')).toEqual(['sent', 'sent']);
+      await run(collectUntilIdle);
+      await aDayLater(collectUntilIdle);
+      expect(await result()).toEqual(['tea', 'cup']);
+    });
+
+    test('ends the rounds after earlier timeouts without it, and after a rejected value', async () => {
+      const handler = (job: Cart) =>
+        job.waitForSignal('item', { ...aDay, isLast: false }).then(() => failWhenIdle(job));
+      await submit();
+      await run(handler);
+      await aDayLater(handler);
+
+      expect(await world.jobs.signal(nextVersion, 'j', 'item', 1)).toBe('sent');
+      await aDayLater(handler);
+      expect(await send('late')).toEqual(['timed_out']);
+      expect(await world.history('j')).toEqual(['item done', 'item:2 done', 'item:3 done']);
+    });
+
+    test('also refuses an operator, and a sender of another version', async () => {
+      const exactly = (name: string) => world.jobs.sendSignal('j', name, { value: 'late', definition: cart });
+      await submit();
+      await send('tea');
+      await run(failWhenIdle);
+      await aDayLater(failWhenIdle);
+
+      expect(await world.jobs.signal(nextVersion, 'j', 'item', 'late')).toBe('timed_out');
+      expect([await exactly('item:2'), await world.jobs.sendSignal('j', 'item:2')]).toEqual(['timed_out', 'timed_out']);
+      await expect(exactly('item:3')).rejects.toThrow("isn't waiting");
+    });
+
+    test('holds through a retry, and ends with a `redo` of its round', async () => {
+      await submit();
+      await send('tea');
+      await run(failWhenIdle);
+      await aDayLater(failWhenIdle);
+      await world.jobs.resurrect('j');
+      await run(failWhenIdle);
+      expect(await send('late')).toEqual(['timed_out']);
+
+      await world.jobs.resurrect('j', { redo: ['item:2'] });
+      expect(await send('cup')).toEqual(['sent']);
+      await run(collectUntilIdle);
+      await aDayLater(collectUntilIdle);
+      expect(await result()).toEqual(['tea', 'cup']);
+    });
+
+    test('makes another wait throw, also in a later attempt whose handler lacks the option', async () => {
+      const handler = (job: Cart) => collectUntilIdle(job).then(() => collect(job));
+      await submit();
+      await send('tea');
+      await run(handler);
+      const errors = [...(await aDayLater(handler)).errors, ...(await aDayLater(collect)).errors];
+
+      const refusal = { error: { code: 'STEP', step: 'item', message: expect.stringContaining("`redo: ['item:2']`") } };
+      expect(errors).toMatchObject([refusal, refusal]);
+      expect(await send('late')).toEqual(['timed_out']);
+    });
+
+    test("doesn't apply to a wait that had timed out before a deployment added it", async () => {
+      await submit();
+      await run();
+      await aDayLater();
+      await send('tea');
+      await run(async job => [await job.waitForSignal('item', untilIdle), await job.waitForSignal('item', untilIdle)]);
+
+      expect(await result()).toEqual([null, { value: 'tea' }]);
+    });
+
+    test("changes nothing for a signal that isn't repeated", async () => {
+      const handler = (job: Cart) => job.waitForSignal('item', untilIdle).then(() => job.waitForSignal('item:b', aDay));
+      const sendOnce = (name: 'item' | 'item:b') => world.jobs.signal(withoutOption, 'j', name, 'tea');
+      await submit();
+      await run(handler, withoutOption);
+      await aDayLater(handler, withoutOption);
+
+      expect([await sendOnce('item'), await sendOnce('item:b')]).toEqual(['timed_out', 'sent']);
+      await run(handler, withoutOption);
+      expect(await result()).toEqual({ value: 'tea' });
+    });
+
+    test.each<[string, string, (job: Cart) => unknown]>([
+      ['without a timeout', 'timeout', job => job.waitForSignal('item', { isLast: true } as never)],
+      ['as a string', 'isLast', job => job.waitForSignal('item', { ...aDay, isLast: 'false' as never })],
+      ['as null', 'isLast', job => job.waitForSignal('item', { ...aDay, isLast: null as never })],
+      ['for a batch', 'isLast', job => job.waitForBatch('pay', untilIdle)],
+    ])('is refused %s', async (_, option, handler) => {
+      await submit();
+
+      expect((await run(handler)).errors).toMatchObject([{ error: { code: 'INVALID_OPTION', option } }]);
+      expect(await world.history('j')).toEqual([]);
+    });
+  });
+
   describe('a job that began without the option', () => {
     const numbered = (suffixOf: (round: number) => string) => async (job: Cart) => {
       for (let round = 1; ; round++) await job.waitForSignal(`item${suffixOf(round)}` as 'item', aDay);
@@ -249,7 +378,7 @@ forEachStore(world => {
 
 forEachDatabase(
   world => {
-    const { run, submit, result, send } = callsOf(world);
+    const { run, submit, result, send, aDayLater } = callsOf(world);
     const rollback = new Error('rolled back');
     const inTransaction = <T>(work: (em: Em) => Promise<T>) => world.orm.em.fork().transactional(work);
     const sendIn = (em: Em, value: string) => world.jobs.in(em).signal(cart, 'j', 'item', value);
@@ -287,7 +416,82 @@ forEachDatabase(
       expect(senders.map(sender => items.filter(item => item.startsWith(sender)))).toEqual(senders.map(valuesOf));
     });
 
+    test('senders that race a timeout with `isLast` get `sent` for exactly the values that are read', async () => {
+      const sendUntilRefused = async (sender: string) => {
+        for (const values: string[] = []; ;) {
+          const value = `${sender}${values.length}`;
+          const answer = sender === 'a' ? (await send(value))[0] : await inTransaction(em => sendIn(em, value));
+          if (answer !== 'sent') return { answer, values };
+
+          values.push(value);
+          // The job times out as soon as it has read all values, so the next one races that timeout.
+          await until(async () => !(await world.history('j')).some(step => step.endsWith(' sent')));
+        }
+      };
+      const handler = world.jobs.handler(cart, async job => {
+        const items = [(await job.waitForSignal('item', aDay))!.value];
+        for (let item; (item = await job.waitForSignal('item', { timeout: 0, isLast: true }));) items.push(item.value);
+        return items;
+      });
+      const senders = ['a', 'b', 'c'];
+      await submit();
+      await world.start([handler]);
+
+      const sent = await Promise.all(senders.map(sendUntilRefused));
+      await until(async () => (await world.stateOf('j')) === 'succeeded');
+
+      const items = (await result()) as string[];
+      expect(sent).toEqual(
+        senders.map(sender => ({ answer: 'timed_out', values: items.filter(item => item.startsWith(sender)) })),
+      );
+    });
+
     if (world.driver === 'sqlite') return;
+
+    test.each([
+      ['commits', ['tea']],
+      ['rolls back', []],
+    ])('a timeout with `isLast` waits for a sender that %s', async (end, items) => {
+      const [sent, released] = [latch(), latch()];
+      const handler = async (job: Cart) => {
+        const read = [];
+        for (let item; (item = await job.waitForSignal('item', { timeout: 0, isLast: true }));) read.push(item.value);
+        return read;
+      };
+      await submit();
+      const sender = inTransaction(async em => {
+        await sendIn(em, 'tea');
+        sent.open();
+        await released.opened;
+        if (end === 'rolls back') throw rollback;
+      }).catch(String);
+      await sent.opened;
+
+      const ran = run(handler);
+      await untilBlocked(world.orm).finally(() => released.open());
+      await Promise.all([sender, ran]);
+
+      expect([await result(), await send('late')]).toEqual([items, ['timed_out']]);
+    });
+
+    test.each([0, 3])('a transaction is refused if %i values and `isLast` follow its first read', async count => {
+      await submit();
+      await run(failWhenIdle);
+      const [read, released] = [latch(), latch()];
+      const late = inTransaction(async em => {
+        await em.execute('select count(*) from durable_job_step');
+        read.open();
+        await released.opened;
+        return sendIn(em, 'late');
+      });
+      await read.opened;
+      await send(...Array(count).fill('tea'));
+      await run(failWhenIdle);
+      await aDayLater(failWhenIdle);
+      released.open();
+
+      expect(await late).toBe('timed_out');
+    });
 
     test.each([
       ['commits', 'early', ['first', 'second']],

@@ -108,6 +108,14 @@ export const cart = defineOrder({
   repeatedSignals: ['item'],
   onCancel: undoOrder,
 });
+export async function waitUntilIdle(job: JobOf<typeof cart>, isLast?: boolean): Promise<void> {
+  await job.waitForSignal('item', { timeout: '1d', isLast });
+  await job.waitForSignal('item', { timeout: new Date(), isLast: true });
+  // @ts-expect-error the timeout is missing
+  await job.waitForSignal('item', { isLast: true });
+  // @ts-expect-error it isn't a boolean
+  await job.waitForSignal('item', { timeout: '1d', isLast: 'yes' });
+}
 export const singleSignal: keyof typeof cart.signals = 'paid';
 defineWorkflow({
   name: 'a',

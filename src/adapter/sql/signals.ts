@@ -1,7 +1,7 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import { cancelRows } from '../../core/job/cancel-job.ts';
 import { firstRoundNames } from '../../core/job/signal-rounds.ts';
-import type { Checkpoint, StepKind, StepState } from '../../core/job/steps.ts';
+import { signalFlags, type Checkpoint, type StepKind, type StepState } from '../../core/job/steps.ts';
 import type { SqlDialect } from './dialect.ts';
 import type { RowKey } from './job-row.ts';
 import { list, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
@@ -37,8 +37,9 @@ export function readRecipientJob(t: Tables, [scopeHash, id]: RowKey) {
 export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: Statement) {
   const bytes = byteLength(sql`s.value`);
 
-  return sql<Record<'unread' | 'unread_bytes' | 'bytes', Numeric>>`
-    select count(case when s.state = 'sent' then 1 end) as unread,
+  return sql<Record<'steps' | 'unread' | 'unread_bytes' | 'bytes', Numeric>>`
+    select count(case when s.state <> 'sent' or s.deadline is not null then 1 end) as steps,
+           count(case when s.state = 'sent' then 1 end) as unread,
            coalesce(sum(case when s.state = 'sent' then ${bytes} end), 0) as unread_bytes,
            coalesce(sum(${bytes}), 0) as bytes
     from ${t.step} s where ${isOfJob} and s.name not in (${list(Object.values(cancelRows))})
@@ -75,8 +76,9 @@ export function readRounds(t: Tables, job: RowKey, name: string) {
       select 1, 1024
       union all
       select r.closed + case when (
-               select s.state from ${t.step} s where ${isStepOf(t, job)} and s.name = ${probed}
-             ) <> 'open' then r.stride else 0 end,
+               select s.state <> 'open' and (s.total & ${new Raw(String(signalFlags.last))}) = 0
+               from ${t.step} s where ${isStepOf(t, job)} and s.name = ${probed}
+             ) then r.stride else 0 end,
              r.stride >> 1
       from rounds r where r.stride > 0
     )

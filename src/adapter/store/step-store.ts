@@ -13,8 +13,7 @@ import {
   listedName,
   signalRefusal,
   type Checkpoint,
-  type SignalAnswer,
-  type SignalLimit,
+  type SignalOutcome,
   type StepUsage,
   type StoredStep,
 } from '../../core/job/steps.ts';
@@ -88,7 +87,7 @@ export class MikroOrmStepStore implements StepStore {
     await write(armJob(tables, attempt, deadline));
   }
 
-  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit> {
+  signal(key: JobKey, signal: Signal): Promise<SignalOutcome> {
     return sendSignal(this.#deps, key, signal);
   }
 
@@ -138,7 +137,7 @@ function checkpointError({ name }: Checkpoint, error: unknown): unknown {
 type WokenJob = TableRow<'job', 'state' | 'queue' | 'name' | 'version'>;
 
 interface Outcome {
-  readonly answer: SignalAnswer | SignalLimit;
+  readonly answer: SignalOutcome;
   readonly woken?: readonly WokenJob[];
 }
 
@@ -149,17 +148,19 @@ interface Outcome {
 const maxTries = 5;
 
 /** What each refusal is based on. */
-const basisOf: Readonly<Record<Exclude<Outcome['answer'], 'sent'>, RecipientPart>> = {
+const basisOf: Readonly<Record<Exclude<SignalOutcome, 'sent'>, RecipientPart>> = {
   not_found: 'job',
   finished: 'job',
   already_sent: 'step',
   timed_out: 'step',
+  last_round: 'step',
+  no_step_left: 'usage',
   too_many: 'usage',
   too_large: 'usage',
 };
 
 /** Implements `StepStore.signal`. */
-async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise<Outcome['answer']> {
+async function sendSignal(deps: StoreDeps, key: JobKey, signal: Signal): Promise<SignalOutcome> {
   const { session, dialect, hints } = deps;
   const { answer, woken = [] } = await withIdleTimeout(session, dialect, async run => {
     if (dialect.hasOneWriter) {
@@ -205,9 +206,7 @@ async function trySignal(
   const { tables } = deps.session;
   const [scopeHash, jobId] = hashedKey(key);
   const job = await reader.read([scopeHash, jobId], signal.name);
-  const step = job?.step_kind
-    ? { name: signal.name, kind: job.step_kind, state: job.step_state!, value: job.step_value ?? null }
-    : undefined;
+  const step = job && stepOf(job, signal.name);
 
   const refusal =
     signalRefusal(job, step, signal.definition) ?? exceededLimit(usageOf(job!), signal.value, step !== undefined);
@@ -216,7 +215,7 @@ async function trySignal(
   }
 
   const stepKey = { scopeHash, jobId, jobCreatedAt: Number(job!.created_at), name: signal.name };
-  const total = flagsOfSent(signal, job!.version, step && { total: Number(job!.step_total) });
+  const total = flagsOfSent(signal, job!.version, step);
   const sent = { value: signal.value, total };
   const now = deps.creationClock.next();
   if (step === undefined) {
@@ -235,8 +234,17 @@ async function trySignal(
   return isSent ? { answer: 'sent', woken } : null;
 }
 
-function usageOf(job: RecipientRow): StepUsage {
-  return { unreadSignals: Number(job.unread), unreadBytes: Number(job.unread_bytes), bytes: Number(job.bytes) };
+function stepOf({ step_kind: kind, step_state, step_value, step_total }: RecipientRow, name: string) {
+  return kind ? { name, kind, state: step_state!, value: step_value ?? null, total: Number(step_total) } : undefined;
+}
+
+function usageOf({ steps, unread, unread_bytes, bytes }: RecipientRow): StepUsage {
+  return {
+    steps: Number(steps),
+    unreadSignals: Number(unread),
+    unreadBytes: Number(unread_bytes),
+    bytes: Number(bytes),
+  };
 }
 
 /** The job's row, its step with the signal's name, or the size of all its steps. */

@@ -58,10 +58,20 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    * To wait for a name more than once, list it in `repeatedSignals`: each call then takes the next value.
    *
    * @returns the value, as the signal's schema outputs it; null if the timeout has passed
+   * @throws StepError if an earlier wait for this name has timed out with `isLast`
    */
   waitForSignal<Name extends StepName<keyof Signals & string>>(
     name: Name,
-    options: WaitOptions | { readonly timeout: Date },
+    options: (WaitOptions | { readonly timeout: Date }) & {
+      /**
+       * If this wait times out, later senders of a repeated signal get `timed_out`. So a loop that ends at that timeout
+       * has read every value that got `sent`. It has no effect if the wait returns a value, or on a signal that isn't
+       * repeated, which always refuses senders after its timeout.
+       *
+       * @default false
+       */
+      readonly isLast?: boolean | undefined;
+    },
   ): Promise<{ readonly value: SchemaOutput<SignalSchema<Signals, Name>> } | null>;
   /**
    * Enqueues jobs as members of a batch, in the transaction of a `transactionalStep` or a page. Call it any number of

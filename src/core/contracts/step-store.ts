@@ -1,7 +1,7 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { StoredRounds } from '../job/signal-rounds.ts';
-import type { BatchCounts, Checkpoint, SignalAnswer, SignalLimit, StepState, StoredStep } from '../job/steps.ts';
+import type { BatchCounts, Checkpoint, SignalOutcome, StepState, StoredStep } from '../job/steps.ts';
 import type { AttemptRef, Settlement } from './attempt.ts';
 
 /** The steps of jobs, in the built-in stores. A job never inherits the steps of a deleted job with the same id. */
@@ -41,7 +41,7 @@ export interface StepStore {
    * Stores a signal, and makes the job due if it waits for it. Concurrent senders may together exceed a limit.
    * `not_found` also if the job has another name than `signal.definition`.
    */
-  signal(key: JobKey, signal: Signal): Promise<SignalAnswer | SignalLimit>;
+  signal(key: JobKey, signal: Signal): Promise<SignalOutcome>;
 
   /** Reads the rounds of a signal without locks, so the result may be outdated. Its cost doesn't depend on their number. */
   rounds(key: JobKey, name: string): Promise<StoredRounds>;

@@ -65,6 +65,11 @@ export function wasAwaited(signal: RoundRow | undefined): signal is RoundRow {
   return signal !== undefined && (signal.state !== 'sent' || signal.deadline !== null);
 }
 
+/** Whether senders go on to the next round. They stop at one that has timed out with `isLast`, which refuses them. */
+export function isClosedRound(round: RoundRow | undefined): boolean {
+  return round !== undefined && round.state !== 'open' && !hasFlag(round, signalFlags.last);
+}
+
 /** Whether a job calls its first round `name:1`, given its rows with the names `name` and `name:1`. */
 export function isNumberedByHand(plain: RoundRow | undefined, numbered: RoundRow | undefined): boolean {
   return numbered !== undefined && (plain === undefined || (wasAwaited(numbered) && !wasAwaited(plain)));
@@ -75,7 +80,7 @@ export function firstRoundNames(name: string): readonly string[] {
   return [name, `${name}:1`, `${name}:2`];
 }
 
-/** What a store reads about the rounds of one signal. A round is closed once it is sent or has timed out. */
+/** What a store reads about the rounds of one signal. See `isClosedRound`. */
 export interface StoredRounds {
   /** The job's version; null if the job doesn't exist. */
   readonly version: string | null;
@@ -99,7 +104,7 @@ export interface FreeRound {
 export function freeRoundOf(name: string, { first, lastClosed }: StoredRounds): FreeRound {
   const [plain, numbered, second] = firstRoundNames(name).map(each => first.find(row => row.name === each));
   const isByHand = isNumberedByHand(plain, numbered);
-  const isFirstFree = ((isByHand ? numbered : plain)?.state ?? 'open') === 'open';
+  const isFirstFree = !isClosedRound(isByHand ? numbered : plain);
   const repeats = first.some(row => hasFlag(row, signalFlags.repeated));
 
   return {
