@@ -131,8 +131,9 @@ export class MemoryStepStore implements StepStore {
 
   async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
     const declared = this.#database.steps.get(key, cancelRows.declared);
-    if (declared !== undefined)
+    if (declared !== undefined) {
       this.#database.atomically(() => this.#put(key, { ...declared, total: Number(isMarked) }));
+    }
 
     return declared !== undefined;
   }
