@@ -426,6 +426,8 @@ forEachDatabase(
           values.push(value);
           // The job times out as soon as it has read all values, so the next one races that timeout.
           await until(async () => !(await world.history('j')).some(step => step.endsWith(' sent')));
+          // On one connection, senders and the job can take turns without end.
+          if (values.length === 10) await until(async () => (await world.stateOf('j')) === 'succeeded');
         }
       };
       const handler = world.jobs.handler(cart, async job => {
