@@ -190,6 +190,32 @@ forEachStore(world => {
     expect([effects.sort(), await world.stateOf('room')]).toEqual([['undone leg', 'undone trip'], 'cancelled']);
   });
 
+  test("a member's cancel job also waits if that member has started just before its cancel", async () => {
+    const { undoAfter, effects, handlers } = tripsOf(world);
+    const leg = trip.create(0, { id: 'leg', notBefore: new Date(world.clock.now() / 1000 + 1000) });
+    await world.jobs.submit(trip.create(1, { id: 'trip' }));
+    await world.drain(
+      world.jobs.handler(trip, async job => {
+        await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [leg]));
+        await job.waitForBatch('parts', aDay);
+      }),
+    );
+    // The second read follows the list of the members, and precedes their cancel.
+    const read = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'ownersAmong');
+    read.mockResolvedValueOnce(['trip']).mockImplementationOnce(async () => {
+      read.mockRestore();
+      world.clock.advance(1000);
+      return world.drain(handlers.trip).then(() => []);
+    });
+    await failCancelWorkflowAfter('leg');
+
+    await undoAfter(0);
+    expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
+    for (const ms of [minute, 5000]) await undoAfter(ms);
+
+    expect([effects.sort(), await world.stateOf('room')]).toEqual([['undone leg', 'undone trip'], 'cancelled']);
+  });
+
   test("a failed read of the members doesn't use the job's only attempt", async () => {
     const { submit, effects, handlers, cancelJobId } = tripsOf(world);
     await submit(0);

@@ -65,8 +65,9 @@ export class CancelledMembers {
     if ((await store.steps.batches.ownersAmong(workflow.scope, [workflow.id])).length === 0) return 'ended';
 
     // Before the members: `cancelWorkflow()` removes the mark when it has cancelled the last one.
-    const markedAt = cancellingMembersSince((await store.steps.history(workflow, cancelRows.declared))[0]);
-    if (markedAt !== null && msBetween(markedAt, clock.now()) >= takeOverAfterMs) {
+    const ownMark = await this.#markOf(workflow);
+    const markedAt = ownMark ?? (await this.#recentMarkAbove(workflow));
+    if (ownMark !== null && msBetween(ownMark, clock.now()) >= takeOverAfterMs) {
       await this.#finishCancellation(workflow, signal);
     }
 
@@ -80,6 +81,23 @@ export class CancelledMembers {
       status = 'active';
     }
     return status;
+  }
+
+  async #markOf(workflow: JobKey): Promise<Micros | null> {
+    return cancellingMembersSince((await this.#parts.store.steps.history(workflow, cancelRows.declared))[0]);
+  }
+
+  /** A member has no mark of its own if it stages its first batch between `cancelWorkflow()`'s read and its cancel. */
+  async #recentMarkAbove({ scope, id }: JobKey): Promise<Micros | null> {
+    const { store, clock } = this.#parts;
+    const owners = new Set(await store.steps.batches.ownersOf(scope, id));
+
+    for (const owner of owners) {
+      const markedAt = await this.#markOf({ scope, id: owner });
+      if (markedAt !== null && msBetween(markedAt, clock.now()) < longestWaitMs) return markedAt;
+      (await store.steps.batches.ownersOf(scope, owner)).forEach(above => owners.add(above));
+    }
+    return null;
   }
 
   async #finishCancellation(workflow: JobKey, signal: AbortSignal): Promise<void> {
