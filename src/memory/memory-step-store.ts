@@ -58,6 +58,10 @@ export class MemoryStepStore implements StepStore {
     return name === undefined ? steps.of(key) : [steps.get(key, name) ?? []].flat();
   }
 
+  historyIfReadable(key: JobKey, name?: string): Promise<StoredStep[]> {
+    return this.history(key, name);
+  }
+
   async checkpoint(
     attempt: AttemptRef,
     step: Checkpoint,

@@ -165,6 +165,23 @@ forEachStore(world => {
     expect(await world.jobs.scope('').cancelAll({}, { ...all, preview: true })).toEqual({ matched: 105, affected: 0 });
   });
 
+  test('a bulk call tells jobs apart by scope and exact id', async () => {
+    const ids = ['1', '01', 'J', 'a"\\\'?', 'é😀', '__proto__'];
+    await submit({ id: 'j', scope: 'acme' });
+    for (const id of ids) await submit({ id });
+    await run();
+    await world.jobs.submit(withoutOption.create({ order: 2 }, { id: 'j' }));
+    await run(chargeAndWait, withoutOption);
+
+    expect(await world.jobs.admin.cancelAll({}, all)).toEqual({ matched: 8, affected: 8 });
+
+    const { jobs } = await world.jobs.admin.list({ names: ['undo'] });
+    const details = await Promise.all(jobs.map(job => world.jobs.scope(job.scope).get(job.id, { payload: true })));
+    expect(details.map(job => `${job!.scope}/${job!.failure!.id}`).sort()).toEqual(
+      ['acme/j', ...ids.map(id => `/${id}`)].sort(),
+    );
+  });
+
   test('`cancelAll()` cancels a cancel job that its filter names, and any failure job', async () => {
     const failing = defineJob<Order>()({ name: 'failing', onFailure: undo });
     await world.jobs.submit(failing.create({ order: 2 }, { id: 'f' }));

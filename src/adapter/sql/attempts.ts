@@ -3,7 +3,6 @@ import type { RunningFilter } from '../../core/contracts/job-store.ts';
 import type { AttemptState, FailureReason, JobState } from '../../core/job/states.ts';
 import { attemptKey, runningColumns } from './job-row.ts';
 import { Raw, sql, type Statement } from './statement.ts';
-import { unionAll } from './syntax.ts';
 import type { Nullable, TableRow, TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
@@ -131,20 +130,4 @@ export function attemptStatuses(t: Tables, attempts: readonly AttemptRef[]) {
  */
 export function hasNoOtherRows(job: string): Raw {
   return new Raw(`${job}.revision = 2`);
-}
-
-/** Returns a row for each of these jobs whose last attempt has ended. */
-export function endedLastAttempts(
-  t: Tables,
-  jobs: ReadonlyArray<TableRow<'job', 'scope_hash' | 'id' | 'attempt_count'>>,
-): Statement {
-  return unionAll(
-    jobs.map(
-      job => sql`
-        select 1 from ${t.attempt}
-        where scope_hash = ${job.scope_hash} and job_id = ${job.id} and ordinal = ${Number(job.attempt_count)}
-          and state <> 'running'
-      `,
-    ),
-  );
 }

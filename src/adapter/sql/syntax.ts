@@ -12,6 +12,8 @@ export interface Syntax {
   readonly materialized: Raw;
   /** A query for a non-empty list of rows, whose columns are `column1`, `column2`, … */
   rows(rows: ReadonlyArray<readonly Value[]>): Statement;
+  /** Set if it is faster than `rows` for hundreds of jobs. The caller names its columns. */
+  readonly numberedJobs?: (jobs: readonly NumberedJob[]) => Statement;
   cast(value: Value | Raw | Statement, type: ColumnType): Statement;
   /** Appends a number to a string. */
   concat(text: string, number: Raw): Statement;
@@ -62,6 +64,9 @@ export interface Syntax {
   /** Returns the key of each deleted row. */
   delete<R, K extends ColumnName<R>>(deletion: Deletion<R, K>): Command<Pick<R, NoInfer<K>>>;
 }
+
+/** A job's primary key and an integer. */
+export type NumberedJob = readonly [scopeHash: string, id: string, number: number];
 
 export type Comparison = '<' | '<=' | '>' | '>=';
 

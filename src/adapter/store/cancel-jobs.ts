@@ -1,6 +1,5 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { slicesOf } from '../../core/basics/slices.ts';
 import {
   cancelJobIdIn,
   cancelRow,
@@ -10,36 +9,50 @@ import {
   type Compensation,
 } from '../../core/job/cancel-job.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
-import { cancelJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
-import { endedLastAttempts } from '../sql/attempts.ts';
+import {
+  cancelJobLookup,
+  definitionKeyText,
+  handledDefinitions,
+  storedCancelJob,
+} from '../../core/stores/executor-metadata.ts';
+import {
+  endedLastAttempts,
+  readColumns,
+  revisions,
+  stepValues,
+  storedFailures,
+  type FoundValue,
+} from '../sql/cancel-jobs.ts';
 import type { RecordRow } from '../sql/job-patch.ts';
-import { hashedKey } from '../sql/job-row.ts';
+import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
 import { readExecutors } from '../sql/search/queries.ts';
-import { sql, type Run, type Selected } from '../sql/statement.ts';
-import { readValueOfEach, upsertSteps, type StepKey } from '../sql/steps.ts';
-import { queriesPerUnion } from '../sql/syntax.ts';
+import { sql, type Run } from '../sql/statement.ts';
+import { upsertSteps, type StepKey } from '../sql/steps.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
+type LoggingDeps = Deps & Pick<TransitionDeps, 'logger'>;
+
+/** The loggers that have already warned that steps are unreadable, so that each warns only once. */
+const warned = new WeakSet<object>();
 
 /**
  * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
  * attempt predates the option follows the active executors, as all do for a role that can't read steps.
  */
 export async function declaredCancelJobs(
-  deps: Deps,
+  deps: LoggingDeps,
   run: Run,
   jobs: readonly RecordRow[],
 ): Promise<Map<RecordRow, CancelJobOptions>> {
-  const { session, dialect } = deps;
   const values = await readCancelRows(deps, run, jobs, cancelRows.declared);
-  const stored = jobs.map(job => storedCancelJob(values.get(job)));
+  const stored = jobs.map(job => storedCancelJob(values?.get(job)));
 
-  const asksExecutors = stored.includes(null) && (await dialect.hasTable(run, session.tables.executor, 'select'));
-  const active = readExecutors(session.tables, { onlyActive: true, skipsRunning: true });
-  // In MySQL's SERIALIZABLE, the transaction's own read would lock the rows that leases are renewed in.
-  const executors = asksExecutors ? ((await run.readCommitted?.(active)) ?? (await run(active))) : [];
-  const lookup = cancelJobLookup(executors.map(({ metadata }) => metadata));
+  const executors = stored.includes(null) ? await metadataOfActiveExecutors(deps, run) : [];
+  const lookup = cancelJobLookup(executors);
+  if (values === null) {
+    await warnIfUnhandled(deps, run, jobs, executors);
+  }
 
   return new Map(
     jobs.flatMap((job, index) => {
@@ -49,18 +62,49 @@ export async function declaredCancelJobs(
   );
 }
 
+async function metadataOfActiveExecutors({ session: { tables }, dialect }: Deps, run: Run): Promise<unknown[]> {
+  if (!(await dialect.hasTable(run, tables.executor, 'select', readColumns.executor))) {
+    return [];
+  }
+
+  const active = readExecutors(tables, { onlyActive: true, skipsRunning: true });
+  // In MySQL's SERIALIZABLE, the transaction's own read would lock the rows that leases are renewed in.
+  return ((await run.readCommitted?.(active)) ?? (await run(active))).map(({ metadata }) => metadata);
+}
+
+/** Without the steps, only an executor that handles a job can tell whether it has `onCancel`. */
+async function warnIfUnhandled(
+  { session, dialect, logger }: LoggingDeps,
+  run: Run,
+  jobs: readonly RecordRow[],
+  executors: readonly unknown[],
+): Promise<void> {
+  const handled = handledDefinitions(executors);
+  const job = jobs.find(each => !handled.has(definitionKeyText(each)));
+  if (job === undefined || warned.has(logger) || !(await dialect.mayHideRows?.(run, session.tables.step))) {
+    return;
+  }
+
+  warned.add(logger);
+  logger.warn(
+    { event: 'on_cancel_unreadable', scope: job.scope, id: job.id, name: job.name },
+    "cancelling a job without enqueueing its `onCancel` job, if it has one: this database role can't read " +
+      'durable_job_step, and sees no active executor that handles the job; grant select, insert and update on that table',
+  );
+}
+
 /** Records the ids of cancel jobs in their originals' steps. Call it in the transaction that inserts them. */
 export async function recordCancelJobs(
-  { session: { tables }, dialect }: Deps,
+  deps: Deps,
   run: Run,
   inserted: ReadonlyArray<{ readonly original: RecordRow; readonly id: string }>,
   now: Micros,
 ): Promise<void> {
-  if (inserted.length > 0 && (await dialect.hasTable(run, tables.step, 'select'))) {
+  if (inserted.length > 0 && (await mayReadSteps(deps, run))) {
     const rows = inserted.map(({ original, id }) => {
       return { ...cancelRow(cancelRows.enqueued, id), ...stepKeyOf(original, cancelRows.enqueued) };
     });
-    await run(upsertSteps(tables, rows, now));
+    await run(upsertSteps(deps.session.tables, rows, now));
   }
 }
 
@@ -71,8 +115,8 @@ export async function compensationsOf(
   jobs: readonly RecordRow[],
 ): Promise<Map<RecordRow, Compensation>> {
   const cancelled = jobs.filter(job => job.state === 'cancelled' && Number(job.attempt_count) > 0);
-  const values = await readCancelRows(deps, run, cancelled, cancelRows.enqueued);
-  const found = [...values].map(([job, value]) => ({ job, id: cancelJobIdIn(value) ?? '' }));
+  const values = cancelled.length === 0 ? null : await readCancelRows(deps, run, cancelled, cancelRows.enqueued);
+  const found = [...(values ?? [])].map(([job, value]) => ({ job, id: cancelJobIdIn(value) ?? '' }));
   if (found.length === 0) {
     return new Map();
   }
@@ -88,70 +132,72 @@ export async function compensationsOf(
 }
 
 /** Implements `Store.cancelJobsAmong`. */
-export async function cancelJobsAmong({ session, dialect }: Deps, keys: readonly JobKey[]): Promise<JobKey[]> {
-  const columns = sql<RecordRow>`j.scope, j.id, j.failure`;
-  const read = { keys: keys.map(hashedKey), columns, lock: 'none', isFrequent: false } as const;
-  const rows: Array<JobKey & { readonly failure?: unknown }> =
-    keys.length === 0 ? [] : await dialect.readJobs(session.read, session.tables, read);
+export async function cancelJobsAmong({ session }: Deps, keys: readonly JobKey[]): Promise<JobKey[]> {
+  const rows = keys.length === 0 ? [] : await session.read(storedFailures(session.tables, keys.map(hashedKey)));
+  const found = new Set(rows.filter(({ value }) => isCancellation(storedFailureOf(value))).map(rowKey));
 
-  return rows.filter(row => isCancellation(storedFailureOf(row.failure))).map(({ scope, id }) => ({ scope, id }));
+  return found.size === 0 ? [] : keys.filter(key => found.has(rowKeyOf(key)));
 }
 
-/** An application without steps may lack their table, or the privilege to read it. */
+/** Returns null if the steps can't be read. */
 async function readCancelRows(
   deps: Deps,
   run: Run,
   jobs: readonly RecordRow[],
   name: string,
-): Promise<Map<RecordRow, string>> {
-  const values = new Map<RecordRow, string>();
-  if (jobs.length === 0 || !(await deps.dialect.hasTable(run, deps.session.tables.step, 'select'))) {
-    return values;
-  }
+): Promise<Map<RecordRow, string> | null> {
+  return (await mayReadSteps(deps, run)) ? valuesByJob(jobs, await readCurrent(deps, run, jobs, name)) : null;
+}
 
-  for (const slice of slicesOf(jobs, queriesPerUnion)) {
-    for (const { step_index, value } of await readCurrent(deps, run, slice, name)) {
-      const job = slice[Number(step_index)]!;
-      if (value !== null && !values.has(job)) values.set(job, value);
-    }
-  }
-  return values;
+/** The first value that was found for each job. */
+function valuesByJob(jobs: readonly RecordRow[], found: readonly FoundValue[]): Map<RecordRow, string> {
+  const values = new Map(found.toReversed().map(row => [rowKey(row), row.value]));
+  const having = values.size === 0 ? [] : jobs.filter(job => values.has(rowKey(job)));
+
+  return new Map(having.map(job => [job, values.get(rowKey(job))!]));
+}
+
+/** An application without steps may lack their table, or the privilege to read it. */
+function mayReadSteps({ session, dialect }: Deps, run: Run): Promise<boolean> {
+  return dialect.hasTable(run, session.tables.step, 'select', readColumns.step);
 }
 
 /**
- * With an old snapshot, a read is current if it finds each job with the revision that the caller has locked. A locking
- * read is the last resort, because for a job without this row it locks a gap, and so holds up other workflows.
+ * With an old snapshot, the caller has locked the jobs, so a reader that sees their revisions also sees their steps. A
+ * locking read is the last resort, because for a job without this row it locks a gap, and so holds up other workflows.
  */
 async function readCurrent(deps: Deps, run: Run, jobs: readonly RecordRow[], name: string) {
   const { tables } = deps.session;
-  const keys = jobs.map(job => stepKeyOf(job, name));
-  const plain = readValueOfEach(tables, keys);
+  const plain = stepValues(tables, jobs, name);
   if (run.currentRead === undefined) {
     return run(plain);
   }
 
-  const isCurrent = ({ step_index, revision }: Selected<typeof plain>) => {
-    return revision !== null && Number(revision) === Number(jobs[Number(step_index)]!.revision);
-  };
   const committed = await run.readCommitted?.(plain);
   if (committed) {
-    return committed.every(isCurrent) ? committed : [...committed, ...(await run(plain))];
+    const seen = await run.readCommitted!(revisions(tables, jobs));
+    return hasRevisions(jobs, seen ?? []) ? committed : [...committed, ...(await run(plain))];
   }
 
-  const own = await run(plain);
-  return own.every(isCurrent) && (await seesLastAttempts(deps, run, jobs))
-    ? own
-    : run(readValueOfEach(tables, keys, run.currentRead));
+  return run((await isSnapshotCurrent(deps, run, jobs)) ? plain : stepValues(tables, jobs, name, run.currentRead));
 }
 
 /** A transaction that has written a job sees its latest revision even in an old snapshot, but not its latest attempt. */
-async function seesLastAttempts(
+async function isSnapshotCurrent(
   { session: { tables }, dialect }: Deps,
   run: Run,
   jobs: readonly RecordRow[],
 ): Promise<boolean> {
-  const mayRead = await dialect.hasTable(run, tables.attempt, 'select');
-  return mayRead && (await run(endedLastAttempts(tables, jobs))).length === jobs.length;
+  return (
+    hasRevisions(jobs, await run(revisions(tables, jobs))) &&
+    (await dialect.hasTable(run, tables.attempt, 'select', readColumns.attempt)) &&
+    (await run(endedLastAttempts(tables, jobs))).length === jobs.length
+  );
+}
+
+function hasRevisions(jobs: readonly RecordRow[], seen: readonly FoundValue[]): boolean {
+  const byJob = valuesByJob(jobs, seen);
+  return jobs.every(job => Number(byJob.get(job)) === Number(job.revision));
 }
 
 function stepKeyOf(job: RecordRow, name: string): StepKey {

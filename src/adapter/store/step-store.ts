@@ -58,6 +58,11 @@ export class MikroOrmStepStore implements StepStore {
     return (await read(readSteps(tables, hashedKey(key), name))).map(toStoredStep);
   }
 
+  async historyIfReadable(key: JobKey, name?: string): Promise<StoredStep[]> {
+    const { tables } = this.#deps.session;
+    return (await runIfMigrated(this.#deps, readSteps(tables, hashedKey(key), name))).map(toStoredStep);
+  }
+
   async checkpoint(
     attempt: AttemptRef,
     step: Checkpoint,

@@ -27,7 +27,7 @@ export type WhyWaiting = WaitingReason & {
   readonly text: string;
 };
 
-type Stores = Pick<ControlStores, 'jobs' | 'queues' | 'limits' | 'checkSchema'>;
+type Stores = Pick<ControlStores, 'jobs' | 'queues' | 'limits'>;
 
 /** The jobs ahead of a job are counted up to this number, because the exact size of a larger backlog isn't useful. */
 const maxCount = 10_000;

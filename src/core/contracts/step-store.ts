@@ -9,6 +9,9 @@ export interface StepStore {
   /** Returns the job's steps, oldest first, or only the one with this name. None if the job doesn't exist. */
   history(key: JobKey, name?: string): Promise<StoredStep[]>;
 
+  /** Like `history`, but returns none if the table, or a privilege on any of its columns, is missing. */
+  historyIfReadable(key: JobKey, name?: string): Promise<StoredStep[]>;
+
   /**
    * Inserts a step, or updates it if its stored state is `from`. The job stays locked until the write commits, so that
    * no recovery comes in between, unless the write opens a wait for a signal.

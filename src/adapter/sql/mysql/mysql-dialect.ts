@@ -49,7 +49,7 @@ export const mysqlDialect: SqlDialect = {
   setup,
   locate: (_, tables) => Promise.resolve(tables),
   describeTables: tables => run => describeTables(run, tables),
-  hasTable: async (run, table) => (await accessTo(run, table)) === 'granted',
+  hasTable: async (run, table, _, columns) => (await accessTo(run, table, columns)) === 'granted',
   mayHideRows: async (run, table) => (await accessTo(run, table)) !== 'missing',
   isGaleraNode: async run =>
     (await run(sql<{ Value: string }>`show global variables like 'wsrep_on'`))[0]?.Value === 'ON',

@@ -3,6 +3,7 @@ import { mysqlCollations } from '../../../entities/mysql-schema.ts';
 import { isPermissionDenied } from '../database-errors.ts';
 import type { DatabaseSetup, DescribedRow } from '../dialect.ts';
 import { list, Raw, sql, type Run, type Statement } from '../statement.ts';
+import { names } from '../syntax.ts';
 import type { TableDefinition } from '../tables.ts';
 import { inIndexOrder, withSetting, withVariable } from './fragments.ts';
 
@@ -162,9 +163,13 @@ export async function describeTables(run: Run, tables: readonly TableDefinition[
 }
 
 /** A failed statement doesn't abort the transaction. Without privileges, a missing table is `denied` too. */
-export async function accessTo(run: Run, table: Raw): Promise<'granted' | 'denied' | 'missing'> {
+export async function accessTo(
+  run: Run,
+  table: Raw,
+  columns: readonly string[] = [],
+): Promise<'granted' | 'denied' | 'missing'> {
   try {
-    await run(sql`select 1 from ${table} where 1 = 0`);
+    await run(sql`select ${names(['1', ...columns])} from ${table} where 1 = 0`);
     return 'granted';
   } catch (error) {
     if (error instanceof SchemaMissingError || (error as { errno?: unknown }).errno === unknownDatabase) {
