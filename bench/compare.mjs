@@ -6,6 +6,7 @@
 import { parseArgs } from 'node:util';
 import { buildOf } from './builds.mjs';
 import { cellNamed } from './cells.mjs';
+import { cancelling } from './cells/cancelling.mjs';
 import { inBatches } from './cells/pipeline.mjs';
 import { pairedDrain } from './cells/steps.mjs';
 import { ours } from './cells/variants.mjs';
@@ -22,11 +23,16 @@ const onKafka = {
   'kafka-2ms': cellNamed('kafka-2ms'),
   'kafka-batches': { ...cellNamed('kafka'), variants: [{ ...batched, perTurn: 8000 }] },
 };
+/** They need those servers, so only `--only` selects them. */
+const onMysql = { 'cancel-mysql': cancelling('mysql'), 'cancel-mariadb': cancelling('mariadb') };
+const optional = { ...onKafka, ...onMysql };
 const cells = {
   ...Object.fromEntries(shared.map(name => [name, cellNamed(name)])),
   batches: { ...cellNamed('pipeline'), variants: [batched] },
   transactional: { variants: [ours], seconds: 60, ...pairedDrain(300, { writes: 'atomically' }) },
-  ...onKafka,
+  cancel: cancelling('postgresql'),
+  'cancel-sqlite': cancelling('sqlite'),
+  ...optional,
 };
 
 const { against, names, ...options } = parseOptions();
@@ -52,7 +58,7 @@ function parseOptions() {
   const { values } = parseArgs({
     options: {
       against: { type: 'string' },
-      only: { type: 'string', default: known.filter(name => !(name in onKafka)).join(',') },
+      only: { type: 'string', default: known.filter(name => !(name in optional)).join(',') },
       rounds: { type: 'string' },
       scale: { type: 'string', default: '1' },
     },

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { defineJob, jobEntities, Jobs } from '../dist/index.mjs';
+import { defineJob, jobEntities, Jobs, SnoozeError } from '../dist/index.mjs';
 import { range } from '../measure/numbers.mjs';
 
 // An earlier commit's build may have no steps.
@@ -58,6 +58,18 @@ export async function open({ orm, kinds, queues, keep, feature, limit, options, 
       const handle = feature === 'result' ? withResult : limit ? unlessHanging : work;
       executor = jobs.executor({ handlers: served.map(kind => jobs.handler(definitions[kind], handle)), ...options });
       await executor.start();
+    },
+
+    /** Gives every due job one attempt, and leaves it queued. */
+    async snoozeAll() {
+      const handlers = definitions.map(each => jobs.handler(each, () => Promise.reject(new SnoozeError('1d'))));
+      await jobs.executor({ handlers }).runUntilIdle();
+    },
+    cancelAll: async () => ({ done: (await jobs.admin.cancelAll({}, { limit: 'all' })).affected }),
+    /** Plain SQL, because running the jobs again would take far longer than the turn. */
+    async undoCancel() {
+      await orm.em.execute(`
+        update durable_job set state = 'queued', finished_at = null, cancel_requested_at = null, failure_reason = null`);
     },
 
     unfinished: () => count(`durable_job where state in ('queued', 'running')`),
