@@ -14,7 +14,7 @@ import { databases } from './databases/index.ts';
 import { addJobs, insert } from './rows.ts';
 
 const hash = `'${scopeHash('')}'`;
-const measured = /durable_job_step|durable_job\W* set (next_run_at|attempt_limit)|j\.id, j\.failure\b/;
+const measured = /durable_job_step|durable_job\W* set (next_run_at|attempt_limit)|select j\.failure from/;
 /** More of the fourteen lookups find a row, and the index is deeper. A scan of the rounds costs several times as much. */
 const roundsSlack = 80;
 

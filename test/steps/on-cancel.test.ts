@@ -166,7 +166,7 @@ forEachStore(world => {
   });
 
   test('a bulk call tells jobs apart by scope and exact id', async () => {
-    const ids = ['1', '01', 'J', 'a"\\\'?', 'é😀', '__proto__'];
+    const ids = ['1', '01', 'J', 'a"\\\'?', '{a:1},', '__proto__'];
     await submit({ id: 'j', scope: 'acme' });
     for (const id of ids) await submit({ id });
     await run();
