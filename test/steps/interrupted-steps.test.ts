@@ -202,6 +202,18 @@ forEachDatabase(world => {
     });
   });
 
+  test('a step with its own attempts keeps its value in the backoff after a failed commit', async () => {
+    const { submit, run, cancel, steps } = callsOf(world);
+    const charge = (job: Booking) => job.em.persist(Object.assign(new Note(), { id: 'paid', text: '' })) && 'ch-1';
+    await world.orm.em.fork().insert(Note, { id: 'paid', text: '' });
+    await submit();
+    await run(job => job.step('charge', () => charge(job), { maxAttempts: 2 }));
+
+    await cancel();
+
+    expect(await steps()).toEqual(['charge open "ch-1"']);
+  });
+
   describe.each(modes)('a cancel during a transaction in the %s mode', (_, definition) => {
     const { submit, run, cancel, steps } = callsOf(world, definition);
     // SQLite has one connection, so there the request is stored before the transaction, and nobody is notified.

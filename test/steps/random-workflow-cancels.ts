@@ -222,10 +222,8 @@ class CancelledRun {
       const done = row.state === 'done' ? works.length : step.kind === 'iterate' ? Number(row.valueText) : 0;
       committed.push(...works.slice(0, done).map(work => this.#lastCallOf(work)));
       const returned = this.#run.calls.findLast(each => each.work === call.work && each.hasReturned);
-      const values = [returned ? JSON.stringify(returned.value) : null];
-      // The row of a step with its own attempts holds the error of its failed commit instead of its value.
-      if (returned?.failsCommit && call.work.hasOwnAttempts) values.push(null);
-      if (step.kind === 'iterate' ? done < works.indexOf(call.work) : !values.includes(row.valueText ?? null)) {
+      const value = returned ? JSON.stringify(returned.value) : null;
+      if (step.kind === 'iterate' ? done < works.indexOf(call.work) : row.valueText !== value) {
         findings.push(listed);
       }
       if (works.indexOf(call.work) >= done) interruptionsOf(call).forEach(each => this.situations.add(each));

@@ -59,7 +59,13 @@ export class StepRetries {
   }
 
   /** Stores a failure of the step's callback. @throws the error, if it is the attempt's and not the step's */
-  async failed(name: string, stored: Checkpoint | undefined, policy: StepPolicy, error: unknown): Promise<Suspension> {
+  async failed(
+    name: string,
+    stored: Checkpoint | undefined,
+    policy: StepPolicy,
+    error: unknown,
+    value = failureIn(stored)?.returned,
+  ): Promise<Suspension> {
     const { run, sequence, checkpoints, clock, logger, environment, lazy } = this.#parts;
     const asked = classify(error, clock.now());
     const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
@@ -78,7 +84,7 @@ export class StepRetries {
     const isFinal = used >= policy.maxAttempts || asked.kind === 'permanent';
     const deadline = isFinal ? null : this.#retryAt(policy, used, asked);
     // A cancel job still needs the value of an interrupted attempt. A step that is `done` has none unless it succeeded.
-    const returned = isFinal ? undefined : failureIn(stored)?.returned;
+    const returned = isFinal ? undefined : value;
     const step: Checkpoint = {
       ...openStep(name, 'step'),
       isFailure: true,
@@ -112,7 +118,12 @@ export class StepRetries {
    * Counts a failed commit as one of the step's attempts. After the last, the job fails: the callback has had its
    * effect, so it must neither run again nor be compensated for as a failure.
    */
-  async commitFailed(name: string, policy: StepPolicy | null, error: unknown): Promise<Suspension> {
+  async commitFailed(
+    name: string,
+    policy: StepPolicy | null,
+    error: unknown,
+    value: string | undefined,
+  ): Promise<Suspension> {
     if (policy === null) throw error;
 
     // The commit may have succeeded, and only its response was lost. The retry then skips the step.
@@ -121,7 +132,7 @@ export class StepRetries {
 
     const used = attemptsUsedBy(stored) + 1;
     if (used < policy.maxAttempts && classify(error, this.#parts.clock.now()).kind === 'transient') {
-      return this.failed(name, stored, policy, error);
+      return this.failed(name, stored, policy, error, value);
     }
 
     throw permanentStepError(

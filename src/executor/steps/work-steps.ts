@@ -41,11 +41,13 @@ export class WorkSteps {
 
     // Once the callback has returned, its effect has happened, and a failed checkpoint must not lead to a compensation.
     let isWorking = false;
+    let forCancelJob: string | undefined;
     const checkedWork = async () => {
       isWorking = true;
       const step = await this.#doneStep(name, stored, work);
       isWorking = false;
       interrupted?.add(step, true);
+      if (interrupted !== null) forCancelJob = step.value ?? undefined;
       this.#refuseOpenTransaction(name);
       sequence.throwIfCutShort();
       return step;
@@ -57,7 +59,7 @@ export class WorkSteps {
     try {
       return (await sequence.beforeWork()) ?? (await this.#traced(name, run));
     } catch (error) {
-      if (error instanceof CommitFailed) return this.#retries.commitFailed(name, policy, error.cause);
+      if (error instanceof CommitFailed) return this.#retries.commitFailed(name, policy, error.cause, forCancelJob);
       if (policy === null || !isWorking) throw error;
       return this.#retries.failed(name, stored, policy, error);
     }
