@@ -226,6 +226,15 @@ for (const broker of topicServers) {
           expect(logOf(child)).toEqual([]);
         });
 
+        test('a process ends by itself if its listener for SIGHUP only closes the ORM', async () => {
+          await send(['slow'], null);
+          const child = await signalService('SIGHUP', 'close', 'executor', 'running slow');
+
+          expect(await child.exited).toEqual({ code: 0, signal: null });
+          expect(await namesIn('processed')).toEqual(['slow']);
+          expect(logOf(child)).toEqual([{ event: 'closed_before_stop', queue }]);
+        });
+
         test('the log names a callback that an exit at SIGHUP cuts off', async () => {
           await send(['slow'], null);
           const child = await signalService('SIGHUP', 'exit', 'executor', 'running slow');
