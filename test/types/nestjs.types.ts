@@ -56,6 +56,8 @@ const withStrings = { queue: 'orders', filter: 'orders.>', config: 'fast' };
 
 ConsumeMessage(custom);
 ConsumeMessage(withStrings);
+ConsumeMessage({ queue: 'orders', filter: async (subject: string, size: number) => subject.length < size });
+ConsumeMessage({ queue: 'orders', filter: withStrings as unknown });
 ConsumeMessage(placed, withStrings);
 ConsumeMessage({ ...withStrings, batch: {} });
 ConsumeMessage(placed, { queue: 'orders', filter: { region: 'eu' }, batch: {} });
@@ -69,7 +71,5 @@ ConsumeMessage({ group: 'billing', filter: isOurs });
 ConsumeMessage(placed, { group: 'billing', filter: record => isOurs(record) });
 expectType<boolean | undefined>()(ofKafka.filter?.(message as never));
 export const config: Record<string, unknown> = { ...ofKafka.config, debug: ofKafka.config?.debug };
-// @ts-expect-error `filter` is synchronous
-ConsumeMessage({ group: 'billing', filter: async () => true });
 // @ts-expect-error a misspelt option
 ConsumeMessage({ group: 'billing', filters: isOurs });
