@@ -13,6 +13,7 @@ const slow = [
     // These have tests on PostgreSQL only.
     'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
     'entities/tenants',
+    'steps/cancel-privileges',
     'unit-of-work/lost-connection',
   ),
 ];
@@ -86,7 +87,7 @@ const ofMajor = [
     'migrations/host-created',
     'outages/pool-backlog',
     'relay/outbox-store',
-    'steps/transactions',
+    'steps/(interrupted-steps|transactions)',
     'unit-of-work/consume',
   ),
 ];
@@ -129,7 +130,7 @@ const onMysql = {
       'outages/tcp-keepalive',
       'relay/faults',
       'released/data',
-      'steps/(lost-checkpoints|on-cancel)',
+      'steps/(interrupted-steps|lost-checkpoints|on-cancel)',
       'unit-of-work/(batches|dead-letter-order|outbox|savepoints|subscribers)',
     ),
     mariadb: [
@@ -149,7 +150,7 @@ const onMysql = {
         'processes/closing',
         'relay/outbox-store',
         'released/data',
-        'steps/(blocked-members|isolated/commits|repeated-signals|store-contract)',
+        'steps/(blocked-members|cancel-privileges|cancelled-members|isolated/commits|repeated-signals|store-contract)',
         'unit-of-work/(consume|request-context)',
       ),
     ],
