@@ -66,7 +66,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
       /**
        * If this wait times out, later senders of a repeated signal get `timed_out`. So a loop that ends at that timeout
        * has read every value that got `sent`. It has no effect if the wait returns a value, or on a signal that isn't
-       * repeated, which always refuses senders after its timeout.
+       * repeated, which always refuses senders after its timeout. A loop that exceeds the limit of steps fails instead.
        *
        * @default false
        */
