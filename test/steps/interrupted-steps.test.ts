@@ -212,6 +212,7 @@ forEachDatabase(world => {
     await cancel();
 
     expect(await steps()).toEqual(['charge open "ch-1"']);
+    expect(world.log.of('step_rolled_back')).toHaveLength(1);
   });
 
   describe.each(modes)('a cancel during a transaction in the %s mode', (_, definition) => {

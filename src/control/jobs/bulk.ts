@@ -269,7 +269,6 @@ export async function cancelAll(
   { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
   filter: JobFilter,
   options: BulkOptions & { readonly reason?: string },
-  beforeBatch?: (jobs: JobSnapshot[]) => Promise<void>,
 ): Promise<BulkAnswer> {
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
   const getActor = bulkActor(jobs, 'cancel', () => filter, options);
@@ -279,10 +278,7 @@ export async function cancelAll(
 
   return bulk(jobs, active, bulkOptions, cancel, async page => {
     const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
-    const batch = page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
-    await beforeBatch?.(batch);
-
-    return batch;
+    return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
   });
 }
 

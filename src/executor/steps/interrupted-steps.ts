@@ -60,12 +60,12 @@ export class InterruptedSteps {
         return step.kind === 'step' && write({ ...step, value: null });
       });
       this.#steps.delete(name);
-      if (this.#withChanges.has(name)) this.#warnOfRollback(name);
+      if (this.#withChanges.has(name)) this.warnOfRollback(name);
     }
   }
 
   /** A cancel job that takes every listed step for done would undo changes that were never committed. */
-  #warnOfRollback(step: string): void {
+  warnOfRollback(step: string): void {
     this.#logger.warn(
       { event: 'step_rolled_back', ...attemptFields(this.#run.attempt), step },
       'a step was interrupted, and `steps()` lists it as `open`, but its transaction or its unflushed changes were ' +

@@ -132,7 +132,9 @@ export class StepRetries {
 
     const used = attemptsUsedBy(stored) + 1;
     if (used < policy.maxAttempts && classify(error, this.#parts.clock.now()).kind === 'transient') {
-      return this.failed(name, stored, policy, error, value);
+      const suspension = await this.failed(name, stored, policy, error, value);
+      this.#parts.checkpoints.interrupted?.warnOfRollback(name);
+      return suspension;
     }
 
     throw permanentStepError(
