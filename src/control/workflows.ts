@@ -6,11 +6,10 @@ import type { Signal } from '../core/contracts/step-store.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { checkedId, checkedReason } from '../core/job/option-checks.ts';
 import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
-import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
 import { nextRound } from '../core/input/next-round.ts';
 import { timeLimited } from '../core/input/time-limited.ts';
-import { batchOwners, markOwners } from '../core/stores/workflow-members.ts';
+import { batchOwners } from '../core/stores/workflow-members.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
@@ -83,7 +82,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   };
 }
 
-/** The marks stay after an error, so that a cancel job finishes the work. */
+/** The mark stays after an error, so that the cancel jobs finish the work. */
 async function cancelWorkflow(
   stores: ControlStores,
   key: JobKey,
@@ -93,15 +92,17 @@ async function cancelWorkflow(
   const { jobs } = stores;
   const { scope } = key;
   const all = { ...options, limit: 'all' } as const;
-  const marked = (await jobs.steps.markCancellingMembers(key, true)) ? [key] : [];
-  const mark = async (members: JobSnapshot[]) => void marked.push(...(await markOwners(jobs, scope, members)));
+  const mark = (isMarked: boolean) => jobs.steps.markCancellingMembers(key, isMarked);
 
+  let isMarked = await mark(true);
   const job = await cancel();
   let descendants = 0;
   for await (const batchOf of batchOwners(jobs, key, timeLimited in options)) {
-    descendants += (await cancelAll(stores, { scope, batchOf }, all, mark)).affected;
+    // The job may have staged its first batch just before its cancel.
+    if (batchOf === key.id) isMarked ||= await mark(true);
+    descendants += (await cancelAll(stores, { scope, batchOf }, all)).affected;
   }
-  for (const each of marked) await jobs.steps.markCancellingMembers(each, false);
+  if (isMarked) await mark(false);
 
   return Object.freeze({ job, descendants });
 }

@@ -10,7 +10,7 @@ import {
   type Signal,
   type StepStore,
 } from '../core/contracts/step-store.ts';
-import { cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
+import { cancellingMark, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { firstRoundNames, isClosedRound, roundName, wasAwaited, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
@@ -134,12 +134,14 @@ export class MemoryStepStore implements StepStore {
   }
 
   async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
-    const declared = this.#database.steps.get(key, cancelRows.declared);
-    if (declared !== undefined) {
-      this.#database.atomically(() => this.#put(key, { ...declared, total: Number(isMarked) }));
+    const { steps } = this.#database;
+    const hasBatch = steps.of(key).some(({ kind }) => kind === 'batch');
+    const row = steps.get(key, cancelRows.declared) ?? (isMarked && hasBatch ? cancellingMark : undefined);
+    if (row !== undefined) {
+      this.#database.atomically(() => this.#put(key, { ...row, total: Number(isMarked) }));
     }
 
-    return declared !== undefined;
+    return row !== undefined;
   }
 
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {

@@ -1,10 +1,10 @@
-import { expect, jest, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import type { BatchStore } from '../../src/core/contracts/step-store.ts';
-import { defineJob, defineWorkflow } from '../../src/index.ts';
+import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail, tap } from './flow.ts';
-import { forEachStore, type StepWorld } from './support.ts';
+import { forEachStore, type Em, type StepWorld } from './support.ts';
 
 /** The number of levels of workflows below this one. Those of the last level have rooms as members. */
 type Levels = number;
@@ -12,23 +12,25 @@ type Levels = number;
 const undo = defineJob<Levels>()({ name: 'undo', maxAttempts: 1 });
 const room = defineJob<null>()({ name: 'room' });
 const trip = defineWorkflow<Levels>()({ name: 'trip', steps: ['stage', 'parts'], onCancel: undo });
+const tour = defineWorkflow<Levels>()({ name: 'tour', steps: ['stage', 'parts'] }) as typeof trip;
 const minute = 60_000;
 
-function tripsOf(world: StepWorld) {
+function tripsOf(world: StepWorld, root = trip) {
   const [reserved, effects] = [latch(), [] as string[]];
   const { jobs } = world;
+  const travel = async (job: JobOf<typeof trip, Em>) => {
+    const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
+    await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
+    await job.waitForBatch('parts', aDay);
+  };
   const handlers = {
-    trip: jobs.handler(trip, async job => {
-      const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
-      await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
-      await job.waitForBatch('parts', aDay);
-    }),
+    trip: jobs.handler(trip, travel),
     room: jobs.handler(room, () => reserved.opened.then(() => void effects.push('reserved'))),
     undo: jobs.handler(undo, job => void effects.push(`undone ${job.failure!.id}`)),
   };
   const submit = async (levels: Levels) => {
-    await jobs.submit(trip.create(levels, { id: 'trip' }));
-    await world.drain(handlers.trip);
+    await jobs.submit(root.create(levels, { id: 'trip' }));
+    await world.drain(handlers.trip, jobs.handler(tour, travel));
   };
 
   return {
@@ -178,42 +180,45 @@ forEachStore(world => {
     expect([effects[0], effects.slice(1).sort()]).toEqual(['reserved', ['undone leg', 'undone trip']]);
   });
 
-  test("a member's cancel job waits until `cancelWorkflow()` has reached the members below it", async () => {
-    const { submit, undoAfter, effects } = tripsOf(world);
-    await submit(1);
-    await failCancelWorkflowAfter('leg');
+  describe.each([
+    ['with', trip, ['undone leg', 'undone trip']],
+    ['without', tour, ['undone leg']],
+  ])('below a root %s `onCancel`', (_, root, undone) => {
+    test("a member's cancel job waits for the members below it, and cancels them after a crash", async () => {
+      const { submit, undoAfter, effects } = tripsOf(world, root);
+      await submit(1);
+      await failCancelWorkflowAfter('leg');
 
-    await undoAfter(0);
-    expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
-    await undoAfter(minute);
+      await undoAfter(0);
+      expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
+      await undoAfter(minute);
 
-    expect([effects.sort(), await world.stateOf('room')]).toEqual([['undone leg', 'undone trip'], 'cancelled']);
+      expect([effects.sort(), await world.stateOf('room')]).toEqual([undone, 'cancelled']);
+      expect((await world.jobs.steps('trip')).map(({ name }) => name)).toEqual(['stage', 'parts']);
+    });
+
+    test('no cancel job waits or cancels members once `cancelWorkflow()` has returned', async () => {
+      const { submit, undoAfter, effects } = tripsOf(world, root);
+      await submit(1);
+      await world.jobs.cancelWorkflow('trip');
+      await world.jobs.retry('room');
+
+      await undoAfter(minute);
+
+      expect([effects.sort(), await world.stateOf('room')]).toEqual([undone, 'queued']);
+    });
   });
 
-  test("a member's cancel job also waits if that member has started just before its cancel", async () => {
-    const { undoAfter, effects, handlers } = tripsOf(world);
-    const leg = trip.create(0, { id: 'leg', notBefore: new Date(world.clock.now() / 1000 + 1000) });
-    await world.jobs.submit(trip.create(1, { id: 'trip' }));
-    await world.drain(
-      world.jobs.handler(trip, async job => {
-        await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [leg]));
-        await job.waitForBatch('parts', aDay);
-      }),
-    );
-    // The second read follows the list of the members, and precedes their cancel.
-    const read = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'ownersAmong');
-    read.mockResolvedValueOnce(['trip']).mockImplementationOnce(async () => {
-      read.mockRestore();
-      world.clock.advance(1000);
-      return world.drain(handlers.trip).then(() => []);
-    });
-    await failCancelWorkflowAfter('leg');
+  test("the mark that a crash has left on a root doesn't count after its retry", async () => {
+    const { submit, undoAfter, effects } = tripsOf(world, tour);
+    await submit(1);
+    await failCancelWorkflowAfter('trip');
+    await world.jobs.retry('trip');
 
-    await undoAfter(0);
-    expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
-    for (const ms of [minute, 5000]) await undoAfter(ms);
+    await world.jobs.cancel('leg');
+    await undoAfter(minute);
 
-    expect([effects.sort(), await world.stateOf('room')]).toEqual([['undone leg', 'undone trip'], 'cancelled']);
+    expect([effects, await world.stateOf('room')]).toEqual([['undone leg'], 'queued']);
   });
 
   test("a failed read of the members doesn't use the job's only attempt", async () => {

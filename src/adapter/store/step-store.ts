@@ -4,7 +4,7 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import { UpdateRefusedError } from '../../core/contracts/operator-actions.ts';
 import type { BatchStore, CheckpointAnswer, Signal, StepStore } from '../../core/contracts/step-store.ts';
-import { cancelRows } from '../../core/job/cancel-job.ts';
+import { cancellingMark } from '../../core/job/cancel-job.ts';
 import type { StoredRounds } from '../../core/job/signal-rounds.ts';
 import { isFinished } from '../../core/job/states.ts';
 import {
@@ -36,7 +36,16 @@ import {
 } from '../sql/signals.ts';
 import { readLatest } from '../sql/read-latest.ts';
 import { sql, type Run, type Statement } from '../sql/statement.ts';
-import { armJob, isStepOf, readSteps, renewBudget, setStepTotal, toStoredStep } from '../sql/steps.ts';
+import {
+  armJob,
+  creationOfOwner,
+  isStepOf,
+  readSteps,
+  renewBudget,
+  setStepTotal,
+  toStoredStep,
+  upsertSteps,
+} from '../sql/steps.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import type { Tables } from '../sql/tables.ts';
 import { AuditTrail } from './audit-trail.ts';
@@ -97,11 +106,17 @@ export class MikroOrmStepStore implements StepStore {
   }
 
   async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
-    const { session, clock } = this.#deps;
-    const mark = { name: cancelRows.declared, total: Number(isMarked) };
-    const update = setStepTotal(session.tables, hashedKey(key), mark, clock.now());
+    const { tables, write } = this.#deps.session;
+    const [job, now] = [hashedKey(key), this.#deps.clock.now()];
+    const update = setStepTotal(tables, job, { ...cancellingMark, total: Number(isMarked) }, now);
+    if ((await runIfMigrated(this.#deps, update, write)).length > 0) return true;
 
-    return (await runIfMigrated(this.#deps, update, session.write)).length > 0;
+    const [owner] = isMarked ? await runIfMigrated(this.#deps, creationOfOwner(tables, job)) : [];
+    if (owner === undefined) return false;
+
+    const row = { ...cancellingMark, scopeHash: job[0], jobId: key.id, jobCreatedAt: Number(owner.job_created_at) };
+    await runIfMigrated(this.#deps, upsertSteps(tables, [row], now, 'total'), write);
+    return true;
   }
 
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {

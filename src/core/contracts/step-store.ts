@@ -50,10 +50,10 @@ export interface StepStore {
   rounds(key: JobKey, name: string): Promise<StoredRounds>;
 
   /**
-   * Marks a workflow with `onCancel` for as long as `cancelWorkflow()` is cancelling its members, so that its cancel job
-   * waits for them, and can finish that work after a crash.
+   * Marks a job for as long as `cancelWorkflow()` is cancelling its descendants, so that its cancel job and theirs wait
+   * for their members, and can finish that work after a crash.
    *
-   * @returns false if the job hasn't stored the option, or the role can't change steps
+   * @returns false if the job has stored neither `onCancel` nor a batch. A role that can't change steps marks nothing
    */
   markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean>;
 

@@ -36,21 +36,3 @@ export async function* pagesOf(
     yield page.map(({ job }) => job);
   } while (page.length === membersPerPage);
 }
-
-/**
- * Call before these members are cancelled, so that their own cancel jobs wait for the members below them.
- *
- * @returns those that were marked (see `StepStore.markCancellingMembers`)
- */
-export async function markOwners({ steps }: MemberStore, scope: string, members: readonly JobSnapshot[]) {
-  const idsOf = (some: readonly JobSnapshot[]) => some.map(job => job.id);
-  // A running job may stage its first batch at any moment.
-  const running = members.filter(job => job.state === 'running');
-  const suspended = members.filter(job => job.state !== 'running' && job.attemptCount > 0);
-
-  const marked: JobKey[] = [];
-  for (const id of [...idsOf(running), ...(await steps.batches.ownersAmong(scope, idsOf(suspended)))]) {
-    if (await steps.markCancellingMembers({ scope, id }, true)) marked.push({ scope, id });
-  }
-  return marked;
-}

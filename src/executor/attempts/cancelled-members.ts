@@ -7,8 +7,8 @@ import { emitCancelled, type EventEmitter } from '../../core/events/event-stream
 import { attemptFields } from '../../core/events/events.ts';
 import { cancellingMembersSince, cancelRows } from '../../core/job/cancel-job.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { activeStates } from '../../core/job/states.ts';
-import { batchOwners, markOwners, pagesOf } from '../../core/stores/workflow-members.ts';
+import { activeStates, isFinished } from '../../core/job/states.ts';
+import { batchOwners, pagesOf } from '../../core/stores/workflow-members.ts';
 
 /** A member that ignores its cancel request may be one that only the cancel job can stop, so the wait has an end. */
 const longestWaitMs = 300_000;
@@ -65,16 +65,17 @@ export class CancelledMembers {
     if ((await store.steps.batches.ownersAmong(workflow.scope, [workflow.id])).length === 0) return 'ended';
 
     // Before the members: `cancelWorkflow()` removes the mark when it has cancelled the last one.
-    const ownMark = await this.#markOf(workflow);
-    const markedAt = ownMark ?? (await this.#recentMarkAbove(workflow));
-    if (ownMark !== null && msBetween(ownMark, clock.now()) >= takeOverAfterMs) {
+    const mark = await this.#markOver(workflow);
+    if (mark !== null && msBetween(mark.at, clock.now()) >= takeOverAfterMs) {
       await this.#finishCancellation(workflow, signal);
+      // The cancel jobs of other descendants still need an ancestor's mark.
+      if (mark.id === workflow.id && !signal.aborted) await store.steps.markCancellingMembers(workflow, false);
     }
 
     let status: MemberStatus = 'ended';
     for await (const members of this.#activeMembers(workflow)) {
       const requests = members.flatMap(job => (job.cancelRequestedAt ? microsOf(job.cancelRequestedAt) : []));
-      if (requests.length < members.length) return markedAt === null ? 'active' : this.#snoozeSince(markedAt);
+      if (requests.length < members.length) return mark === null ? 'active' : this.#snoozeSince(mark.at);
 
       const newest = Math.max(...requests);
       if (msBetween(newest, clock.now()) < longestWaitMs) return this.#snoozeSince(newest);
@@ -83,19 +84,16 @@ export class CancelledMembers {
     return status;
   }
 
-  async #markOf(workflow: JobKey): Promise<Micros | null> {
-    return cancellingMembersSince((await this.#parts.store.steps.history(workflow, cancelRows.declared))[0]);
-  }
+  /** The mark of a `cancelWorkflow()` of this job, or of one of its ancestors. */
+  async #markOver({ scope, id: workflowId }: JobKey): Promise<{ id: string; at: Micros } | null> {
+    const { store } = this.#parts;
+    const ids = new Set([workflowId]);
 
-  /** A member has no mark of its own if it stages its first batch between `cancelWorkflow()`'s read and its cancel. */
-  async #recentMarkAbove({ scope, id }: JobKey): Promise<Micros | null> {
-    const { store, clock } = this.#parts;
-    const owners = new Set(await store.steps.batches.ownersOf(scope, id));
-
-    for (const owner of owners) {
-      const markedAt = await this.#markOf({ scope, id: owner });
-      if (markedAt !== null && msBetween(markedAt, clock.now()) < longestWaitMs) return markedAt;
-      (await store.steps.batches.ownersOf(scope, owner)).forEach(above => owners.add(above));
+    for (const id of ids) {
+      const at = cancellingMembersSince((await store.steps.history({ scope, id }, cancelRows.declared))[0]);
+      // A job that runs on has been resurrected since, or the call has failed before its cancel.
+      if (at !== null && !isRunningOn(await store.get({ scope, id }))) return { id, at };
+      (await store.steps.batches.ownersOf(scope, id)).forEach(owner => ids.add(owner));
     }
     return null;
   }
@@ -103,17 +101,16 @@ export class CancelledMembers {
   async #finishCancellation(workflow: JobKey, signal: AbortSignal): Promise<void> {
     const { store, events } = this.#parts;
     const how = { reason: (await store.get(workflow))?.cancelReason ?? undefined };
-    const marked = [workflow];
 
-    for await (const members of this.#activeMembers(workflow)) {
+    for await (const page of this.#activeMembers(workflow)) {
+      const members = page.filter(isRunningOn);
       if (signal.aborted) return;
+      if (members.length === 0) continue;
 
-      marked.push(...(await markOwners(store, workflow.scope, members)));
       const keys = members.map(({ scope, id }) => ({ scope, id }));
       const answers = await store.cancelAll(keys, how);
-      members.forEach((job, index) => job.cancelRequestedAt ?? emitCancelled(events, job, answers[index]!, how));
+      members.forEach((job, index) => emitCancelled(events, job, answers[index]!, how));
     }
-    for (const key of marked) await store.steps.markCancellingMembers(key, false);
   }
 
   async #hasActiveMember(workflow: JobKey): Promise<boolean> {
@@ -137,6 +134,10 @@ export class CancelledMembers {
 
     return { snoozeUntil: now + microsOfMs(Math.round(delayMs)) };
   }
+}
+
+function isRunningOn(job: JobSnapshot | null): boolean {
+  return job !== null && !isFinished(job.state) && job.cancelRequestedAt === null;
 }
 
 function workflowOf({ scope, failure }: Attempt): JobKey {
