@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineJob, defineMessage, defineWorkflow, messageHandler, PermanentError } from '../../src/index.ts';
-import type { AnyDefinition, RegisteredHandler } from '../../src/index.ts';
+import type { AnyDefinition, MessageDefinition, RegisteredHandler } from '../../src/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { aborted } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
@@ -9,7 +9,12 @@ import { until } from '../support/until.ts';
 
 type Call = { readonly signal: AbortSignal };
 type Room = { readonly bookingId: string; readonly room: string };
-type Sample = { booking: AnyDefinition; handlers: Array<RegisteredHandler<Em>>; withdrawn: any; withdraw: any };
+type Sample = {
+  booking: AnyDefinition;
+  handlers: Array<RegisteredHandler<Em>>;
+  withdrawn: MessageDefinition<object>;
+  withdraw: never;
+};
 
 const minute = 60_000;
 
