@@ -232,11 +232,11 @@ class MemoryBatchStore implements BatchStore {
     return ids.filter(id => this.#database.steps.of({ scope, id }).some(({ kind }) => kind === 'batch'));
   }
 
-  async ownersOf(scope: string, id: string): Promise<string[]> {
+  async ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]> {
     const { members, steps } = this.#database;
     const batches = members.batchesOf({ scope, id }).map(batchId => steps.ofBatch(batchId));
 
-    return batches.flatMap(batch => (batch?.step.state === 'open' ? batch.job.id : []));
+    return batches.flatMap(batch => (batch?.step.state === state ? batch.job.id : []));
   }
 
   async pendingJob(scope: string, id: string): Promise<PendingJob | null> {

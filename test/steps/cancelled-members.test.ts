@@ -3,7 +3,7 @@ import type { BatchStore } from '../../src/core/contracts/step-store.ts';
 import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { until } from '../support/until.ts';
-import { aDay, fail, tap } from './flow.ts';
+import { fail, tap } from './flow.ts';
 import { forEachStore, type Em, type StepWorld } from './support.ts';
 
 /** The number of levels of workflows below this one. Those of the last level have rooms as members. */
@@ -21,16 +21,17 @@ function tripsOf(world: StepWorld, root = trip) {
   const travel = async (job: JobOf<typeof trip, Em>) => {
     const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
     await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
-    await job.waitForBatch('parts', aDay);
+    await job.waitForBatch('parts', { timeout: `${job.id === 'trip' ? 1 : 2}d` });
   };
   const handlers = {
     trip: jobs.handler(trip, travel),
+    tour: jobs.handler(tour, travel),
     room: jobs.handler(room, () => reserved.opened.then(() => void effects.push('reserved'))),
     undo: jobs.handler(undo, job => void effects.push(`undone ${job.failure!.id}`)),
   };
   const submit = async (levels: Levels) => {
     await jobs.submit(root.create(levels, { id: 'trip' }));
-    await world.drain(handlers.trip, jobs.handler(tour, travel));
+    await world.drain(handlers.trip, handlers.tour);
   };
 
   return {
@@ -195,6 +196,22 @@ forEachStore(world => {
 
       expect([effects.sort(), await world.stateOf('room')]).toEqual([undone, 'cancelled']);
       expect((await world.jobs.steps('trip')).map(({ name }) => name)).toEqual(['stage', 'parts']);
+    });
+
+    test("it also does so after the root's wait for its batch has timed out", async () => {
+      const { submit, undoAfter, effects, handlers } = tripsOf(world, root);
+      await submit(1);
+      world.clock.advance(25 * 60 * minute);
+      await world.drain(handlers.trip, handlers.tour);
+      await failCancelWorkflowAfter('leg');
+
+      await undoAfter(0);
+
+      expect([await world.stateOf('trip'), await world.stateOf('leg'), effects]).toEqual([
+        'succeeded',
+        'cancelled',
+        [],
+      ]);
     });
 
     test('no cancel job waits or cancels members once `cancelWorkflow()` has returned', async () => {

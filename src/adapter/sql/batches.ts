@@ -108,12 +108,12 @@ export function hasOwner(
   ) is not null`;
 }
 
-/** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless the batch is open. */
-export function ownersOfBatches(t: Tables, children: Statement) {
+/** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless it is in this state. */
+export function ownersOfBatches(t: Tables, children: Statement, state: 'open' | 'done') {
   return sql<{ owner_id: string | null }>`
     select (
       select ${ofOwner(t, sql`o.id`)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
-      where s.state = 'open' and s.batch_id = c.job_id limit 1
+      where s.state = ${state === 'open' ? sql`'open'` : sql`'done'`} and s.batch_id = c.job_id limit 1
     ) as owner_id
     from (${children}) c where ${isBatch('c.job_id')}
   `;

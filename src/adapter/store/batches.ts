@@ -79,9 +79,10 @@ export class MikroOrmBatchStore implements BatchStore {
     return rows.map(row => row.job_id);
   }
 
-  async ownersOf(scope: string, id: string): Promise<string[]> {
+  async ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]> {
     const { read, tables } = this.#deps.session;
-    const rows = await read(ownersOfBatches(tables, this.#deps.dialect.childrenOf(tables, [[scopeHash(scope), id]])));
+    const children = this.#deps.dialect.childrenOf(tables, [[scopeHash(scope), id]]);
+    const rows = await read(ownersOfBatches(tables, children, state));
 
     return rows.flatMap(row => row.owner_id ?? []);
   }

@@ -97,8 +97,8 @@ export interface BatchStore {
   /** Those of the jobs that have a batch. */
   ownersAmong(scope: string, ids: readonly string[]): Promise<string[]>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
-  /** The ids of the jobs that have this one in a batch whose wait hasn't ended. */
-  ownersOf(scope: string, id: string): Promise<string[]>;
+  /** The ids of the jobs that have this one in a batch. A batch is `done` once its wait has ended, perhaps by a timeout. */
+  ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]>;
   /** Null if the job has ended or doesn't exist. */
   pendingJob(scope: string, id: string): Promise<PendingJob | null>;
 }

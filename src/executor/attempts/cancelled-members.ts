@@ -93,7 +93,9 @@ export class CancelledMembers {
       const at = cancellingMembersSince((await store.steps.history({ scope, id }, cancelRows.declared))[0]);
       // A job that runs on has been resurrected since, or the call has failed before its cancel.
       if (at !== null && !isRunningOn(await store.get({ scope, id }))) return { id, at };
-      (await store.steps.batches.ownersOf(scope, id)).forEach(owner => ids.add(owner));
+      for (const state of ['open', 'done'] as const) {
+        (await store.steps.batches.ownersOf(scope, id, state)).forEach(owner => ids.add(owner));
+      }
     }
     return null;
   }
