@@ -135,7 +135,9 @@ function defineTests(world: StepWorld): void {
         `);
 
       await expect(after(async () => {}, send)).rejects.toThrow('unread signals');
-      expect(await after(() => execute(`update durable_job_step set state = 'done'`), send)).toBe('sent');
+      // A job that had read them all would be at the limit of steps.
+      const readOne = () => execute(`update durable_job_step set state = 'done' where name = 'go:0'`);
+      expect(await after(readOne, send)).toBe('sent');
     });
 
     // A transactional step locks its job last, and would deadlock with the sender over a row of the application.
