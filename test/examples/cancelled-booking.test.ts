@@ -12,7 +12,7 @@ type Room = { readonly bookingId: string; readonly room: string };
 type Sample = {
   booking: AnyDefinition;
   handlers: Array<RegisteredHandler<Em>>;
-  withdrawn: MessageDefinition<object>;
+  withdrawn: MessageDefinition<object, object>;
   withdraw: never;
 };
 

@@ -12,13 +12,13 @@ type Levels = number;
 const undo = defineJob<Levels>()({ name: 'undo', maxAttempts: 1 });
 const room = defineJob<null>()({ name: 'room' });
 const trip = defineWorkflow<Levels>()({ name: 'trip', steps: ['stage', 'parts'], onCancel: undo });
-const tour = defineWorkflow<Levels>()({ name: 'tour', steps: ['stage', 'parts'] }) as typeof trip;
+const tour = defineWorkflow<Levels>()({ name: 'tour', steps: ['stage', 'parts'] });
 const minute = 60_000;
 
-function tripsOf(world: StepWorld, root = trip) {
+function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
   const [reserved, effects] = [latch(), [] as string[]];
   const { jobs } = world;
-  const travel = async (job: JobOf<typeof trip, Em>) => {
+  const travel = async (job: Omit<JobOf<typeof trip, Em>, 'name'>) => {
     const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
     await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
     await job.waitForBatch('parts', { timeout: `${job.id === 'trip' ? 1 : 2}d` });
