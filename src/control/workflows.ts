@@ -50,6 +50,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   return {
     cancelWorkflow: (id, options = {}) => {
       return withStores('cancelWorkflow()', stores => {
+        // `cancel()` validates these too, but only after the mark is written.
         const { reason, ...by } = checkKnown(options, ['actor', 'reason']);
         checkedReason(reason);
         doneBy(by);
@@ -82,7 +83,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   };
 }
 
-/** The mark stays after an error, so that the cancel jobs finish the work. */
+/** After an error, the job keeps its mark (`StepStore.markCancellingMembers`), so that the cancel jobs finish the work. */
 async function cancelWorkflow(
   stores: ControlStores,
   key: JobKey,

@@ -14,7 +14,7 @@ export class InterruptedSteps {
   readonly #run: SteppedAttempt;
   readonly #logger: Logger;
   readonly #steps = new Map<string, { readonly step: Checkpoint; readonly hasTakenEffect: boolean }>();
-  /** Has the steps with their own `maxAttempts`. */
+  /** The used attempts of each step that has its own `maxAttempts`. */
   readonly #usedAttempts = new Map<string, number>();
   readonly #withChanges = new Set<string>();
 
@@ -57,6 +57,7 @@ export class InterruptedSteps {
 
       await write(step).catch((error: unknown) => {
         if (!(error instanceof ResultInvalidError)) throw error;
+        // The database can't store this value. A step is still worth listing, but an iteration needs its cursor.
         return step.kind === 'step' && write({ ...step, value: null });
       });
       this.#steps.delete(name);

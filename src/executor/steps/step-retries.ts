@@ -58,7 +58,12 @@ export class StepRetries {
     return { maxAttempts: checkedInteger('maxAttempts', maxAttempts, 1, 1000), backoff };
   }
 
-  /** Stores a failure of the step's callback. @throws the error, if it is the attempt's and not the step's */
+  /**
+   * Stores a failure of the step's callback.
+   *
+   * @param value the JSON that the callback has returned without a commit, which a cancel job may need
+   * @throws the error, if it is the attempt's and not the step's
+   */
   async failed(
     name: string,
     stored: Checkpoint | undefined,
