@@ -11,7 +11,10 @@ import type { DashboardJobs } from './access/authorized-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
-  /** The `Jobs` instance to display. Messages can be searched only through the library's own `inbox`. */
+  /**
+   * The `Jobs` instance to display. If you pass an object of your own, the message search works only if its `inbox` is
+   * that of a `Jobs` instance.
+   */
   readonly jobs: DashboardJobs;
   /**
    * Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition.

@@ -291,7 +291,10 @@ export function deadLetterReceipts(t: Tables, consumer: string, ids: readonly st
   });
 }
 
-/** Without an `error`, the delivery was read, and its message has a receipt of its own. */
+/**
+ * Ends the replay of an `unreadable` entry. With an `error`, the entry is a dead letter again. Without one, it counts
+ * as processed: the delivery is readable now, and its message has a receipt under its own id.
+ */
 export function finishUnreadableReceipt(
   t: Tables,
   consumer: string,

@@ -2,8 +2,9 @@ import { listedName } from '../../core/job/steps.ts';
 import type { StepCall } from './step-calls.ts';
 
 /**
- * Reports the first step of an attempt that the handler races. It waits for the handler's next call, because a pool that
- * limits concurrency also races steps, but only to begin another of their kind, which is safe to replay.
+ * Reports the first step of an attempt that the handler passes to `Promise.race()` or `Promise.any()`, because a retry
+ * may pick another winner. The report waits until the handler calls its next step, or ends. If that step has the same
+ * listed name, the race belongs to a pool that limits concurrency, which is safe to replay and isn't reported.
  */
 export class StepRaces {
   readonly #report: (step: string) => void;

@@ -261,7 +261,10 @@ function withFailureJob<Result>(
   return transition;
 }
 
-/** A workflow whose last attempt predates its `onCancel` follows the active executors. */
+/**
+ * Returns the `onCancel` job that the workflow has stored with its steps. A workflow that last ran before its
+ * definition had `onCancel` has stored none, so it gets the one that the active executors declare.
+ */
 function declaredCancelJob({ steps, executors }: MemoryDatabase, job: StoredJob): CancelJobOptions | null {
   const active = executors.all().filter(({ state }) => state === 'active');
   const stored = storedCancelJob(steps.get(job, cancelRows.declared)?.value);

@@ -189,7 +189,7 @@ function checkValue(option: string, name: string, value: unknown): void {
   if (rule !== undefined && !valid?.test(String(value))) throw invalid(option, `${rule}, because ${reason}`, value);
 }
 
-/** Also a file's content, or a list. */
+/** Where librdkafka takes a string, it also takes a Buffer with a file's content, or a list of strings. */
 function isText(value: unknown): value is string | Buffer | string[] {
   const isList = Array.isArray(value) && value.every(each => typeof each === 'string');
   return typeof value === 'string' || Buffer.isBuffer(value) || isList;
