@@ -19,6 +19,9 @@ const keys = ['a', 'b', 'c'];
 const statuses = ['placed', 'paid', 'shipped', 'refunded'];
 const [older, newer] = [statuses.slice(0, 2), statuses.slice(2)];
 const inOrder = Object.fromEntries(keys.map(key => [key, statuses]));
+/** This section has two procedures of three steps. */
+const unstored = stepsOf(page, 'Messages that are not stored');
+const [storeFirst, replayFirst] = [unstored.slice(0, 3), unstored.slice(3)];
 let count = 0;
 
 for (const broker of manualServers) {
@@ -56,7 +59,7 @@ for (const broker of manualServers) {
       await service.deploy(queue, {}, fail);
       await service.reject(queue, newer, 12);
 
-      await service.follow(stepsOf(page, 'Messages that are not stored'), { deploy: () => service.deploy(queue) });
+      await service.follow(storeFirst, { deploy: () => service.deploy(queue) });
 
       expect(await service.result()).toEqual(inOrder);
     });
@@ -68,8 +71,7 @@ for (const broker of manualServers) {
       await service.reject(queue, statuses, 12);
       await service.deploy(queue, { keepDeadLetters: false });
 
-      await service.follow(['`messages replay --consumer billing`']);
-      await queue.redeliver();
+      await service.follow(replayFirst);
 
       await until(() => service.handled.length === 12);
       expect(await service.result()).toEqual(inOrder);
@@ -97,14 +99,14 @@ for (const broker of manualServers) {
     test.concurrent('a message that has reached both names stops the move, and takes effect once', async () => {
       const service = await open();
       const successor = await retireQueue(service, 'new name');
-      const [replay, changeSource, move] = stepsOf(page, 'Replay a retired queue');
+      const [replay, changeSource, move, replayRest] = stepsOf(page, 'Replay a retired queue');
       await successor.send(bodyOf('a/placed'), { 'ordering-key': 'a' });
       await until(() => service.handled.length === 1);
       await service.follow([replay!, changeSource!], { successor });
 
       const errors = await runScript(service, service.localized(sqlIn(move!)[0]!, successor));
       expect(errors[0]).toBeInstanceOf(UniqueConstraintViolationException);
-      await service.follow(['`messages discard --consumer billing a/placed`', move!], { successor });
+      await service.follow(['`messages discard --consumer billing a/placed`', move!, replayRest!], { successor });
 
       expect(await service.result(successor.name)).toEqual(inOrder);
     });

@@ -278,11 +278,13 @@ function testRestores(start: () => Promise<Broker>): void {
     const saved = await original.orm.em.fork().execute<Array<{ action: string; target: string }>>(query!);
     const idsOf = (wanted: string) => saved.flatMap(({ action, target }) => (action === wanted ? target : []));
     const billing = await openApp(defer, await restore());
-    const discard = codeIn(stepsOf(page, 'Repeat replays and discards').join())[0]!;
+    const [discard, replay] = codeIn(stepsOf(page, 'Repeat replays and discards').join()).filter(code =>
+      code.startsWith('messages '),
+    );
     await shop.skipWaiting();
     const replaying = await shop.startBilling(billing);
-    await run(billing, discard, idsOf('discard_message'));
-    await run(billing, discard.replace('discard', 'replay'), idsOf('replay_message'));
+    await run(billing, discard!, idsOf('discard_message'));
+    await run(billing, replay!, idsOf('replay_message'));
     await until(() => haveReplaysFinished(billing, shop.consumer));
     await replaying.stop();
     await shop.rewind();
