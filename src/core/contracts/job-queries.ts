@@ -12,6 +12,9 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
   /**
    * Lists jobs by creation time, newest first, with ties broken by scope and id. `page.after` is the last job of the
    * previous page.
+   *
+   * The order of scopes and ids is the store's choice. The list continues after `page.after` even if that job has been
+   * deleted.
    */
   list(filter: JobFilter, page: { readonly after: ListPosition | null; readonly limit: number }): Promise<ListedJob[]>;
   /** The number of matching jobs for each queue, definition and state that has any. */
@@ -34,6 +37,9 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
   /**
    * Lists executors, most recently started first. Includes stopped and `lapsed` ones (declared dead after their lease
    * expired) unless `onlyActive` is true.
+   *
+   * Each has `definitions`, `queues` (null: all) and `concurrency` from its registered `metadata`, with null for what
+   * is missing there.
    */
   executors(options: {
     readonly onlyActive: boolean;

@@ -27,6 +27,9 @@ import type { DueLane, StoreHint, Suspicion } from './claims.ts';
  *
  * A lost race is reported in the return value, at the item's position. Invalid input throws.
  *
+ * Operator actions, such as `cancel` and `retry`, store `actor` as `changedBy`, or null if none was given. The
+ * rules that apply to every call are in docs/stores/writing-a-store.md.
+ *
  * The public store contract is frozen: this interface, `JobQueries`, `QueueStore`, `RecurringStore` and
  * `IdempotencyStore` get no new members. Features that need more from a store are available on the built-in stores only.
  */
@@ -37,12 +40,41 @@ export interface JobStore extends BulkChanges, Repairs {
    * Stores new jobs atomically. The same request under an existing scope and id returns the stored job; a unique key in
    * use returns the active job that holds it. A job with parents is returned in the state that its parents determine.
    *
+   * Call `refuseCircle(submissions)`, which throws for a dependency cycle and for a submission with `dedupe`. A
+   * batch may have thousands of jobs, and a payload a million bytes. For each submission:
+   *
+   * 1. If a job with its scope and id exists, call `differencesBetween(stored, submitted)`. Without differences, return
+   *    the stored job with `matched: 'identity'`. Otherwise throw `JobIdentityConflictError(key, differences)`. Compare
+   *    the job as it was submitted: `notBefore`, not `nextRunAt`.
+   * 2. Otherwise, if an active job of the scope has its unique key, return that job with `matched: 'uniqueKey'`.
+   * 3. Otherwise store it, and return `created: true` and `matched: 'none'`.
+   *
+   * A new job is `queued`, or `awaiting` if it has parents. `maxAttempts` and `attemptLimit` are both the submission's
+   * `maxAttempts`. The job is due at `notBefore`, or now. `retryUntil` is `lifetimeMs` after `notBefore` or now,
+   * whichever is later. If the job has parents, a `notBefore` that has passed counts as now.
+   *
+   * Equal submissions in one batch make one job, and the second gets `matched: 'identity'` and `created: false`. If two
+   * have the same unique key, the first is stored. If a parent in the batch wasn't stored because its unique key is
+   * taken, the child waits for the job that holds the key. That job may be in the same batch, so check for a cycle
+   * again.
+   *
+   * After inserting a job with parents, resolve it in the same transaction, as `resolve` does. A parent may also end in
+   * a concurrent transaction, so resolve the job once more after the commit. If that other transaction cannot see your
+   * commit yet, either wait for it, or make sure that it resolves its children itself.
+   *
    * @throws ParentNotFoundError if a parent is neither stored nor in the batch; nothing of the batch is stored
    * @throws JobIdentityConflictError if a different request has this scope and id; nothing of the batch is stored
    */
   submit(submissions: readonly Submission[]): Promise<StageResult[]>;
 
-  /** Registers an executor as active. Only active executors can start jobs. @throws if its id is already in use */
+  /**
+   * Registers an executor as active. Only active executors can start jobs.
+   *
+   * `metadata` is stored unchanged. An executor that is no longer active may still settle the attempts that haven't
+   * been recovered.
+   *
+   * @throws if its id is already in use
+   */
   register(executor: ExecutorRegistration): Promise<void>;
 
   /**
@@ -76,6 +108,18 @@ export interface JobStore extends BulkChanges, Repairs {
    * attempt count, progress 0 and a running attempt, and no two callers get the same job. The order is highest
    * priority, then longest due, then oldest, with no guarantee between concurrent callers. Fewer than `limit` results
    * don't mean that nothing else is due: another caller may hold locks. With limit 0 it only reads `nextDueAt`.
+   *
+   * A job can start if it is `queued` and due, `attemptCount < attemptLimit`, and the executor is registered and
+   * active. The job becomes `running`, with no progress message, the executor's id and a new UUIDv4 as its token. The
+   * attempt's number is the new `attemptCount`.
+   *
+   * Definitions match by name and version, and an empty list of queues matches none. The order (`priority`,
+   * `nextRunAt`, `createdAt`) holds over all queues together, and is also that of the result. Skip paused queues. In a
+   * queue with a concurrency limit, start no more than `maxRunning` allows. Count the running jobs of all executors
+   * under a lock, also in `tryStart`.
+   *
+   * For `nextDueAt`, ignore paused queues and queues at their concurrency limit. If a job was started, now is always a
+   * valid value. A pause doesn't count for `isHeldBack`.
    */
   claim(request: ClaimRequest): Promise<ClaimAnswer>;
 
@@ -100,12 +144,37 @@ export interface JobStore extends BulkChanges, Repairs {
    * cancellation was committed first, the job is cancelled without a result. Repeating a settlement (one attempt's
    * outcome) returns `settled`, so the call can be retried after a lost response. Settlements are independent; if an
    * attempt is listed twice, the first counts.
+   *
+   * | Outcome | Job | Attempt | Other changes |
+   * |---|---|---|---|
+   * | `succeeded` | `succeeded` | `succeeded` | `resultRef` on both; `lastError` stays, `failureReason` is null |
+   * | `failed` | `failed` | `failed` | Reason and error on both; `failureCount` + 1 |
+   * | `interrupted` | `interrupted` | `interrupted` | Reason and error on both |
+   * | `rescheduled` | `queued` at `nextRunAt` | `failed` | Reason and error on both; `failureCount` + 1 |
+   * | `snoozed` | `queued` at `nextRunAt` | `snoozed` | `attemptLimit` + 1 |
+   * | Any, after a cancel | `cancelled` | `cancelled` | `cancel_requested` on both; counters, limit, `nextRunAt` stay |
+   *
+   * `error` overwrites the job's `lastError` unless it is null. The settlement's progress never lowers the stored
+   * value. The attempt gets `endedAt`, and a job that has finished gets `finishedAt`. That job's unique key is
+   * released, but stays in its snapshot. A requeued job keeps its key. The executor never reschedules a job without
+   * attempts left. If a caller does, reject the call with any error, and write nothing.
+   *
+   * A repeated settlement writes nothing and returns the state that it first reached, even if the job has been started
+   * or retried since. Any other settlement of an ended attempt is `lost`, such as `failed` for an attempt that was
+   * `rescheduled`, or `interrupted` for one whose job `recover` has requeued. `stateSettledBefore(settlement, fate)`
+   * decides this from an `AttemptFate`, the stored state of the attempt and its job. From the same value, `whyNotEnded`
+   * tells `lost`, `attempt_missing` and `locked` apart, and `attemptStatus` gives the result of `status`.
+   *
+   * After the commit, resolve the children of the jobs that succeeded, failed or were cancelled.
    */
   settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]>;
 
   /**
    * Undoes claims whose handlers never started: the attempt doesn't count, its row is deleted, and the job is queued as
    * before, or cancelled if that was requested meanwhile.
+   *
+   * The job's progress and message are reset. If a cancel was requested, the attempt is kept as `cancelled`, and
+   * counts.
    */
   release(attempts: readonly AttemptRef[]): Promise<ReleaseAnswer[]>;
 
@@ -113,6 +182,9 @@ export interface JobStore extends BulkChanges, Repairs {
    * Ends, as interrupted, attempts whose executor is gone or gives them up. In the same atomic step the job is
    * cancelled if that was requested, queued and due now if it may run again and has attempts left, and interrupted
    * otherwise.
+   *
+   * The attempt ends with `how.reason`, no error, and its progress kept. `how.reason` also becomes the job's
+   * `failureReason`, and no failure is counted. If a cancel was requested, the reason of both is `cancel_requested`.
    */
   recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]>;
 
@@ -122,6 +194,11 @@ export interface JobStore extends BulkChanges, Repairs {
   /**
    * Cancels a job: immediately if it isn't running, otherwise by storing a cancel request that its executor sees and
    * that `settle` respects. Cancelling again changes nothing and returns the same result.
+   *
+   * Set `cancelRequestedAt` and `cancelReason` (null if none was given). For a `running` job, change nothing else. An
+   * `awaiting` or `queued` job also gets the reason `cancel_requested` and `finishedAt`, releases its unique key, and
+   * uses no attempt. Use one statement for all active states, because two would miss a job that starts in between. A
+   * cancel that changes nothing leaves `changedBy` alone.
    */
   cancel(key: JobKey, options: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer>;
 
@@ -130,12 +207,19 @@ export interface JobStore extends BulkChanges, Repairs {
    * descendants, if one failed, was cancelled or was deleted. An interrupted parent keeps its children waiting. It is
    * safe to call at any time. Without `keys` it examines all awaiting jobs and changes at most `limit`, not counting
    * descendants.
+   *
+   * The wait for parents counts neither as queue lag nor towards the retry lifetime. So if the `nextRunAt` of a
+   * resolved job has passed, it becomes now, and `retryUntil` moves by the same amount. Each descendant of a cancelled
+   * job is cancelled once, and counts in the result.
    */
   resolve(which: { readonly keys?: readonly JobKey[]; readonly limit: number }): Promise<ResolveAnswer>;
 
   /**
    * Requeues a failed, cancelled or interrupted job if it has attempts left, due at `at` or now. Clears progress,
    * error, cancel request and result, and keeps the attempts. If it has active parents, it waits for them.
+   *
+   * Also clear the progress message, `failureReason`, the cancel reason and `finishedAt`. Keep `notBefore`. The job
+   * doesn't get its unique key back.
    */
   retry(key: JobKey, options: { readonly at?: Micros } & DoneBy & Conditional): Promise<RetryAnswer>;
 
@@ -143,6 +227,9 @@ export interface JobStore extends BulkChanges, Repairs {
    * Like `retry`, due now, but grants `maxAttempts` new attempts, resets the failure count and removes the retry
    * lifetime. Of several concurrent calls, one takes effect. A replacement payload (`how.repair`) is used until the
    * next one; a resubmission of the id is still compared with the original payload and queue.
+   *
+   * Keep the submitted queue and payload for that comparison. A replacement payload makes the job `isRepaired`. Call
+   * `refuseForeignRepair(job, repair)` before anything else, and let the update itself check name and version.
    *
    * @throws RepairMismatchError if the repair belongs to another definition; nothing was changed
    */
@@ -158,7 +245,11 @@ export interface JobStore extends BulkChanges, Repairs {
     how: { readonly resultRef: string | null } & DoneBy & Conditional,
   ): Promise<'marked' | MarkSucceededAnswer>;
 
-  /** Makes a queued job due now, including one that waits for a retry. Uses up no attempt. */
+  /**
+   * Makes a queued job due now, including one that waits for a retry. Uses up no attempt.
+   *
+   * A `nextRunAt` that has already passed is left unchanged.
+   */
   runNow(key: JobKey, options?: DoneBy & Conditional): Promise<RunNowAnswer>;
 
   /** Returns the job, or null if there is none. */
@@ -168,6 +259,10 @@ export interface JobStore extends BulkChanges, Repairs {
    * Deletes at most `limit` finished jobs past their retention, with all their rows, oldest first within each state,
    * and at most `limit` executors past theirs. Never deletes unfinished jobs, parents of awaiting jobs, or jobs that
    * are being retried or are locked.
+   *
+   * Check again under the lock that a job may be deleted. If the deleted job had succeeded, also delete the
+   * dependencies of its children, or they could never be retried. For other deleted jobs, keep those dependencies, so
+   * that the parent counts as missing. After the commit, resolve the children of the deleted jobs.
    */
   prune(policy: PrunePolicy): Promise<PruneAnswer>;
 
@@ -181,6 +276,14 @@ export interface JobStore extends BulkChanges, Repairs {
   /**
    * Calls the listener after a commit that executors should react to immediately. Notifications may be lost.
    *
+   * A store with `wakeUp: 'none'` needn't call it, because executors then poll. Any other store reports:
+   *
+   * - `due`: a job was queued, a queue was resumed, or its concurrency limit changed. `lanes` may always be omitted;
+   * - `cancel`, with the key: a running job got a cancel request;
+   * - `recurring`: recurring jobs were changed;
+   * - `room`: a job in a queue with a concurrency limit has finished;
+   * - `missed`: notifications from other processes may have been lost.
+   *
    * @returns a function that unsubscribes; it resolves when no connection or timer is left
    */
   subscribe(listener: (hint: StoreHint) => void): () => Promise<void>;
@@ -192,7 +295,7 @@ export interface JobStore extends BulkChanges, Repairs {
   offerSlots?(offer: SlotOffer): () => void;
 }
 
-/** The features that a store supports. They never change. */
+/** The features that a store supports. They never change, so the object is frozen. */
 export interface StoreCapabilities {
   /** Which commits notify an executor. `local`: those of this process. `everywhere`: those of all processes. */
   readonly wakeUp: 'none' | 'local' | 'everywhere';

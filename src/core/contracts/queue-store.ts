@@ -10,7 +10,7 @@ export interface QueueSettings {
   readonly updatedAt: Date;
 }
 
-/** The part of a store that holds queue settings. */
+/** The part of a store that holds queue settings. Setting a pause keeps the concurrency limit, and the reverse. */
 export interface QueueStore {
   /** Pauses or resumes a queue. */
   setQueuePaused(name: string, isPaused: boolean, actor: string | null): Promise<void>;

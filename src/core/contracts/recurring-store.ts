@@ -102,11 +102,21 @@ export interface RecurringStore {
    * key is unknown, or the stored `cron` or `timeZone` differs from those of `resumption`.
    */
   resumeRecurring(key: JobKey, resumption: Resumption, by?: DoneBy): Promise<boolean>;
-  /** Returns the due recurring jobs, most overdue first, and when the next one is due. */
+  /**
+   * Returns the due recurring jobs, most overdue first, and when the next one is due.
+   *
+   * It covers all scopes. A recurring job is due if it isn't paused and `nextFireAt <= now`. The result's `nextFireAt`
+   * is that of the first one that isn't listed.
+   */
   dueRecurring(limit: number): Promise<{ readonly due: RecurringJob[]; readonly nextFireAt: Micros | null }>;
   /**
    * Atomically compares the stored next occurrence with `expected`, advances it and inserts the jobs, so only one
    * concurrent caller wins. With overlap `skip`, no job is inserted while an earlier one is active.
+   *
+   * A paused recurring job doesn't fire. Otherwise set `nextFireAt` to `next`, and `lastFireAt` to the last of
+   * `occurrences`, unless there are none or the stored one is later. Insert `occurrencesOf(job, occurrences, isActive)`
+   * with the `recurringId`. `isActive` says whether a job with this `recurringId` is queued, running or awaiting in the
+   * scope. Lock the recurring job before you check that, or two concurrent callers each create a job.
    */
   fire(firing: Firing): Promise<FireAnswer>;
   /**
@@ -127,6 +137,9 @@ export interface RecurringStore {
   putBack?(schedule: PutBack): Promise<number>;
   /**
    * Creates one job now, or with overlap `skip` returns the active one. Keeps the schedule. Null if the key is unknown.
+   *
+   * Insert `occurrencesOf(job, [null], isActive)` under the same lock as in `fire`. If that is empty, return the active
+   * job.
    */
   runRecurringNow(key: JobKey, by?: DoneBy): Promise<JobSnapshot | null>;
 }
