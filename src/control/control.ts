@@ -42,6 +42,8 @@ export interface JobsById extends WorkflowControl, SingleJobs {
    * A definition's lifetime is stored only as a deadline, so the copy gets the time from the original's first due time
    * to that deadline: more or less if the deadline has moved, and no limit after `resurrect`.
    *
+   * There is no bulk form, and `jobs.in(em)` doesn't have this call. In your own transaction, `stage()` a new job.
+   *
    * @throws InvalidOptionError for an invalid option, or if `copyId` belongs to a job that isn't a copy of this one
    * @throws PayloadInvalidError if a manual edit made the job's row unreadable
    */

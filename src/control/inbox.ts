@@ -64,6 +64,7 @@ export interface KeptDeadLetters {
    * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Messages that
    * aren't stored, aren't replayable or already wait for their replay count as `matched`, and stay unchanged.
    * Logs the warning `replay_overtakes` if it leaves older dead letters behind that may have the key of a queued one.
+   * Unstored ones count too, but with `ids` or `keys` it looks for them only among the 100 oldest dead letters.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
    */

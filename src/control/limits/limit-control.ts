@@ -29,7 +29,12 @@ export interface LimitControl {
   pause(key: string, options?: ActorOption): Promise<LimitKeyStatus>;
   /** Resumes a paused key. */
   resume(key: string, options?: ActorOption): Promise<LimitKeyStatus>;
-  /** Lists the keys that are full, paused or overridden, sorted by key. Its cost doesn't grow with the number of keys. */
+  /**
+   * Lists the keys that are full, paused or overridden, sorted by key. Its cost doesn't grow with the number of keys.
+   *
+   * It searches a sample for full keys, so it can miss a key that used up its rate many starts ago. With `keys`, it is
+   * exact, and so is `whyWaiting()`. A key without any job, or without an active executor, shows only its override.
+   */
   list(options?: {
     /** Lists these keys instead, whatever their status: at most 1,000. */
     readonly keys?: readonly string[];

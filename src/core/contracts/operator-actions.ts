@@ -13,8 +13,15 @@ import type { JobFilter } from './job-queries.ts';
 export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
 
 /**
- * The result of `retry()`. `awaiting`: the job waits for its parent jobs again. `parents_not_succeeded`: one failed,
- * was cancelled, or was deleted without having succeeded.
+ * The result of `retry()`.
+ *
+ * - `queued`: the job will run again.
+ * - `awaiting`: it will run again when its parents have succeeded.
+ * - `parents_not_succeeded`: a parent failed or was cancelled, so retry that first. Or a parent was deleted without
+ *   having succeeded.
+ * - `no_starts_left`: all attempts are used. Call `resurrect()`.
+ * - `not_finished`: the job is still active.
+ * - `succeeded`: the job has succeeded, which is final. `runAgain()` runs a copy.
  */
 export type RetryAnswer =
   | 'queued'

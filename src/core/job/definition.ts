@@ -16,6 +16,11 @@ export interface JobDefinition<Input, Output, Name extends string = string> {
    * Creates a submission to pass to `stage` or `submit`. The payload is serialized immediately, so later changes to the
    * object have no effect.
    *
+   * A payload can't have `NaN`, `BigInt`, cycles, or any `Map`, `Set`, promise or error without a `toJSON`. Nor can it
+   * have `undefined` or a function in an array or at the top level.
+   * Everything else follows `JSON.stringify`. So a property that is a function is dropped, and a `URLSearchParams`
+   * becomes `{}`, without an error.
+   *
    * @throws InvalidSubmissionError if the payload or an option is invalid, or the payload doesn't match the schema
    */
   create(payload: Input, options?: SubmissionOptions & Identity): Submission<Name>;

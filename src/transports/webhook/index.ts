@@ -16,6 +16,10 @@ const throttlingStatuses = [429, 502, 503, 504];
  * Sends a webhook from a job handler, signed according to Standard Webhooks (standardwebhooks.com). Resolves on a 2xx
  * response. Redirects aren't followed.
  *
+ * An error quotes the start of the response, with the user name, password and secrets redacted. So are header values,
+ * path segments and query values of four or more characters. Redaction recognizes percent-encoding and escaped slashes,
+ * but no other encoding.
+ *
  * @throws InvalidOptionError for an invalid option, before the request is sent
  * @throws PermanentError on 410 Gone
  * @throws RetryAfterError on 429, 502, 503 or 504 with a valid `Retry-After` header. The job is retried at that time or
