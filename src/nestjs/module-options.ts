@@ -6,6 +6,7 @@ import type { AnyDefinition } from '../core/job/definition.ts';
 import type { ExecutorOptions } from '../jobs.ts';
 import { knownJobsOptions, type JobsOptions } from '../jobs-options.ts';
 import type { RunningConsumer } from '../transports/consumer.ts';
+import { checkedConsumers, type ConfiguredConsumers } from './configured-consumers.ts';
 
 type ModuleExecutorOptions = Omit<ExecutorOptions, 'handlers'>;
 
@@ -36,6 +37,14 @@ export interface JobsModuleOptions extends Omit<JobsOptions<EntityManager>, 'orm
    * @default none
    */
   readonly broker?: ModuleBroker;
+  /**
+   * Options for `@ConsumeMessage` methods by consumer name, as in `{ billing: { group, topics } }`. They override the
+   * decorator's, and `false` switches that consumer off. The name is the decorator's `consumer`, or else its `queue`,
+   * `durable` or `group`, and stays the name in the inbox unless the entry sets `consumer`. Startup fails if no method
+   * has the name.
+   * @default none
+   */
+  readonly consumers?: ConfiguredConsumers;
   /** The `contextName` of the ORM. Import the module once per ORM. @default the default ORM */
   readonly contextName?: string;
 }
@@ -53,7 +62,14 @@ export interface JobsModuleAsyncOptions {
   readonly contextName?: string;
 }
 
-const known: ReadonlyArray<keyof JobsModuleOptions> = ['executor', 'start', 'definitions', 'broker', 'contextName'];
+const known: ReadonlyArray<keyof JobsModuleOptions> = [
+  'executor',
+  'start',
+  'definitions',
+  'broker',
+  'consumers',
+  'contextName',
+];
 
 /** Applies defaults to the module's options, and splits off those of `Jobs`. @throws InvalidOptionError */
 export function resolveModuleOptions(options: JobsModuleOptions) {
@@ -63,6 +79,7 @@ export function resolveModuleOptions(options: JobsModuleOptions) {
     start,
     definitions = [],
     broker,
+    consumers = {},
     contextName: _,
     ...others
   } = checkKnown(options, [...known, ...jobsOptions]);
@@ -74,6 +91,7 @@ export function resolveModuleOptions(options: JobsModuleOptions) {
     isDisabledInTest,
     definitions,
     broker,
+    consumers: checkedConsumers(consumers),
     jobsOptions: others,
   };
 }

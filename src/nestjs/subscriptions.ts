@@ -11,11 +11,11 @@ import {
   type BatchCallback,
   type MessageHandler,
 } from '../unit-of-work/message-handlers.ts';
+import { consumerNameOf, type ConfiguredMethod } from './configured-consumers.ts';
 import type { ConsumerMethodMetadata } from './decorators.ts';
-import type { DiscoveredMethod } from './discover-methods.ts';
 import { tenantSafeBatching } from './tenant-safe-batching.ts';
 
-type Method = DiscoveredMethod<ConsumerMethodMetadata> & { readonly kafkaGroup?: string | undefined };
+type Method = ConfiguredMethod & { readonly kafkaGroup?: string | undefined };
 
 /** The arguments of one `consume()` call of the broker. */
 export interface Subscription {
@@ -27,7 +27,8 @@ export interface Subscription {
 
 /**
  * Turns the `@ConsumeMessage` methods of each queue into one routed consumer. If none of them has a definition, each is
- * a consumer of its own, because they may compete on purpose.
+ * a consumer of its own, because they may compete on purpose. Consumers that are switched off are checked too, so that
+ * a mistake shows in an environment without a broker.
  *
  * @throws InvalidOptionError
  */
@@ -40,23 +41,30 @@ export function subscriptionsOf(
   const methods = isKafka ? discovered.map(each => ({ ...each, kafkaGroup: each.metadata.options.group })) : discovered;
 
   return groupedByQueue(methods).flatMap(group => {
-    if (group.some(({ metadata }) => metadata.definition !== undefined)) return routed(group, logger);
+    if (group.every(({ metadata }) => metadata.definition === undefined)) return competing(group, logger);
 
-    // Any consumer of a Kafka group may replay its dead letters, so they must not read different topics.
-    if (group[0]!.kafkaGroup !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
-    if (group.length > 1) {
-      logger.warn(
-        { event: 'queue_shared', queue: queueOf(group[0]!), methods: namesOf(group) },
-        'several `@ConsumeMessage` methods consume one queue, so each message reaches only one of them, whatever its ' +
-          'name; give each method a message definition to route by name',
-      );
-    }
-    return group.map(method => ({
-      name: method.name,
-      options: method.metadata.options,
-      handle: plainHandler(method, logger),
-    }));
+    const subscription = routed(group, logger);
+    return group[0]!.isEnabled ? subscription : [];
   });
+}
+
+function competing(group: readonly Method[], logger: Logger): Subscription[] {
+  // Any consumer of a Kafka group may replay its dead letters, so they must not read different topics.
+  if (group[0]!.kafkaGroup !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
+
+  const enabled = group.filter(({ isEnabled }) => isEnabled);
+  if (enabled.length > 1) {
+    logger.warn(
+      { event: 'queue_shared', queue: queueOf(enabled[0]!), methods: namesOf(enabled) },
+      'several `@ConsumeMessage` methods consume one queue, so each message reaches only one of them, whatever its ' +
+        'name; give each method a message definition to route by name',
+    );
+  }
+  return enabled.map(method => ({
+    name: method.name,
+    options: method.metadata.options,
+    handle: plainHandler(method, logger),
+  }));
 }
 
 function groupedByQueue(methods: readonly Method[]): Method[][] {
@@ -147,8 +155,7 @@ function plainHandler(method: Method, logger: Logger): HandleMessage<EntityManag
 }
 
 function batchOf(method: Method, logger: Logger): Method['metadata']['batch'] {
-  const { consumer, queue, durable, group } = method.metadata.options;
-  return tenantSafeBatching(method, { consumer: consumer ?? queue ?? durable ?? group }, logger);
+  return tenantSafeBatching(method, { consumer: consumerNameOf(method.metadata.options) }, logger);
 }
 
 function batchCallbackOf({ call }: Method): BatchCallback<EntityManager, Message> {

@@ -119,6 +119,21 @@ test.each(['failing', 'placeOrder', 'callApi', 'handlePay', 'refund'])(
   },
 );
 
+test.each([
+  ['as written', '', '', null],
+  ["with a name that keeps the topic's prefix", "topic.replace(/^shop\\./, '')", 'topic', 'failed'],
+  ['with a payload that the schema refuses', '"cartId":"8"', '"cartId":8', 'dead_lettered'],
+])('the test of a delivery in docs/testing.md, %s', async (_, text, replacement, outcome) => {
+  const [handler, delivery] = ['const placeOrder', 'const routed'].map(each => sampleWith('docs/testing.md', each));
+  const code = `${handler!.slice(0, handler!.indexOf('const message'))}\n${delivery!.replace(text, replacement)}`;
+
+  const result = runSample(code, { ...library, ...names, ...shop, z, expect });
+
+  await (outcome === null ? result : expect(result).rejects.toThrow(outcome));
+  expect(await staged(names.chargeCard)).toHaveLength(outcome === null ? 1 : 0);
+  expect(await shop.jobs.inbox.get('e-1', 'shop')).toBeNull();
+});
+
 /** Runs the samples that contain these texts as one program. */
 function run<T>(page: string, texts: string[], result?: string, scope = {}): Promise<T> {
   const code = texts.map(text => sampleWith(page, text)).join('\n');

@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { defineMessage, Jobs, PermanentError, type JobOf, type Message } from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, handlersOf, JobsModule, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
+import { kafka } from '../../src/transports/kafka/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { eventually } from '../processes/support/wait.ts';
@@ -82,6 +83,56 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
   expect(broker.consume).not.toHaveBeenCalled();
 });
 
+test('the test setup of docs/nestjs.md resets a clock that an earlier test has advanced', async () => {
+  const app = await shop.compile({ providers: [OrderService, ReceiptService] });
+  const shared = { overrideProvider: () => shared, useValue: () => shared, compile: async () => app };
+  const send = jest.spyOn(app.get(ReceiptService), 'send').mockReturnValue();
+  const [before, tests] = [callbacks(), callbacks()];
+  const scope = { MikroORM, Jobs, testJobs, handlersOf, OrderService, ReceiptService, expect, jest };
+  await runSample(sampleWith(page, 'overrideProvider'), {
+    ...scope,
+    Test: { createTestingModule: () => shared },
+    AppModule: null,
+    beforeEach: before.add,
+    afterEach: () => {},
+    test: tests.add,
+  });
+
+  testJobs(app.get(Jobs)).clock.advance('1d');
+  for (const callback of [...before.all, ...tests.all]) await callback();
+
+  expect(send).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  ['as written', '', '', null],
+  ["with a name that keeps the topic's prefix", 'topic.slice(prefix.length)', 'topic', '"failed"'],
+  ['with the wrong topic', '`${prefix}order.paid`', "'order.paid'", 'test.order.paid'],
+  ['with a payload that the schema refuses', "orderId: '1' }", 'orderId: 1 }', '"dead_lettered"'],
+])('the test of a delivery in docs/nestjs.md, %s', async (_, text, replacement, failure) => {
+  await shop.orm.schema.clear();
+  const tests = callbacks();
+  const samples = ['class Payments', 'class Receipts', 'const standIn'].map(each => sampleWith(page, each));
+  await runSample(samples.join('\n').replace(text, replacement), { ...configuredScope(), test: tests.add });
+
+  const result = tests.all[0]!();
+
+  await (failure === null ? result : expect(result).rejects.toThrow(failure));
+  const staged = await testJobs(new Jobs({ orm: shop.orm })).staged(shop.orm.em.fork(), receipt);
+  expect(staged).toHaveLength(failure === null ? 1 : 0);
+});
+
+test('the configured consumer of docs/nestjs.md starts without a broker if it is switched off', async () => {
+  const samples = ['class Payments', 'class Receipts'].map(each => sampleWith(page, each));
+  const { Receipts, options } = await runSample<{ Receipts: Type; options: JobsModuleOptions }>(
+    samples.join('\n'),
+    configuredScope(),
+    "{ Receipts, options: jobsOptions(new ConfigService({ KAFKA: 'off' })) }",
+  );
+
+  await expect(shop.start([Receipts], options)).resolves.toBeDefined();
+});
+
 test("the tenant sample of docs/nestjs.md selects a message's tenant and that of its job", async () => {
   const { options, seen, record } = await tenantSample();
   const app = await shop.start([OrderService, { provide: ReceiptService, useValue: { send: record } }], options);
@@ -145,6 +196,25 @@ test("the tenant test of docs/nestjs.md passes with the guide's `TenantOrders`, 
 test('the test setup of docs/nestjs.md redeclares no variable of CommonJS', () => {
   expect(sampleWith(page, 'overrideProvider')).not.toMatch(/^(let|const) (module|exports|require)\b/m);
 });
+
+/** What the samples of a configured consumer import. The two Nest packages that aren't installed have stand-ins. */
+function configuredScope() {
+  class ConfigService {
+    readonly get: (name: string) => string | undefined;
+    readonly getOrThrow: (name: string) => string | undefined;
+
+    constructor(settings: Record<string, string>) {
+      this.get = this.getOrThrow = name => settings[name];
+    }
+  }
+
+  return {
+    ...{ ConsumeMessage, Injectable, JobsModule, Test, defineMessage, expect, kafka, rabbitmq, z, ConfigService },
+    MikroOrmModule: { forRoot: ormModule },
+    config: shop.orm,
+    sendReceipt: receipt,
+  };
+}
 
 /** The guide's provider and module options, and a function that records the current tenant. */
 async function tenantSample() {

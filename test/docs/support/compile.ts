@@ -7,6 +7,13 @@ const otherPackages = `
   declare module '@mikro-orm/nestjs' {
     export class MikroOrmModule { static forRoot(options: object): import('@nestjs/common').DynamicModule }
   }
+  declare module '@nestjs/config' {
+    export class ConfigService {
+      constructor(settings?: Record<string, unknown>);
+      get(name: string): any;
+      getOrThrow(name: string): any;
+    }
+  }
   declare module '@mikro-orm/decorators/legacy' {
     export function Transactional(): MethodDecorator;
   }
