@@ -87,6 +87,24 @@ describeWithKafka('@ConsumeMessage on Kafka', () => {
     expect(await setting.peer.groupState('closing')).toBe('Empty 0');
   });
 
+  test("a group and topics from the module's `consumers` are read under the decorator's consumer name", async () => {
+    await setting.peer.createTopic('eu.orders');
+    await setting.peer.send('eu.orders', [documentRecord('bad', 'key')]);
+    class Billing {
+      handle() {
+        throw new PermanentError('bad');
+      }
+    }
+    decorate(Billing, 'handle', ConsumeMessage({ consumer: 'configured' }));
+    const app = await shop.start([Billing], {
+      broker: kafka({ connection: setting.cluster.connection }),
+      consumers: { configured: { group: 'eu-billing', topics: ['eu.orders'] } },
+    });
+
+    await setting.untilNoLag('eu-billing', 'eu.orders');
+    expect(await app.get(Jobs).inbox.get('bad', 'configured')).toMatchObject({ source: 'eu-billing/eu.orders' });
+  });
+
   test("KafkaJS's spelling of an option fails the startup", async () => {
     class Billing {
       handle() {}
