@@ -54,11 +54,12 @@ export interface MemoryJobsOptions {
 }
 
 /** The options of `MemoryJobs.executor()`. */
-export interface MemoryExecutorOptions extends ExecutorOptions {
+export interface MemoryExecutorOptions extends Omit<ExecutorOptions, 'lease'> {
   /** One handler for each definition. Jobs of other definitions stay queued. */
   readonly handlers: ReadonlyArray<RegisteredHandler<undefined>>;
   /** Functions that wrap every handler, the first one outermost. @default none */
   readonly middleware?: ReadonlyArray<JobMiddleware<undefined>>;
+  // With `exactOptionalPropertyTypes`, this type is wider than the base's, so it compiles only with the `Omit`.
   /** @default false, because no other process could recover its jobs */
   readonly lease?: ExecutorOptions['lease'];
 }
