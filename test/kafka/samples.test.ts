@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { z } from 'zod';
-import { defineMessage, Jobs, messageHandler, type Message } from '../../src/index.ts';
+import { defineMessage, Jobs, messageHandler, PermanentError, type Message, type Transport } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { kafka, type HandleMessage, type KafkaConsumerOptions } from '../../src/transports/kafka/index.ts';
 import { samplesOf } from '../docs/support/pages.ts';
@@ -144,17 +144,56 @@ describeWithKafka("the manual's Kafka samples", () => {
     expect(deadLetters).toEqual(['unreadable']);
   });
 
-  test("decode a binary value in the handler, and take a producer's retry for another message", async () => {
-    const registry = { decode: async (bytes: Buffer) => ({ orderId: bytes.toString('hex') }) };
-    const scope = { registry, chargeCard: charge };
-    const code = sampleWith(formats, 'readBinary');
-    const [read, handle] = await runSample<[Read, Handle]>(code, scope, '[readBinary, chargeBinary]');
-    const value = Buffer.from('0000000007ff80c3', 'hex');
+  test("send a binary value beside an envelope, and handle it once by its header's id", async () => {
+    const { peer } = setting;
+    const [jobs, topic] = [newJobs(), 'order.paid-binary'];
+    await peer.createTopic(topic);
+    const sending = onCluster(sampleWith(formats, 'registry.encode')).replaceAll("'order.paid'", `'${topic}'`);
+    const scope = { kafka, registry, jobs, em: shop.orm.em.fork(), order: { id: '7' } };
+    const [transport, id] = await runSample<[Transport, string]>(sending, scope, '[broker, id]');
+    const other = { id: 'm-1', name: 'order.noted', version: '1', content: '{}' };
+    await jobs.outbox.addAndFlush(shop.orm.em.fork(), other, { destination: topic, key: '7' });
+    const relay = jobs.relay({ transport });
+    running.push(relay);
+    await relay.start();
+    await until(async () => (await jobs.outbox.counts()).pending === 0);
+    const [read] = await binarySample();
+    const repeated = {
+      value: await registry.encode(200, { eventId: id, orderId: '7' }),
+      headers: { 'message-id': id },
+    };
 
-    await consume('avro', read, [{ value }, { value }], handle);
+    const { messages, deadLetters } = await consume(topic, read, [repeated]);
 
-    expect(await setting.staged()).toEqual(['0000000007ff80c3', '0000000007ff80c3']);
+    expect(messages.map(({ id, content }) => [id, Buffer.from(content, 'base64')])).toEqual([
+      [id, repeated.value],
+      [other.id, Buffer.from(JSON.stringify(other))],
+    ]);
+    expect(deadLetters).toEqual([]);
   });
+
+  test('stage one job for an event whose id is inside its value, also if it is repeated with another schema', async () => {
+    const [read, handle] = await binarySample();
+    const record = async (schemaId: number, event: object) => ({ value: await registry.encode(schemaId, event) });
+    const event = { eventId: 'e-1', orderId: '7' };
+    const records = await Promise.all([
+      record(200, event),
+      record(200, event),
+      record(201, { ...event, note: 'new' }),
+      record(200, { ...event, eventId: 'e-2' }),
+      record(200, { orderId: '8' }),
+    ]);
+
+    const { deadLetters } = await consume('avro', read, records, handle);
+
+    expect(await setting.staged()).toEqual(['7', '7']);
+    expect(deadLetters).toEqual(['avro']);
+  });
+
+  function binarySample(): Promise<[Read, Handle]> {
+    const scope = { registry, PermanentError, chargeCard: charge };
+    return runSample(sampleWith(formats, 'readBinary'), scope, '[readBinary, chargeBinary]');
+  }
 
   /** Sends the records with one key, and consumes them all. */
   async function consume(topic: string, read: Read, records: KafkaJsMessage[], handle?: Handle) {
@@ -175,6 +214,14 @@ describeWithKafka("the manual's Kafka samples", () => {
     return { messages, deadLetters: listed.messages.map(({ name }) => name) };
   }
 });
+
+/** Stands in for a schema registry's client. A value is a zero byte, the schema's id and the data, so it isn't valid UTF-8. */
+const registry = {
+  getRegistryId: async () => 200,
+  encode: async (schemaId: number, payload: object) =>
+    Buffer.concat([Buffer.from([0, 0, 0, 0, schemaId]), Buffer.from(JSON.stringify(payload))]),
+  decode: async (value: Buffer) => JSON.parse(String(value.subarray(5))) as object,
+};
 
 type Read = NonNullable<KafkaConsumerOptions['read']>;
 type Handle = HandleMessage<TestOrm['em']>;

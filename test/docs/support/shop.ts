@@ -96,7 +96,13 @@ export { Jobs, type EntityManager };
 // These are only compiled.
 export declare const connection: ConnectionOptions;
 export declare const bus: { send(messages: object[], options: { readonly signal: AbortSignal }): Promise<void> };
-export declare const registry: { decode(value: Buffer): Promise<{ orderId: string }> };
+export declare const registry: {
+  getRegistryId(subject: string, version: number | string): Promise<number>;
+  encode(registryId: number, payload: object): Promise<Buffer>;
+  decode(value: Buffer): Promise<{ eventId?: string; orderId: string }>;
+};
+export declare const kafkaBroker: Required<Transport>;
+export declare const natsBroker: Required<Transport>;
 export declare const book: (content: string) => Promise<void>;
 export declare const warehouse: { reserve(orderId: string): Promise<void>; release(orderId: string): Promise<void> };
 export declare const hotel: {
