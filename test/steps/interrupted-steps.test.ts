@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { AsyncResource } from 'node:async_hooks';
-import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError, type JobOf } from '../../src/index.ts';
 import { aborted, latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { until } from '../support/until.ts';
-import { fail, hour, tap } from './flow.ts';
+import { aDay, fail, hour, member, tap } from './flow.ts';
 import { forEachDatabase, forEachStore, type Em, type StepWorld } from './support.ts';
 
 const undo = defineJob<null>()({ name: 'undo' });
@@ -246,5 +246,30 @@ forEachDatabase(world => {
 
       expect([await steps(), await world.notes()]).toEqual([['seat open 10'], []]);
     });
+  });
+
+  test("a step whose commit has failed doesn't keep a retried owner from counting its batch again", async () => {
+    await world.orm.em.fork().insert(Note, { id: 'counted 0', text: '' });
+    const { submit, handlerOf, steps } = callsOf(world);
+    const handlers = [
+      world.jobs.handler(member, job => (job.attempt === 1 ? fail(new PermanentError('down')) : undefined)),
+      handlerOf(async job => {
+        await job.transactionalStep('quote', em => job.stageBatch(em, 'seat', [member.create(1, { id: 'm' })]));
+        const { succeeded } = await job.waitForBatch('seat', aDay);
+        await job.step('charge', () => void job.em.create(Note, { id: `counted ${succeeded}`, text: '' }));
+      }),
+    ];
+    await submit({ maxAttempts: 1 });
+    await world.drain(...handlers);
+    expect([await world.stateOf('j'), (await steps()).at(-1)]).toEqual([
+      'failed',
+      expect.stringMatching(/^charge open/),
+    ]);
+
+    await world.jobs.resurrect('m');
+    await world.jobs.resurrect('j');
+    await world.drain(...handlers);
+
+    expect([await world.stateOf('j'), await world.notes()]).toEqual(['succeeded', ['counted 0', 'counted 1']]);
   });
 });
