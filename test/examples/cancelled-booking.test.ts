@@ -18,11 +18,19 @@ type Sample = {
 
 const minute = 60_000;
 
-/** A bank and a hotel. A request that `isLate` selects is never answered, and takes effect at `completeLate()`. */
+/**
+ * A bank and a hotel. A request that `isLate` selects is never answered, and takes effect at `completeLate()`. One that
+ * is in `refused` takes effect, but is answered with an error.
+ */
 function otherSystems(isLate: (request: string) => boolean) {
   const [charged, refunds, rooms] = [new Set<string>(), [] as string[], new Map<string, string>()];
   const late: Array<() => void> = [];
+  const refused = new Set<string>();
   const request = async (name: string, { signal }: Call, effect: () => void) => {
+    if (refused.has(name)) {
+      effect();
+      throw new PermanentError('refused');
+    }
     if (!isLate(name)) return effect();
     late.push(effect);
     await aborted(signal);
@@ -30,6 +38,7 @@ function otherSystems(isLate: (request: string) => boolean) {
 
   return {
     late,
+    refused,
     completeLate: () => late.splice(0).forEach(effect => effect()),
     state: () => ({ charged: [...charged], refunds, rooms: Object.fromEntries(rooms) }),
     bank: {
@@ -61,7 +70,7 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
   const code = ['handleBooking', 'handleUndo', 'bookingWithdrawn'].map(text => sampleWith('docs/sagas.md', text));
   const sample = await runSample<Sample>(
     code.join('\n'),
-    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, Payment, ...systems },
+    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, ...systems },
     '{ booking, handlers: [handleBooking, handleRoom, handleUndo], withdrawn: bookingWithdrawn, withdraw }',
   );
   const unfinished = async () => (await jobs.admin.list({ states: ['awaiting', 'queued', 'running'] })).jobs;
@@ -95,13 +104,13 @@ forEachDatabase(world => {
   });
   const nothingLeft = { charged: [], refunds: ['b-1'], rooms: {} };
 
-  test('the booking of docs/sagas.md keeps its charge and its rooms if nobody cancels it', async () => {
+  test('the booking of docs/sagas.md keeps its charge and its rooms, and a withdrawal that is too late is dead-lettered', async () => {
     const hotel = await bookingsOf(world);
     await hotel.book('b-1', ['101', '102']);
     await hotel.start();
 
     await until(async () => (await world.stateOf('b-1')) === 'succeeded');
-    await hotel.withdraw('b-1');
+    expect(await hotel.withdraw('b-1')).toMatchObject({ outcome: 'dead_lettered' });
 
     expect(hotel.state()).toEqual({ charged: ['b-1'], refunds: [], rooms: { 101: 'b-1', 102: 'b-1' } });
     expect([await world.notes(), (await world.jobs.admin.counts()).total]).toEqual([['b-1'], 3]);
@@ -175,6 +184,38 @@ forEachDatabase(world => {
     await hotel.undoneOnce();
     await hotel.undoneTwice();
 
+    expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'cancelled']);
+    await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
+  });
+
+  test("a retry of an undone booking's failed member reserves no room", async () => {
+    const hotel = await bookingsOf(world);
+    hotel.refused.add('102 b-1');
+    await hotel.book('b-1', ['101', '102']);
+    await hotel.start();
+    await hotel.undoneOnce();
+    await hotel.undoneTwice();
+
+    hotel.refused.clear();
+    expect(await world.jobs.deadLetters.resurrect({}, { limit: 'all' })).toMatchObject({ affected: 1 });
+    await hotel.undoneTwice();
+
+    expect(hotel.state()).toEqual(nothingLeft);
+  });
+
+  test("a failed booking is undone by its withdrawal, also if that is repeated, and can't be retried", async () => {
+    const hotel = await bookingsOf(world);
+    hotel.refused.add('charge b-1');
+    await hotel.book('b-1', ['101']);
+    await hotel.start();
+    await until(async () => (await world.stateOf('b-1')) === 'failed');
+    hotel.refused.clear();
+
+    const withdrawals = [await hotel.withdraw('b-1'), await hotel.withdraw('b-1')];
+    await hotel.undoneOnce();
+    await hotel.undoneTwice();
+
+    expect(withdrawals).toMatchObject([{ outcome: 'processed' }, { outcome: 'processed' }]);
     expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'cancelled']);
     await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
   });
