@@ -79,6 +79,9 @@ export interface JobsById extends WorkflowControl, SingleJobs {
    * Yields the job's snapshot, then each change that it sees, and ends after a finished state. The job may run in any
    * process. It polls every 500 ms, together with the other watched jobs, so it can miss states in between.
    *
+   * A watch has one reader, so call `watch()` for each client. It doesn't report the job's steps or its batches'
+   * members.
+   *
    * It also ends if the job is missing or deleted, `signal` is aborted, or the ORM closes. So check the last `state`: an
    * end alone doesn't mean success. The first read throws as `get()` does; later ones are retried for `connectionTimeout`.
    *

@@ -130,6 +130,9 @@ export interface SingleJobs extends StepControl {
    * Changes when a queued or awaiting job is due; a time in the past means now. The job keeps its id, keys, attempts
    * and `notBefore`. Returns `not_waiting` if it is running or has finished.
    *
+   * It also keeps what is left of its `retry.lifetime`, and still waits for its parents. With an `actor`, the audit
+   * trail records the call as a `repair` with the new time.
+   *
    * @throws InvalidOptionError unless `at` is a valid Date
    */
   reschedule(id: string, at: Date, options?: ActorOption): Promise<RescheduleAnswer>;

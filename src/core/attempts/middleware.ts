@@ -16,6 +16,9 @@ export type MiddlewareJob<Em> = Omit<
  *
  * Without a call to `next()` the handler doesn't run, and the middleware's outcome is the attempt's. If `next()` isn't
  * awaited, the executor still waits for the handler, and an error of the handler still fails the attempt.
+ *
+ * If middleware catches the handler's error and returns, the attempt succeeds, unless a step or `job.transactional()`
+ * failed. If the payload fails its schema, neither middleware nor the handler is called.
  */
 export type JobMiddleware<Em> = {
   // Declared as a method so that `Em` is compared bivariantly, as it is for handlers.

@@ -16,6 +16,9 @@ import type { Submission } from '../job/submission.ts';
  * attempt. That call never resolves or rejects, so no `catch` or `finally` runs. Steps may run in parallel, but can't
  * be nested, and a wait can't run beside a step or another wait.
  *
+ * To run steps in a helper function, type its parameter as `StepMethods<EntityManager, 'charge'>`, or as `JobOf<typeof
+ * definition>` if it calls `parallel()`.
+ *
  * All methods reject with a `StepError` if one of these rules is broken, and with an `InvalidOptionError` for an invalid
  * argument.
  */
@@ -68,6 +71,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
        * has read every value that got `sent`. It has no effect if the wait returns a value, or on a signal that isn't
        * repeated, which always refuses senders after its timeout. A loop that exceeds the limit of steps fails instead.
        *
+       * After that timeout, senders get `timed_out` until you `redo` the round that has timed out.
+       *
        * @default false
        */
       readonly isLast?: boolean | undefined;
@@ -76,6 +81,11 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   /**
    * Enqueues jobs as members of a batch, in the transaction of a `transactionalStep` or a page. Call it any number of
    * times before `waitForBatch`. A batch has at most 100,000 members.
+   *
+   * A member must be able to start before its owner has finished. If it has the owner as a parent, has its ordered key,
+   * or is a duplicate of it, a workflow's step rolls back, and the job fails at once with a `StepError`. Shared steps
+   * only log `batch_member_blocked`. So do both modes if the member waits for the owner through other parents, or waits
+   * for an owner of the owner.
    *
    * @returns the ids of the jobs, in the same order
    * @throws StepError outside the transaction of a step, or after the wait for this batch has begun

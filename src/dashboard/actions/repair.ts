@@ -16,7 +16,12 @@ import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 import { compensatedNotice } from './job.ts';
 
-/** Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes. */
+/**
+ * Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes.
+ *
+ * A waiting job is edited with one `repair()` statement. Cancelling and resurrecting it would release the unique keys
+ * of the job and its children, and a crash in between would leave them cancelled.
+ */
 export const repair: Action = {
   notices: {
     queued: successNotice('Changes saved. The job was requeued.'),

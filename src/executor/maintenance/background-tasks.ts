@@ -40,6 +40,20 @@ interface BackgroundTasksParts {
 /**
  * An executor's periodic work: tasks that any executor may do for all (recovery, pruning, firing recurring jobs), and
  * its own, such as writing its statistics.
+ *
+ * Every executor therefore reads jobs that it doesn't run:
+ *
+ * - Crash recovery reads each running job, twice at the start and in each maintenance run. A job's executor may have
+ *   stopped or been deleted, which no expired lease shows.
+ * - A lease renewal checks the executor's jobs for cancel requests. No index begins with the executor, so it may read
+ *   each running job, twice if the executor is busy.
+ * - Pruning of executors may read each running job every ten minutes, because an executor's row stays while it holds a
+ *   job.
+ * - `resolveAwaiting` reads each `awaiting` job and its parents, because a crash just after a parent has finished
+ *   leaves no other trace.
+ * - The warning `jobs_unserved` counts up to 10,000 due and 10,000 delayed jobs per lane.
+ *
+ * On PostgreSQL, crash recovery and `resolveAwaiting` also run whenever the connection for notifications opens.
  */
 export class BackgroundTasks {
   readonly clockCheck: ClockCheck;
