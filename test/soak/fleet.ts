@@ -13,24 +13,29 @@ const thawedMs = 10_000;
 const forbiddenEvents = [
   'attempt_undecided',
   'batch_limited',
+  'batch_still_running',
   'jobs_set_aside',
   'clock_contradicted',
   'dead_letter_not_kept',
   'message_not_utf8',
   'message_stopped',
   'message_rejected',
+  'on_cancel_unreadable',
+  'replay_source_ambiguous',
   'topic_recreated',
 ];
 const programmingError = /^(Type|Range|Reference|Syntax|Step|NoResult)Error|syntax error|ConstraintViolation/;
 
 /** The application's processes. After the last deployment, the first is never killed or frozen. */
 export class Fleet {
-  readonly counts = { starts: 0, attempts: 0, kills: 0, idleKills: 0, freezes: 0 };
+  readonly counts = { starts: 0, attempts: 0, kills: 0, idleKills: 0, freezes: 0, disturbedReplays: 0 };
   /** How often each warning and error was logged. */
   readonly events: Record<string, number> = {};
   readonly problems: string[] = [];
   readonly startedDefinitions = new Set<string>();
   readonly killedExecutors = new Set<string | null>();
+  /** The keys of the live messages that a freeze has kept running without their lock, as the library has logged. */
+  readonly unprotectedKeys = new Set<string>();
   /** The first process's answer to the last `measure`. */
   heapMiB = 0;
   readonly #random: () => number;
@@ -52,8 +57,8 @@ export class Fleet {
     ready[Math.floor(Math.random() * ready.length)]?.send(command);
   }
 
-  sendToFirst(command: Command): void {
-    if (this.#workers[0]?.state === 'ready') this.#workers[0].send(command);
+  sendToFirst(command: Command, argument?: string): void {
+    if (this.#workers[0]?.state === 'ready') this.#workers[0].send(command, argument);
   }
 
   /** A rolling deployment. Every second process is killed, so that the new release has to recover its jobs. */
@@ -122,6 +127,15 @@ export class Fleet {
   #handleReport(worker: WorkerProcess, report: Report): void {
     if (report.type === 'heap') this.heapMiB = report.mib;
     if (report.type === 'log') this.#countEvent(report.event, report.error);
+    if (report.type === 'log' && report.event === 'replay_may_overlap') {
+      // Without a key, the event blames the application's role or `requestContext`.
+      if (report.key === undefined) this.#addProblem('a process could not lock its keys against replays');
+      else if (worker.wasFrozen) this.unprotectedKeys.add(report.key);
+    }
+    if (report.type === 'replay') {
+      this.sendToFirst('live', report.subject);
+      if (worker !== this.#workers[0]) this.counts.disturbedReplays++;
+    }
     if (report.type === 'started') {
       this.counts.attempts++;
       this.startedDefinitions.add(report.name);

@@ -9,6 +9,7 @@ import { jobEntities } from '../../src/index.ts';
 import { createOrm, dbNameOf, dropOrm } from '../support/orm.ts';
 import { createJournal } from '../support/start-journal.ts';
 import { createTrailTable } from '../support/trail.entity.ts';
+import { createBalances } from './app/dead-letters.ts';
 import { createLedger } from './app/ledger.ts';
 import { createAccounts } from './app/shop.ts';
 import { audit } from './audit/audit.ts';
@@ -65,6 +66,7 @@ async function deploy(): Promise<void> {
   await migrate(first);
   await createLedger(em, driver);
   await createAccounts(em);
+  await createBalances(em);
   await em.execute(createTrailTable);
   await createJournal(sql => em.execute(sql), driver);
   // If the release lacks the Kafka transport, the application gets its broker with the upgrade.

@@ -29,7 +29,7 @@ const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolea
   '1.1.0': { commit: '3cec6dca', hasNewFeatures: true, hasKafka: false },
   '1.2.0': { commit: '113ca467', hasNewFeatures: true, hasKafka: false },
   '1.3.0': { commit: 'ab4af04b', hasNewFeatures: true, hasKafka: false },
-  '1.4.0': { commit: '1f7c1628', hasNewFeatures: true, hasKafka: true },
+  '1.4.0': { commit: 'cd7b86ac', hasNewFeatures: true, hasKafka: true },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);

@@ -54,8 +54,8 @@ export class WorkerProcess {
     return (this.release.brokerUrl?.startsWith('kafka:') ? this.#runningCallbacks : this.#runningAttempts) > 0;
   }
 
-  send(command: Command): void {
-    this.#child.process.stdin!.write(`${command}\n`);
+  send(command: Command, argument = ''): void {
+    this.#child.process.stdin!.write(`${command} ${argument}\n`);
   }
 
   untilReady(): Promise<void> {

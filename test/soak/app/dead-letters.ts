@@ -1,31 +1,40 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import * as library from '../../../src/index.ts';
-import { count, record, type Em } from './ledger.ts';
-import { effectOf, type Member } from './shared-transactions.ts';
+import { count, record, type Em, type Entry, type EntryType } from './ledger.ts';
+import { effectOf, memberOf, type Member } from './shared-transactions.ts';
 import { chance, destination, type Shop } from './shop.ts';
 
 /** The application is also bundled with earlier releases, which refuse `keepDeadLetters` and lack its table. */
 export const hasDeadLetters = 'InboxContent' in library;
 
 const name = 'replayed';
+const liveName = 'live';
 const keysPerBurst = 2;
 const positions = [0, 1, 2];
 
-/** The part of the application whose messages are dead-lettered until the operator has repaired their key. */
-export function deadLetters({ jobs, fork }: Shop) {
+/**
+ * The part of the application whose messages are dead-lettered until the operator has repaired their key. Their replays
+ * and the live messages of that key all add to one balance, which only the library's key lock protects.
+ */
+export function deadLetters({ jobs, fork }: Shop, onReplay: (subject: string) => void) {
   const definition = library.defineMessage<Member>()({ name, key: ({ key }) => key });
+  const live = library.defineMessage<Member>()({ name: liveName, key: ({ key }) => key });
+  const sendingKeys = new Set<string>();
 
   return {
-    messageHandler: library.messageBatchHandler(definition, {}, async ({ em }, messages) => {
-      for (const { payload } of messages) await book(em as Em, payload);
-    }),
+    messageHandlers: [
+      library.messageBatchHandler(definition, {}, async ({ em }, messages) => {
+        for (const { payload } of messages) await bookDeadLetter(em as Em, payload, onReplay);
+      }),
+      library.messageHandler(live, ({ em }, { payload }) => deposit(em as Em, liveName, payload, () => delay(100))),
+    ],
 
     burst: (request: string) =>
       fork().transactional(async em => {
-        const members = positions.flatMap(position =>
-          Array.from({ length: keysPerBurst }, (_, n) => ({ key: `${request}:${n}`, position })),
-        );
+        const keys = Array.from({ length: keysPerBurst }, (_, n) => `${request}:${n}`);
+        const members = positions.flatMap(position => keys.map(key => ({ key, position })));
 
+        await em.execute(`insert into balance (id, total) values ${keys.map(() => '(?, 0)').join()}`, keys);
         await record(em, 'expected', ...members.map(member => effectOf(name, member)));
         for (const member of members) {
           const id = effectOf(name, member).join(':');
@@ -46,7 +55,29 @@ export function deadLetters({ jobs, fork }: Shop) {
       }
       if (keys.length > 0) await jobs.inbox.replayAll({ keys }, { limit: 'all', actor: 'operator' });
     },
+
+    /**
+     * Sends a live message with the key of a running replay, unless that key still has one: competing consumers could
+     * run two at once. Only one process may call it.
+     */
+    sendLive: async (subject: string) => {
+      const member = memberOf(subject);
+      if (sendingKeys.has(member.key)) return;
+
+      sendingKeys.add(member.key);
+      await fork()
+        .transactional(async em => {
+          if (!(await maySend(em, member))) return;
+          await record(em, 'expected', effectOf(liveName, member));
+          await jobs.outbox.add(em, live.create(member), { destination });
+        })
+        .finally(() => sendingKeys.delete(member.key));
+    },
   };
+}
+
+export async function createBalances(em: Em): Promise<void> {
+  await em.execute('create table balance (id varchar(64) primary key, total integer)');
 }
 
 export function isPlannedDeadLetter(messageId: unknown): boolean {
@@ -54,13 +85,39 @@ export function isPlannedDeadLetter(messageId: unknown): boolean {
 }
 
 /** Fails after its write, so that a missing rollback doubles the effect. */
-async function book(em: Em, member: Member): Promise<void> {
-  await record(em, 'booked', effectOf(name, member));
-  if (!(await isRepaired(em, member.key))) throw new library.PermanentError('a planned dead letter');
+async function bookDeadLetter(em: Em, member: Member, onReplay: (subject: string) => void): Promise<void> {
+  if (!(await isRepaired(em, member.key))) {
+    await record(em, 'booked', effectOf(name, member));
+    throw new library.PermanentError('a planned dead letter');
+  }
 
-  // A kill can strike meanwhile.
-  await delay(Math.random() * 500);
+  await deposit(em, name, member, () => {
+    onReplay(effectOf(name, member)[1]);
+    // The live message arrives meanwhile.
+    return delay(Math.random() * 1000);
+  });
+}
+
+/** Reads, adds and writes without a lock, so that two calls at once lose an update. */
+async function deposit(em: Em, kind: string, member: Member, meanwhile: () => Promise<void>): Promise<void> {
+  const [balance] = await em.execute<Array<{ total: number }>>('select total from balance where id = ?', [member.key]);
+  await meanwhile();
+  await em.execute('update balance set total = ? where id = ?', [balance!.total + 1, member.key]);
+
+  await record(em, 'booked', effectOf(kind, member));
   if (chance(0.05)) throw new Error('a planned failure');
+}
+
+/** Whether this live message is new, and all others of its key are booked. */
+async function maySend(em: Em, { key, position }: Member): Promise<boolean> {
+  const subjects = positions.map(each => effectOf(liveName, { key, position: each })[1]);
+  const entries = await em.execute<Array<Pick<Entry, 'type' | 'subject'>>>(
+    'select type, subject from ledger where kind = ? and subject in (?)',
+    [liveName, subjects],
+  );
+  const total = (type: EntryType) => entries.filter(entry => entry.type === type).length;
+
+  return total('expected') === total('booked') && !entries.some(({ subject }) => subject === subjects[position]);
 }
 
 async function isRepaired(em: Em, key: string): Promise<boolean> {

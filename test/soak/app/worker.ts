@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import nodeModule from 'node:module';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { EntityManager } from '@mikro-orm/core';
 import * as library from '../../../src/index.ts';
@@ -29,14 +29,15 @@ export interface WorkerSettings {
   readonly hasNewFeatures: boolean;
 }
 
-export type Command = 'serve' | 'burst' | 'poll' | 'operate' | 'unschedule' | 'measure';
+export type Command = 'serve' | 'burst' | 'poll' | 'operate' | 'live' | 'unschedule' | 'measure';
 
 export type Report =
   | { readonly type: 'ready' | 'ended' | 'callback began' | 'callback ended' }
   | { readonly type: 'started'; readonly executorId: string; readonly name: string }
+  | { readonly type: 'replay'; readonly subject: string }
   | { readonly type: 'heap'; readonly mib: number }
   | { readonly type: 'overlap'; readonly key: string; readonly pid: number }
-  | { readonly type: 'log'; readonly event: string; readonly error?: string };
+  | { readonly type: 'log'; readonly event: string; readonly error?: string; readonly key?: string };
 
 /** Further commands are dropped, so that requests don't pile up in the heap during an outage. */
 const maxPendingCommands = 20;
@@ -73,9 +74,11 @@ async function main(): Promise<void> {
   if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
   const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
   const subscribed = settings.hasNewFeatures && hasSubscriptions ? subscriptions(shop) : null;
-  const dead = broker !== null && hasDeadLetters ? deadLetters(shop) : null;
+  const dead =
+    broker !== null && hasDeadLetters ? deadLetters(shop, subject => report({ type: 'replay', subject })) : null;
   const sequences = onKafka?.sequences(shop, phase => report({ type: `callback ${phase}` })) ?? null;
-  const routes = [shared, dead, sequences].flatMap(part => (part === null ? [] : [part.messageHandler]));
+  const routes = [shared, sequences].flatMap(part => (part === null ? [] : [part.messageHandler]));
+  routes.push(...(dead?.messageHandlers ?? []));
   const handle = routes.length === 0 ? handleOrder : library.routeMessages(routes, { otherwise: handleOrder });
 
   const executor = jobs.executor({
@@ -113,7 +116,7 @@ function acceptCommands(
   sequences: Pick<Features, 'serve'> | null,
 ): () => Promise<unknown> {
   const pending = new Set<Promise<unknown>>();
-  const commands: Record<Command, () => Promise<unknown>> = {
+  const commands: Record<Command, (argument: string) => Promise<unknown>> = {
     serve: async () => {
       for (const { serve } of features) await serve(randomUUID());
       await sequences?.serve(randomUUID());
@@ -128,14 +131,16 @@ function acceptCommands(
       for (const { operate } of features) await operate();
       await dead?.replay();
     },
+    live: async subject => dead?.sendLive(subject),
     unschedule: () => jobs.recurring.replaceAll({}),
     measure: async () => report({ type: 'heap', mib: heapMiB() }),
   };
 
-  const lines = createInterface(process.stdin).on('line', command => {
+  const lines = createInterface(process.stdin).on('line', line => {
+    const [command, argument] = line.split(' ') as [Command, string];
     if (pending.size >= maxPendingCommands) return log({ event: `${command}_dropped` });
 
-    const running: Promise<unknown> = commands[command as Command]()
+    const running: Promise<unknown> = commands[command](argument)
       .catch((error: unknown) => log({ event: `${command}_failed`, error }))
       .finally(() => pending.delete(running));
     pending.add(running);
@@ -166,12 +171,14 @@ async function retry<T>(start: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The heap in use after garbage collection. */
+/** The heap in use after garbage collection, without the code that V8 keeps compiling for a long time. */
 function heapMiB(): number {
   setFlagsFromString('--expose-gc');
   (runInNewContext('gc') as () => void)();
+  const { heapUsed } = process.memoryUsage();
+  const code = getHeapCodeStatistics();
 
-  return process.memoryUsage().heapUsed / 2 ** 20;
+  return (heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size) / 2 ** 20;
 }
 
 function reportAttempt(event: JobsEvent): void {
@@ -179,10 +186,15 @@ function reportAttempt(event: JobsEvent): void {
   if (event.event === 'attempt_settled' || event.event === 'attempt_lost') report({ type: 'ended' });
 }
 
-function log({ event, error, messageId }: LogFields): void {
+function log({ event, error, messageId, key }: LogFields): void {
   if (event === 'message_rejected' && isPlannedDeadLetter(messageId)) return log({ event: 'planned_rejection' });
 
-  report({ type: 'log', event, error: error instanceof Error ? String(error) : undefined });
+  report({
+    type: 'log',
+    event,
+    error: error instanceof Error ? String(error) : undefined,
+    key: key as string | undefined,
+  });
 }
 
 function report(line: Report): void {

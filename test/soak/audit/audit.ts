@@ -8,6 +8,7 @@ import { effectProblems } from './effects.ts';
 import { featureCounts } from './features.ts';
 import { growthProblems, quartersOf } from './growth.ts';
 import { leftovers } from './leftovers.ts';
+import { lostUpdates, replayCounts, type Balance } from './replays.ts';
 import { keyOrderProblems, sharedTransactionCounts, sharingProblems } from './shared-transactions.ts';
 import { trailProblems } from './trails.ts';
 
@@ -26,6 +27,7 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
   const storedCharges = await count(em, `durable_job where name = 'charge'`);
   const features = featureCounts({ ledger, journal, storedCharges, broker });
   const sharedTransactions = sharedTransactionCounts(ledger, hasBroker);
+  const replays = replayCounts(ledger);
   const quarters = quartersOf(samples);
   const definitions = fleet.startedDefinitions.size;
 
@@ -37,7 +39,9 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
     ...violationsIn(journal, id => rulesOf(id)),
     ...keyOrderProblems(ledger, broker),
     ...sharingProblems(sharedTransactions),
+    ...lostUpdates(ledger, await em.execute<Balance[]>('select * from balance'), fleet.unprotectedKeys),
   ];
+  if (hasBroker && replays.besideLiveTraffic === 0) problems.push('no replay ran while its key had a live message');
   if (isLong) {
     const { durable_inbox_message: _, ...withoutReceipts } = quarters;
     problems.push(...growthProblems(broker === 'kafka' ? withoutReceipts : quarters, fleet.counts.starts));
@@ -52,6 +56,7 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
     definitions,
     features,
     sharedTransactions,
+    replays,
     quarters,
     problems,
   };
