@@ -71,7 +71,8 @@ export interface KeptDeadLetters {
   replayAll(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
   /**
    * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
-   * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt.
+   * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt. An unreadable
+   * delivery has no message id, so it is handled if it arrives again after `read` was fixed.
    *
    * It also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose replay waits for a
    * delivery. `running` is present if such replays have started and remain, and so may still take effect. Apart from

@@ -282,9 +282,9 @@ function testRestores(start: () => Promise<Broker>): void {
       code.startsWith('messages '),
     );
     await shop.skipWaiting();
-    const replaying = await shop.startBilling(billing);
     await run(billing, discard!, idsOf('discard_message'));
     await run(billing, replay!, idsOf('replay_message'));
+    const replaying = await shop.startBilling(billing);
     await until(() => haveReplaysFinished(billing, shop.consumer));
     await replaying.stop();
     await shop.rewind();

@@ -60,6 +60,8 @@ const heldBackAdvice =
   'The held-back ones could overtake a message that waits for your broker. Redeliver those first, wait until `messages` no longer lists them as waiting, and then repeat this command.';
 const resetWarning =
   "A message that isn't stored is reset and leaves the list of dead letters. Unless this database's outbox has it, it runs only when you make your broker redeliver it. In a large inbox, `status` can miss it meanwhile, so check with `messages --depth 1000000`.";
+const discardWarning =
+  'Their content and errors are erased, and a redelivery is skipped. An unreadable one is skipped only while `read` still fails for it.';
 const redeliveryAdvice = [
   "A broker doesn't redeliver a rejected message by itself:",
   '  RabbitMQ: move recent copies back from the dead letter queue, with the script in docs/dead-messages.md. Copies of over a week are in the archive, and one that is older than you keep receipts takes effect again.',
@@ -171,7 +173,7 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
   };
   if (matched > 0) {
     if (isUnfiltered && count > 0) output.line(styled('red', `! ${unfilteredWarning}`));
-    output.line(styled('yellow', '! '), 'Their content and errors are erased, and a redelivery is skipped.');
+    output.line(styled('yellow', '! '), discardWarning);
     await confirm(invocation, 'delete');
     run = await withProgress(invocation, onProgress =>
       jobs.inbox.discard(filter, { limit: 'all', actor: terminal.actor, onProgress }),

@@ -207,6 +207,9 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
 function deadLetterButtons({ access, authorized }: Context, message: Received): Content {
   const { id, consumer } = message;
   const isReplayable = isDeadLetter(message) && ['stored', 'unstored'].includes(kindOf(message));
+  const redelivery = isUnreadable(message)
+    ? 'A redelivery is skipped only while the consumer still can’t read it.'
+    : 'This consumer will never handle it, even if the broker redelivers it.';
 
   return access.mayDo('discard-dead-letter') && html`<div class="row">
     ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } })}
@@ -218,7 +221,7 @@ function deadLetterButtons({ access, authorized }: Context, message: Received): 
         action: 'discard-dead-letter',
         className: 'stack',
         fields: { id, consumer },
-        content: html`<p>Its error and stored content are permanently erased. This consumer will never handle it, even if the broker redelivers it.</p>
+        content: html`<p>Its error and stored content are permanently erased. ${redelivery}</p>
           <button class="button danger">Discard dead letter</button>`,
       }),
     )}

@@ -218,7 +218,7 @@ function replayEffects({ counts, count, isMore }: Selection): Content[] {
 
 function discardEffects({ counts: { replaying }, started: { retrying }, isMore }: Selection): Content[] {
   return [
-    'Their errors and stored content are permanently erased. They will never be handled, even if the broker redelivers them.',
+    'Their errors and stored content are permanently erased. A redelivery is skipped, but that of an unreadable one only while the consumer still can’t read it.',
     replaying > 0 && html`<strong>${numberText(replaying, isMore)} with a requested replay:</strong> it is cancelled.`,
     retrying > 0 &&
       html`<strong>${numberText(retrying)} with a replay that waits for its retry:</strong> it is cancelled.`,
