@@ -49,6 +49,36 @@ forEachDriver(driver => {
     expect(await patchesWarnedOfBy('executor')).toEqual([]);
   });
 
+  // The test server's settings make doctor exit with 1 on PostgreSQL.
+  if (driver === 'sqlite') {
+    test('doctor finds the methods that `stageAndFlush()` wraps', async () => {
+      const { code, out } = await new Operator(whenMade(driver, () => made)).types('doctor');
+
+      expect(code).toBe(0);
+      expect(out).not.toContain('stageAndFlush()');
+    });
+
+    test.each(['doCommit', 'postCommitCleanup'])(
+      'without `UnitOfWork.%s()`, `stageAndFlush()` throws, and doctor says so but exits with 0',
+      async name => {
+        const withoutMethod = (em: TestJobs['orm']['em']) =>
+          Object.assign(em.getUnitOfWork(false), { [name]: undefined });
+        const em = made.orm.em.fork();
+        withoutMethod(em);
+        withoutMethod(made.orm.em);
+
+        const { code, out } = await new Operator(whenMade(driver, () => made)).types('doctor');
+
+        expect(code).toBe(0);
+        expect(out).toContain(`i This MikroORM lacks \`UnitOfWork.${name}()\`, so \`stageAndFlush()\``);
+        await expect(made.jobs.stageAndFlush(em, aSubmission())).rejects.toThrow("doesn't support this version");
+        await expect(
+          made.jobs.outbox.addAndFlush(em, { id: 'm', name: 'n', version: '1', content: '{}' }),
+        ).rejects.toThrow("doesn't support this version");
+      },
+    );
+  }
+
   if (mikroOrmMajor === 6) {
     test("start() warns and doctor fails if knex's driver or pool has another shape", async () => {
       const { client } = connection().getKnex();

@@ -13,6 +13,9 @@ const consequences = {
   sqlite: 'a job can be committed although its transaction was rolled back',
 };
 
+export const patchRemedy =
+  'Upgrade mikro-orm-jobs, or install a version of MikroORM that its docs/supported-versions.md lists.';
+
 type Patch = keyof typeof consequences;
 
 interface MissingPatch {
@@ -23,8 +26,8 @@ interface MissingPatch {
 
 /**
  * The patches that a guarantee depends on, and that find no target in this ORM. They recognize their targets by shape,
- * so an upgrade of a dependency could otherwise disable them unnoticed. The other patches wrap public methods, and
- * throw if one is missing. Sends no statement.
+ * so an upgrade of a dependency could otherwise disable them unnoticed. The other patches throw if a method
+ * that they wrap is missing. Sends no statement.
  */
 export async function missingPatches(em: EntityManager): Promise<MissingPatch[]> {
   const connection = ormConnectionOf(em);
@@ -35,7 +38,7 @@ export async function missingPatches(em: EntityManager): Promise<MissingPatch[]>
   return missing.map(patch => ({
     patch,
     problem: `The \`${patch}\` patch can't find its target in this MikroORM driver, so ${consequences[patch]}.`,
-    remedy: 'Upgrade mikro-orm-jobs, or install a version of MikroORM that its docs/supported-versions.md lists.',
+    remedy: patchRemedy,
   }));
 }
 

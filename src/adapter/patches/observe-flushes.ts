@@ -28,12 +28,12 @@ interface FlushMethods {
  * @returns false if this version of MikroORM lacks one of the methods
  */
 export function observeFlushes(em: EntityManager, observer: FlushObserver): boolean {
-  const unitOfWork = em.getUnitOfWork(false) as unknown as FlushMethods;
-  const { doCommit, computeChangeSets, postCommitCleanup, clear } = unitOfWork;
-  if ([doCommit, computeChangeSets, postCommitCleanup, clear].some(method => typeof method !== 'function')) {
+  if (missingFlushMethods(em).length > 0) {
     return false;
   }
 
+  const unitOfWork = em.getUnitOfWork(false) as unknown as FlushMethods;
+  const { doCommit, computeChangeSets, postCommitCleanup, clear } = unitOfWork;
   let isClearing = false;
   unitOfWork.doCommit = (...args) => observer.around(() => doCommit.apply(unitOfWork, args));
   unitOfWork.computeChangeSets = (...args) => {
@@ -52,4 +52,12 @@ export function observeFlushes(em: EntityManager, observer: FlushObserver): bool
   };
 
   return true;
+}
+
+/** The methods that `observeFlushes()` wraps and this MikroORM lacks. `doCommit` and `postCommitCleanup` are private. */
+export function missingFlushMethods(em: EntityManager): string[] {
+  const unitOfWork = em.getUnitOfWork(false) as unknown as Partial<FlushMethods>;
+  const names = ['doCommit', 'computeChangeSets', 'postCommitCleanup', 'clear'] as const;
+
+  return names.filter(name => typeof unitOfWork[name] !== 'function');
 }

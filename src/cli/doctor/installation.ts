@@ -1,7 +1,9 @@
+import type { EntityManager } from '@mikro-orm/core';
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { missingPatches } from '../../adapter/patches/missing-patches.ts';
+import { missingPatches, patchRemedy } from '../../adapter/patches/missing-patches.ts';
+import { missingFlushMethods } from '../../adapter/patches/observe-flushes.ts';
 import { resolvePackage } from '../orm/configuration.ts';
 import type { Check, Finding } from './check.ts';
 
@@ -13,8 +15,14 @@ export const duplicatePackages: Check = {
 
 export const ormPatches: Check = {
   name: 'ORM patches',
-  run: async ({ orm }) =>
-    (await missingPatches(orm.em)).map(({ problem, remedy }) => ({ level: 'broken', problem, remedy: [remedy] })),
+  run: async ({ orm }) => [
+    ...(await missingPatches(orm.em)).map(({ problem, remedy }): Finding => ({
+      level: 'broken',
+      problem,
+      remedy: [remedy],
+    })),
+    ...flushAdvice(orm.em),
+  ],
 };
 
 function duplicateOf(name: string): readonly Finding[] {
@@ -42,4 +50,15 @@ function packageFolderOf(file: string): string {
   const isPackage = fs.existsSync(manifest) && 'name' in (JSON.parse(fs.readFileSync(manifest, 'utf8')) as object);
 
   return isPackage || folder === path.dirname(folder) ? folder : packageFolderOf(folder);
+}
+
+/** Only advice, because an application that makes neither call works, and its `doctor` must still exit with 0. */
+function flushAdvice(em: EntityManager): readonly Finding[] {
+  const missing = missingFlushMethods(em).map(name => `\`UnitOfWork.${name}()\``);
+  if (missing.length === 0) {
+    return [];
+  }
+
+  const problem = `This MikroORM lacks ${missing.join(', ')}, so \`stageAndFlush()\` and \`addAndFlush()\` throw.`;
+  return [{ level: 'advice', problem, remedy: [patchRemedy] }];
 }
