@@ -1,0 +1,126 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { EntitySchema, LockMode, raw } from '@mikro-orm/core';
+import * as library from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
+import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { Log } from '../executor/support/log.ts';
+import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+
+type Em = TestOrm['em'];
+type Work = (em: Em, orderId: string) => Promise<void>;
+
+const Account = new EntitySchema<{ id: string; balance: number }>({
+  name: 'Account',
+  properties: { id: { type: 'string', primary: true }, balance: { type: 'integer' } },
+});
+const sold = library.defineMessage<{ orderId: string }>()({ name: 'order.sold', key: null });
+const bookSale = library.defineJob<{ orderId: string }>()({ name: 'sale.book', onInterrupt: 'requeue' });
+const orderIds = Array.from({ length: 10 }, (_, index) => `order-${index}`);
+
+/** Each is correct in a transaction of its own. */
+const increments: Record<string, Work> = {
+  'locks and refreshes a row': async em => {
+    (await em.findOneOrFail(Account, 'a', { lockMode: LockMode.PESSIMISTIC_WRITE, refresh: true })).balance++;
+  },
+  'assigns a raw() increment': async em => {
+    em.getReference(Account, 'a').balance = raw('balance + 1');
+  },
+};
+
+const unchanged = (sample: string) => sample;
+const without = (lines: RegExp) => (sample: string) => sample.replace(lines, '');
+const plainLoop = without(/^.*\.(flush|clear)\(\);$/gm);
+
+forEachDriver(driver => {
+  let orm: TestOrm;
+  let jobs: library.Jobs<Em>;
+
+  beforeEach(async () => {
+    orm = await createOrm(driver, [...library.jobEntities, Account]);
+    jobs = new library.Jobs({ orm, logger: new Log() });
+    await orm.em.fork().insert(Account, { id: 'a', balance: 0 });
+  });
+  afterEach(() => dropOrm(orm));
+
+  describe.each([
+    ['messages', consumeAll],
+    ['jobs', runAll],
+  ])('ten %s in one batch', (_, handleAll) => {
+    describe.each(Object.entries(increments))('with a handler that %s', (_name, increment) => {
+      test("keep all updates in the manual's wrapper", async () => {
+        expect(await handleAll(increment, unchanged)).toBe(10);
+        expect(await balance()).toBe(10);
+      });
+
+      test('all succeed in a plain loop, which keeps one update', async () => {
+        expect(await handleAll(increment, plainLoop)).toBe(10);
+        expect(await balance()).toBe(1);
+      });
+    });
+
+    test.each([
+      ["the manual's wrapper", 10, unchanged],
+      ['a wrapper without `clear()`', 1, without(/^.*\.clear\(\);$/m)],
+    ])('that read a row and update it with SQL keep, in %s, %i updates', async (_name, updates, edit) => {
+      await handleAll(async em => {
+        const account = await em.findOneOrFail(Account, 'a');
+        await em.nativeUpdate(Account, 'a', { balance: account.balance + 1 });
+      }, edit);
+
+      expect(await balance()).toBe(updates);
+    });
+
+    test("keep the others' updates in the manual's wrapper if one fails", async () => {
+      const succeeded = await handleAll(async (em, orderId) => {
+        em.getReference(Account, 'a').balance = raw('balance + 1');
+        if (orderId === 'order-5') throw new library.PermanentError('unknown order');
+      }, unchanged);
+
+      expect([succeeded, await balance()]).toEqual([9, 9]);
+    });
+  });
+
+  test("the wrapper's `clear()` drops none of the unit's jobs and outbox messages", async () => {
+    await consumeWith(unchanged, async (unit, { payload }) => {
+      unit.outbox.add(sold.create(payload));
+      await unit.stage(bookSale.create(payload));
+    });
+
+    expect(await testJobs(jobs).staged(orm.em.fork(), bookSale)).toHaveLength(10);
+    expect((await jobs.outbox.list({ states: ['pending'] })).messages).toHaveLength(10);
+  });
+
+  function consumeAll(work: Work, edit: typeof unchanged): Promise<number> {
+    return consumeWith(edit, (unit, { payload }) => work(unit.em, payload.orderId));
+  }
+
+  /** Returns the number of processed messages. */
+  async function consumeWith(
+    edit: typeof unchanged,
+    handleSale: (unit: library.Unit<Em>, message: library.TypedMessage<{ orderId: string }>) => Promise<void>,
+  ): Promise<number> {
+    const code = edit(sampleWith('docs/batch-processing.md', 'handleSale('));
+    const handler = await runSample<library.MessageHandler<Em>>(code, { ...library, sold, handleSale }, 'onEachSale');
+    const messages = orderIds.map(id => ({ id, name: sold.name, version: '1', content: `{"orderId":"${id}"}` }));
+
+    const results = await jobs.unitOfWork.consumeBatch(messages, 'ledger', handler);
+    return results.filter(({ outcome }) => outcome === 'processed').length;
+  }
+
+  /** Returns the number of succeeded jobs. */
+  async function runAll(work: Work, edit: typeof unchanged): Promise<number> {
+    const code = edit(sampleWith('docs/batch-processing.md', 'writeBooking('));
+    const writeBooking = (em: Em, { orderId }: { orderId: string }) => work(em, orderId);
+    const scope = { ...library, jobs, bookSale, writeBooking };
+    const handler = await runSample<library.RegisteredHandler<Em>>(code, scope, 'bookEach');
+    await jobs.submit(orderIds.map(orderId => bookSale.create({ orderId }, { id: orderId })));
+
+    await testJobs(jobs).drain({ handlers: [handler] });
+    const stored = await Promise.all(orderIds.map(id => jobs.scope('').get(id)));
+    return stored.filter(job => job?.state === 'succeeded').length;
+  }
+
+  async function balance(): Promise<number> {
+    return (await orm.em.fork().findOneOrFail(Account, 'a')).balance;
+  }
+});
