@@ -23,6 +23,7 @@ import { workloadCells } from './cells/workloads.mjs';
  * - `isProducerOnly`: no worker process is started
  * - `adapter`, `callers`: the module of systems/ that replaces the system's own, and its concurrency
  * - `size`, `needsNats`: the batch size of the message pipeline, and whether it gets a NATS server
+ * - `isWrapped`: our batches call the single handlers, instead of handling the whole array at once
  * - `needsKafka`: it gets a Kafka topic, as `rig.topic`
  *
  * A paired cell has `turns` instead of `run`. Its variants keep their processes and databases. After `warmUp(rig)`, they take

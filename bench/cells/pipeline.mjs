@@ -52,6 +52,21 @@ export const pipelineCells = {
     turns: [consumeAndRun, drainBroker],
   },
 
+  wrapper: {
+    title: 'Existing handlers in a batch',
+    description:
+      "From NATS to the effect. The single handlers of messages and jobs run unchanged in the [manual's wrapper](../docs/batch-processing.md#existing-handlers), which flushes and clears after each member. A turn has 250 single messages, or 500 in batches of 20. No two messages share a row.",
+    ...paired,
+    shape: { ...shape, needsNats: true },
+    variants: [
+      ours,
+      variant('ours', 'default', { note: 'wrapper', size: 20, isWrapped: true, perTurn: 500 }),
+      variant('pg-boss'),
+    ],
+    seconds: 80,
+    turns: [drainBroker],
+  },
+
   'pipeline-2ms': {
     title: 'Consume a message and run its job at 2 ms',
     description: 'Single messages, 150 per turn. A proxy adds a round-trip time of 2 ms to the database.',

@@ -11,9 +11,13 @@ export { ormOptions } from '../ours.mjs';
 const receipt = library.defineJob()({ name: 'receipt', onInterrupt: 'requeue' });
 
 /** The executor and the consumer have default options. */
-export function open({ orm, callers, size, onEffects }) {
+export function open({ orm, callers, size, isWrapped, onEffects }) {
   const jobs = new library.Jobs({ orm });
-  const { handleJobs, handleMessages } = size ? batchHandlers(jobs, size, onEffects) : singleHandlers(onEffects);
+  const { handleJobs, handleMessages } = size
+    ? (isWrapped ? wrappedHandlers : batchHandlers)(size)
+    : singleHandlers(onEffects);
+  // A batch's callback returns before the commit, so only the event tells when an effect is committed.
+  if (size) jobs.events.subscribe(({ event }) => event === 'attempt_settled' && onEffects(1));
 
   return {
     prepare: () => orm.migrator.up(),
@@ -74,10 +78,27 @@ function singleHandlers(onEffects) {
   };
 }
 
-function batchHandlers(jobs, size, onEffects) {
-  // A batch's callback returns before the commit, so only the event tells when an effect is committed.
-  jobs.events.subscribe(({ event }) => event === 'attempt_settled' && onEffects(1));
+/** The work of the single handlers, in the wrapper of docs/batch-processing.md. */
+function wrappedHandlers(size) {
+  const forEach = async (em, batch, handleOne) => {
+    for (const member of batch) {
+      await handleOne(member);
+      await em.flush();
+      em.clear();
+    }
+  };
 
+  return {
+    handleMessages: library.messageBatchHandler({ size }, (unit, messages) =>
+      forEach(unit.em, messages, ({ id }) => unit.stage(addPayment(unit, id))),
+    ),
+    handleJobs: library.transactionalBatch({ size }, (em, batch) =>
+      forEach(em, batch, job => bookPayment(em, job.payload.id)),
+    ),
+  };
+}
+
+function batchHandlers(size) {
   return {
     handleMessages: library.messageBatchHandler({ size }, async (unit, messages) => {
       await unit.stage(messages.map(({ id }) => addPayment(unit, id)));
