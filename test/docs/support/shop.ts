@@ -106,7 +106,10 @@ export declare const registry: {
 export declare const kafkaBroker: Required<Transport>;
 export declare const natsBroker: Required<Transport>;
 export declare const book: (content: string) => Promise<void>;
-export declare const handleSale: (unit: Unit, message: TypedMessage<{ orderId: string }>) => Promise<void>;
+export declare const handleSale: (
+  unit: Unit<EntityManager>,
+  message: TypedMessage<{ orderId: string }>,
+) => Promise<void>;
 export declare const writeBooking: (em: EntityManager, sale: { orderId: string }) => Promise<void>;
 export declare const warehouse: { reserve(orderId: string): Promise<void>; release(orderId: string): Promise<void> };
 export declare const hotel: {
