@@ -31,6 +31,7 @@ const pnpm = 'npx --yes pnpm@12.30.1';
 /** Scenarios that don't test the installation use pnpm, which creates npm's layout in a third of the CPU time. */
 const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ../mikro-orm-jobs.tgz`;
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
+const typescript7 = 'typescript@7.1.2';
 
 const startRabbitmq = () => startBroker(RabbitmqServer);
 const startNats = () => startBroker(NatsServer);
@@ -112,6 +113,23 @@ const scenarios = [
     types: ['tsconfig.json'],
     runs: ['npm start'],
   })),
+  {
+    name: 'tarball with TypeScript 7 and MikroORM 7',
+    isOnRequest: true, // the `servers` suite runs it
+    application: 'mikro7',
+    install: `${addTarball} ${typescript7}`,
+    types: ['tsconfig.json'],
+    runs: ['node compiled/main.js'],
+  },
+  {
+    name: 'tarball with TypeScript 7 and decorators',
+    isOnRequest: true, // the `servers` suite runs it
+    application: 'nest',
+    servers: { AMQP_URL: startRabbitmq },
+    install: `cp 12/* . && ${addTarball} ${typescript7}`,
+    types: ['tsconfig.json'],
+    runs: ['node compiled/check.js'],
+  },
   // The lowest version of each supported minor. The driver of 7.0.0 names MikroORM 6 as its peer by mistake.
   ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
     name: `tarball with the oldest MikroORM, ${version}`,

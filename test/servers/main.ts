@@ -1,4 +1,4 @@
-// Runs the tests that need other servers than the check's: `npm test -- --suite servers [<part of a run's name>…]`.
+// Runs the tests that need other servers or tools than the check's: `npm test -- --suite servers [<part of a run's name>…]`.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { condaPrograms } from '../../scripts/conda-programs.ts';
@@ -6,13 +6,16 @@ import { debianUnstablePrograms } from './debian-unstable.ts';
 
 interface Run {
   readonly driver: string;
-  /** The npm command that takes `tests` as its arguments. @default ['test'] */
+  /** The command that takes `tests` as its arguments. @default npmTest */
   readonly command?: readonly string[];
   readonly tests: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Installs the server, and returns the folder with its programs. Without it, the run uses the check's server. */
   readonly install?: () => string;
 }
+
+const npmTest = ['npm', 'test', '--silent', '--'];
+const checkHosts = ['npm', 'run', 'check', '--silent', '--', 'hosts'];
 
 const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/plans/plans.test.ts'];
 const ofPostgresql = [
@@ -48,7 +51,7 @@ const runs: Record<string, Run> = {
   },
   galera: { driver: 'sqlite', tests: ['test/servers/galera.test.ts'] },
   temporal: { driver: 'sqlite', tests: ['test/servers/temporal.test.ts'] },
-  sqs: { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'SQS'] },
+  sqs: { driver: 'postgresql', command: checkHosts, tests: ['SQS'] },
   'kafka-cluster': { driver: 'postgresql', tests: ['test/kafka/cluster.test.ts'] },
   'kafka-security': { driver: 'sqlite,postgresql', tests: ['test/kafka/security.test.ts'] },
   'kafka-slow': { driver: 'sqlite,postgresql', tests: ['test/kafka/.*[.]slow[.]test[.]ts'] },
@@ -57,9 +60,21 @@ const runs: Record<string, Run> = {
     tests: ['--suite', 'kafka'],
     env: { KAFKA_VERSION: '3.9.1' },
   },
-  'kafka-hosts': { driver: 'postgresql', command: ['run', 'check'], tests: ['hosts', 'Kafka'] },
+  'kafka-hosts': { driver: 'postgresql', command: checkHosts, tests: ['Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
   restore: { driver: 'sqlite,postgresql,mysql,mariadb', tests: ['test/servers/restore.test.ts'] },
+  'node-26': {
+    driver: 'sqlite,postgresql',
+    // An npm script would run on the Node in package.json.
+    command: ['node', '--experimental-vm-modules', 'node_modules/jest/bin/jest.js'],
+    tests: [
+      'test/conformance/mikro-orm.test.ts',
+      'test/adapter/patches.test.ts',
+      'test/examples/(existing-handlers|message-guides).test.ts',
+    ],
+    install: conda('nodejs=26'),
+  },
+  'typescript-7': { driver: 'postgresql', command: checkHosts, tests: ['TypeScript 7'] },
 };
 
 const filters = process.argv.slice(2);
@@ -80,7 +95,7 @@ const results = Object.entries(runs)
 console.table(results);
 process.exitCode = results.every(({ passed }) => passed) ? 0 : 1;
 
-function passes({ driver, command = ['test'], tests, install, env: own }: Run): boolean {
+function passes({ driver, command = npmTest, tests, install, env: own }: Run): boolean {
   try {
     const env = {
       ...process.env,
@@ -93,7 +108,7 @@ function passes({ driver, command = ['test'], tests, install, env: own }: Run): 
       TEST_MYSQL_URL: undefined,
       TEST_MARIADB_URL: undefined,
     };
-    return spawnSync('npm', [...command, '--silent', '--', ...tests], { env, stdio: 'inherit' }).status === 0;
+    return spawnSync(command[0]!, [...command.slice(1), ...tests], { env, stdio: 'inherit' }).status === 0;
   } catch (error) {
     console.error('The server could not be installed.', error);
     return false;
