@@ -272,4 +272,32 @@ forEachDatabase(world => {
 
     expect([await world.stateOf('j'), await world.notes()]).toEqual(['succeeded', ['counted 0', 'counted 1']]);
   });
+
+  test("a step whose commit keeps failing doesn't extend the retry lifetime", async () => {
+    await world.orm.em.fork().insert(Note, { id: 'taken', text: '' });
+    const retry = { base: '3m', factor: 1, jitter: 0, lifetime: '10m' } as const;
+    const { submit, run } = callsOf(world, defineWorkflow<null>()({ ...options, retry, onCancel: undo }));
+    await submit();
+
+    let calls = 0;
+    for (let round = 0; round < 6; round++) {
+      await run(job => job.step('charge', () => void (calls++, job.em.create(Note, { id: 'taken', text: '' }))));
+      world.clock.advance(hour / 20);
+    }
+
+    expect([calls, await world.jobs.get('j')]).toMatchObject([4, { failureReason: 'retry_lifetime_expired' }]);
+  });
+
+  test('a step whose commit has failed can be renamed before the retry', async () => {
+    await world.orm.em.fork().insert(Note, { id: 'taken', text: '' });
+    const { submit, run } = callsOf(world);
+    await submit({ maxAttempts: 1 });
+    await run(job => job.step('charge', () => void job.em.create(Note, { id: 'taken', text: '' })));
+
+    await world.jobs.resurrect('j');
+    const renamed = defineWorkflow<null>()({ name: 'book', steps: ['pay'], onCancel: undo });
+    await world.drain(world.jobs.handler(renamed, job => job.step('pay', () => {})));
+
+    expect(await world.stateOf('j')).toBe('succeeded');
+  });
 });

@@ -2,9 +2,17 @@ import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
-import { asInterruptedFailure } from '../../core/job/step-failures.ts';
+import { asInterruptedFailure, failureIn } from '../../core/job/step-failures.ts';
 import type { Checkpoint } from '../../core/job/steps.ts';
 import type { SteppedAttempt } from './step-parts.ts';
+
+/** Whether `InterruptedSteps` has stored this step, and a workflow without `onCancel` would have no row for it. */
+export function isOnlyForCancelJob(step: Checkpoint): boolean {
+  if (step.kind !== 'step' || step.state !== 'open') return false;
+
+  const failure = failureIn(step);
+  return failure === undefined || (failure.isInterrupted === true && failure.used === 0);
+}
 
 /**
  * The steps whose callback has begun, and that aren't stored. They may have had an effect in another system, so a
