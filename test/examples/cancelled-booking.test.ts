@@ -61,7 +61,10 @@ function otherSystems(isLate: (request: string) => boolean) {
   };
 }
 
-async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
+/** Follows the guide's advice for undoing a booking that has failed. */
+const giveUp = defineJob<object>()({ name: 'booking.give-up' });
+
+async function bookingsOf(world: StepWorld, isLate = (_: string) => false, undoesFailures = false) {
   const { jobs } = world;
   const systems = otherSystems(isLate);
   const Payment = function (_: string, id: string) {
@@ -69,15 +72,21 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false) {
   };
   const code = ['handleBooking', 'handleUndo', 'bookingWithdrawn'].map(text => sampleWith('docs/sagas.md', text));
   const sample = await runSample<Sample>(
-    code.join('\n'),
-    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, ...systems },
+    code.join('\n').replace('onCancel: undoBooking,', undoesFailures ? '$& onFailure: giveUp,' : '$&'),
+    { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, giveUp, ...systems },
     '{ booking, handlers: [handleBooking, handleRoom, handleUndo], withdrawn: bookingWithdrawn, withdraw }',
+  );
+  const handleGiveUp = jobs.handler(giveUp, job =>
+    job.transactional(async em => {
+      await jobs.in(em).resurrect(job.failure!.id);
+      await jobs.in(em).cancel(job.failure!.id);
+    }),
   );
   const unfinished = async () => (await jobs.admin.list({ states: ['awaiting', 'queued', 'running'] })).jobs;
 
   return {
     ...systems,
-    start: (options = {}) => world.start(sample.handlers, { pollInterval: 20, ...options }),
+    start: (options = {}) => world.start([...sample.handlers, handleGiveUp], { pollInterval: 20, ...options }),
     book: (id: string, rooms: string[]) => jobs.submit(sample.booking.create({ orderId: 'order-1', rooms }, { id })),
     withdraw: (bookingId: string) =>
       jobs.unitOfWork.consume(sample.withdrawn.create({ tenant: '', bookingId }), 'bookings', sample.withdraw),
@@ -216,6 +225,19 @@ forEachDatabase(world => {
     await hotel.undoneTwice();
 
     expect(withdrawals).toMatchObject([{ outcome: 'processed' }, { outcome: 'processed' }]);
+    expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'cancelled']);
+    await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
+  });
+
+  test("a failure job that resurrects and cancels the booking undoes it, and it can't be retried", async () => {
+    const hotel = await bookingsOf(world, undefined, true);
+    hotel.refused.add('charge b-1');
+    await hotel.book('b-1', ['101']);
+    await hotel.start();
+
+    await hotel.undoneOnce();
+    await hotel.undoneTwice();
+
     expect([hotel.state(), await world.stateOf('b-1')]).toEqual([nothingLeft, 'cancelled']);
     await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
   });
