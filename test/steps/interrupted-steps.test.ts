@@ -300,4 +300,40 @@ forEachDatabase(world => {
 
     expect(await world.stateOf('j')).toBe('succeeded');
   });
+
+  test("an interrupted step that is no longer called isn't taken for a compensation of a later failure", async () => {
+    await world.orm.em.fork().insert(Note, { id: 'taken', text: '' });
+    const { submit, run } = callsOf(world);
+    let seats = 0;
+    const book = async (job: Booking) => {
+      if (job.attempt === 1) await job.step('charge', () => void job.em.create(Note, { id: 'taken', text: '' }));
+      await job
+        .step('seat', () => (++seats === 1 ? fail() : null), { maxAttempts: 1 })
+        .catch(() => fail(new PermanentError('No seat')));
+    };
+    await submit();
+    await run(book).then(() => world.clock.advance(hour));
+    await run(book);
+
+    expect(await world.jobs.resurrect('j')).toBe('queued');
+    await run(book);
+
+    expect([seats, await world.stateOf('j')]).toEqual([2, 'succeeded']);
+  });
+
+  test("a step with its own attempts that keeps returning after the timeout doesn't extend the retry lifetime", async () => {
+    const retry = { base: '3m', factor: 1, jitter: 0, lifetime: '10m', timeouts: true } as const;
+    const { submit, run } = callsOf(world, defineWorkflow<null>()({ ...options, retry, timeout: 100, onCancel: undo }));
+    await submit();
+
+    for (let round = 0; round < 8; round++) {
+      await run(job => {
+        const work = () => (job.attempt === 1 ? fail() : aborted(job.signal).catch(() => {}));
+        return job.step('charge', work, { maxAttempts: 3, retry: { base: '1m', jitter: 0 } });
+      });
+      world.clock.advance(hour / 20);
+    }
+
+    expect(await world.jobs.get('j')).toMatchObject({ failureReason: 'retry_lifetime_expired' });
+  });
 });

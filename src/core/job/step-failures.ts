@@ -35,6 +35,8 @@ export interface StepFailure {
   readonly used: number;
   /** Set if the step hasn't failed, but was interrupted (see `asInterruptedFailure`). */
   readonly isInterrupted?: true;
+  /** When the retry that was interrupted became due. The row's own `deadline` would show the step as waiting. */
+  readonly dueAt?: Micros | undefined;
   /** The JSON that the callback returned in an attempt that was interrupted. */
   readonly returned?: string | undefined;
 }
@@ -52,11 +54,13 @@ export function failureIn(step: Checkpoint | undefined): StepFailure | undefined
  * Encodes an interrupted step with its own `maxAttempts` as a failure that uses none of them. That keeps their count, and
  * executors of 1.4 can't read any other open row of such a step.
  */
-export function asInterruptedFailure(step: Checkpoint, used: number): Checkpoint {
+export function asInterruptedFailure(step: Checkpoint, earlier: Checkpoint | undefined): Checkpoint {
   const message = 'The step was interrupted.';
+  const used = failureIn(earlier)?.used ?? 0;
   const failure: StepFailure = { name: 'Error', message, text: message, used, isInterrupted: true };
+  const [dueAt, returned] = [earlier?.deadline ?? undefined, step.value ?? undefined];
 
-  return { ...step, isFailure: true, value: JSON.stringify({ ...failure, returned: step.value ?? undefined }) };
+  return { ...step, isFailure: true, value: JSON.stringify({ ...failure, dueAt, returned }) };
 }
 
 export function stepFailedError(step: Checkpoint): StepFailedError {

@@ -8,7 +8,7 @@ import { cancelJobOptionsOf } from '../../core/job/cancel-job.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { listedName, StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
-import { InterruptedSteps, isOnlyForCancelJob } from './interrupted-steps.ts';
+import { InterruptedSteps, withoutInterruptions } from './interrupted-steps.ts';
 import { NewestCheckpoints } from './newest-checkpoints.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
 import type { StepParts, SteppedAttempt } from './step-parts.ts';
@@ -37,12 +37,12 @@ export class Checkpoints implements CheckpointWriter {
 
   async load(): Promise<void> {
     const stored = await this.persistently(steps => steps.history(this.#run.ref));
-    // `onCancel` must not change how a workflow runs, so the rows for its cancel job count as nothing. The attempt
-    // only keeps their values, in case it is interrupted too.
-    const progress = stored.filter(step => !isOnlyForCancelJob(step));
+    // An interrupted step's value is kept in case this attempt is interrupted too.
+    stored.forEach(step => this.#history.record(step));
+
+    const progress = withoutInterruptions(stored);
     this.#history.load(progress);
     this.#budget.load(progress);
-    stored.filter(isOnlyForCancelJob).forEach(step => this.#history.record(step));
   }
 
   async read(name: string): Promise<Checkpoint | undefined> {

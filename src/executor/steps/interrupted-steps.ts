@@ -3,15 +3,22 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { StepStore } from '../../core/contracts/step-store.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { asInterruptedFailure, failureIn } from '../../core/job/step-failures.ts';
-import type { Checkpoint } from '../../core/job/steps.ts';
+import type { Checkpoint, StoredStep } from '../../core/job/steps.ts';
 import type { SteppedAttempt } from './step-parts.ts';
 
-/** Whether `InterruptedSteps` has stored this step, and a workflow without `onCancel` would have no row for it. */
-export function isOnlyForCancelJob(step: Checkpoint): boolean {
-  if (step.kind !== 'step' || step.state !== 'open') return false;
+/**
+ * Returns the history as it would be without `onCancel`. An attempt decides everything from this, because the rows that
+ * `InterruptedSteps` stores for a cancel job are no progress.
+ */
+export function withoutInterruptions(history: readonly StoredStep[]): StoredStep[] {
+  return history.flatMap(step => {
+    if (step.kind !== 'step' || step.state !== 'open') return step;
 
-  const failure = failureIn(step);
-  return failure === undefined || (failure.isInterrupted === true && failure.used === 0);
+    const failure = failureIn(step);
+    if (failure === undefined) return [];
+    if (!failure.isInterrupted) return step;
+    return failure.used === 0 ? [] : { ...step, deadline: failure.dueAt ?? null };
+  });
 }
 
 /**
@@ -22,8 +29,8 @@ export class InterruptedSteps {
   readonly #run: SteppedAttempt;
   readonly #logger: Logger;
   readonly #steps = new Map<string, { readonly step: Checkpoint; readonly hasTakenEffect: boolean }>();
-  /** The used attempts of each step that has its own `maxAttempts`. */
-  readonly #usedAttempts = new Map<string, number>();
+  /** Each step that has its own `maxAttempts`, with its row from an earlier attempt. */
+  readonly #withOwnAttempts = new Map<string, Checkpoint | undefined>();
   readonly #withChanges = new Set<string>();
 
   constructor(run: SteppedAttempt, logger: Logger) {
@@ -40,8 +47,8 @@ export class InterruptedSteps {
     this.#steps.set(step.name, { step: { ...step, state: 'open' }, hasTakenEffect });
   }
 
-  setUsedAttempts(name: string, used: number): void {
-    this.#usedAttempts.set(name, used);
+  markOwnAttempts(name: string, stored: Checkpoint | undefined): void {
+    this.#withOwnAttempts.set(name, stored);
   }
 
   /** Notes that an interruption of this step discards database changes. */
@@ -56,8 +63,9 @@ export class InterruptedSteps {
   /** Call when the handler has ended or is abandoned, and no transaction is open. Can be repeated after an error. */
   async store(steps: StepStore): Promise<void> {
     const write = (step: Checkpoint) => {
-      const used = this.#usedAttempts.get(step.name);
-      return steps.checkpoint(this.#run.ref, used === undefined ? step : asInterruptedFailure(step, used));
+      const earlier = this.#withOwnAttempts;
+      const row = earlier.has(step.name) ? asInterruptedFailure(step, earlier.get(step.name)) : step;
+      return steps.checkpoint(this.#run.ref, row);
     };
 
     for (const [name, { step, hasTakenEffect }] of this.#steps) {

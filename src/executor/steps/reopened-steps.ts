@@ -1,5 +1,6 @@
 import { failureOf } from '../../core/job/step-failures.ts';
 import { isReceived } from './final-failures.ts';
+import { withoutInterruptions } from './interrupted-steps.ts';
 import type { AttemptParts } from './step-transactions.ts';
 
 type Parts = Pick<AttemptParts, 'run' | 'sequence' | 'checkpoints'>;
@@ -37,6 +38,6 @@ function hasEndedAtFailure({ sequence }: Parts): boolean {
 
 /** An earlier attempt may have stored a compensation that this one has failed to reach. */
 async function hasGoneFurther(isCalled: NameTest, { run, checkpoints }: Parts): Promise<boolean> {
-  const stored = await checkpoints.persistently(steps => steps.history(run.ref));
+  const stored = withoutInterruptions(await checkpoints.persistently(steps => steps.history(run.ref)));
   return stored.some(({ name, kind, state }) => state !== 'sent' && kind !== 'batch' && !isCalled(name));
 }

@@ -160,7 +160,7 @@ export class StepRetries {
   }
 }
 
-export function attemptsUsedBy(stored: Checkpoint | undefined): number {
+function attemptsUsedBy(stored: Checkpoint | undefined): number {
   return failureIn(stored)?.used ?? 0;
 }
 

@@ -8,7 +8,7 @@ import { attemptFields } from '../../core/events/events.ts';
 import { jsonText, jsonTextWithoutEntities, refuseLost } from '../../core/job/payload.ts';
 import { listedName, maxStepValueBytes, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
-import { attemptsUsedBy, type StepRetries } from './step-retries.ts';
+import type { StepRetries } from './step-retries.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
 
@@ -37,7 +37,7 @@ export class WorkSteps {
     }
 
     const { interrupted } = this.#parts.checkpoints;
-    if (policy !== null) interrupted?.setUsedAttempts(name, attemptsUsedBy(stored));
+    if (policy !== null) interrupted?.markOwnAttempts(name, stored);
 
     // Once the callback has returned, its effect has happened, and a failed checkpoint must not lead to a compensation.
     let isWorking = false;
@@ -79,7 +79,7 @@ export class WorkSteps {
     }
 
     const { interrupted } = this.#parts.checkpoints;
-    if (policy !== null) interrupted?.setUsedAttempts(name, attemptsUsedBy(stored));
+    if (policy !== null) interrupted?.markOwnAttempts(name, stored);
     interrupted?.markChanges(name);
 
     let hasBegun = false;
