@@ -78,6 +78,7 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false, undoe
   );
   const handleGiveUp = jobs.handler(giveUp, job =>
     job.transactional(async em => {
+      if ((await jobs.in(em).cancel(job.failure!.id)) !== 'finished') return;
       await jobs.in(em).resurrect(job.failure!.id);
       await jobs.in(em).cancel(job.failure!.id);
     }),
