@@ -180,7 +180,7 @@ async function openService(server: ManualServer, cleanUps: Array<() => Promise<u
       for (const step of steps) {
         if (step.includes('Deploy')) await deploy!();
         if (step.includes('[Redeliver]')) await queue.redeliver();
-        if (step.includes('until the queue is empty')) await until(() => queue.isEmpty(12));
+        if (step.includes('until the consumer has received them all')) await until(() => queue.isEmpty(12));
         for (const script of sqlIn(step)) expect(await runScript(target, localized(script, successor))).toEqual([]);
         if (step.includes('replays have finished')) await until(() => haveReplaysFinished(target, successor!.name));
         for (const [, command] of step.matchAll(/`(messages \w+ --[^`]+)`/g)) {
