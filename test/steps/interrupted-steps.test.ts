@@ -240,6 +240,21 @@ forEachDatabase(world => {
       expect(world.log.of('step_rolled_back')).toMatchObject([{ id: 'j', step: 'charge' }]);
     });
 
+    test('lets a redo begin an iteration at a new cursor, if none of its pages was committed', async () => {
+      await submit();
+      await run(async job => {
+        const first = await job.step('quote', () => 10);
+        await withCancel(inside => job.iterate('seat', first, (_, n) => inside().then(() => n + 1)));
+      });
+      await world.drain(world.jobs.handler(undo, () => {}));
+
+      const pages: number[] = [];
+      await world.jobs.resurrect('j', { redo: ['quote'] });
+      await run(async job => job.iterate('seat', await job.step('quote', () => 20), (_, n) => void pages.push(n)));
+
+      expect([pages, await world.stateOf('j')]).toEqual([[20], 'succeeded']);
+    });
+
     test('leaves an iteration open before its rolled-back first page', async () => {
       await submit();
       await run(job => withCancel(inside => job.iterate('seat', 10, (em, n) => inside().then(() => (pay(em), n + 1)))));

@@ -12,6 +12,7 @@ import type { SteppedAttempt } from './step-parts.ts';
  */
 export function withoutInterruptions(history: readonly StoredStep[]): StoredStep[] {
   return history.flatMap(step => {
+    if (isBeforeFirstPage(step)) return [];
     if (step.kind !== 'step' || step.state !== 'open') return step;
 
     const failure = failureIn(step);
@@ -19,6 +20,11 @@ export function withoutInterruptions(history: readonly StoredStep[]): StoredStep
     if (!failure.isInterrupted) return step;
     return failure.used === 0 ? [] : { ...step, deadline: failure.dueAt ?? null };
   });
+}
+
+/** An iteration is stored without a committed page only if that page was interrupted. */
+export function isBeforeFirstPage({ kind, state, total }: Checkpoint): boolean {
+  return kind === 'cursor' && state === 'open' && total === 0;
 }
 
 /**

@@ -8,6 +8,7 @@ import { attemptFields } from '../../core/events/events.ts';
 import { jsonText, jsonTextWithoutEntities, refuseLost } from '../../core/job/payload.ts';
 import { listedName, maxStepValueBytes, StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
+import { isBeforeFirstPage } from './interrupted-steps.ts';
 import type { StepRetries } from './step-retries.ts';
 import { Suspension } from './step-sequence.ts';
 import type { AttemptParts, StepTransactions } from './step-transactions.ts';
@@ -102,7 +103,11 @@ export class WorkSteps {
   async iterate(name: string, first: unknown, page: Page): Promise<Checkpoint | Suspension> {
     const { history } = this.#parts;
     checkCallback('page', page);
-    const from = history.begin(name, 'cursor') ?? { ...openStep(name, 'cursor'), value: cursorText(name, first) };
+    const stored = history.begin(name, 'cursor');
+    const from =
+      stored === undefined || isBeforeFirstPage(stored)
+        ? { ...openStep(name, 'cursor'), value: cursorText(name, first) }
+        : stored;
     if (from.state === 'done') {
       return from;
     }
