@@ -66,8 +66,12 @@ function sorted(lines) {
 /** The same text whenever and wherever it is made. */
 function withoutChance(text) {
   const seen = [...new Set(text.match(uuid()))];
+  // NATS stamps a dead letter with the real time. Only the order of those times matters.
+  const sentAt = /(?<=sentAt\\?":)\d{16}/g;
+  const sendingTimes = [...new Set(text.match(sentAt))].sort();
 
   return text
+    .replaceAll(sentAt, found => `${1_798_000_000_000_000 + sendingTimes.indexOf(found)}`)
     .replaceAll(uuid(), found => `00000000-0000-4000-8000-${String(seen.indexOf(found) + 1).padStart(12, '0')}`)
     .replaceAll(os.hostname(), 'alpha');
 }
