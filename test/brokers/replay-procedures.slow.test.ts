@@ -51,6 +51,26 @@ for (const broker of manualServers) {
       expect(await service.result()).toEqual(inOrder);
     });
 
+    test.concurrent("a dead letter that the broker doesn't redeliver fails for lack of the fix's marker", async () => {
+      const service = await open();
+      const { queue } = service;
+      await service.deploy(queue, { read: readWith(() => ({ tenant: 'default' })) }, fail);
+      await service.reject(queue, statuses, 12);
+      const deploy = () =>
+        service.deploy(queue, { read: readWith(() => ({ tenant: 'acme', isFixed: true })) }, message => {
+          if (!Reflect.get(message, 'isFixed')) throw new PermanentError('old result of read');
+        });
+      const steps = stepsOf(page, 'Replay after fixing `read`');
+
+      const withoutRedelivery = steps.filter(step => !step.includes('[Redeliver]'));
+      await service.follow(withoutRedelivery, { deploy });
+      await service.result();
+      expect([service.handled, (await service.jobs.inbox.list()).messages.length]).toEqual([[], 12]);
+
+      await service.follow(steps, { deploy });
+      expect(await service.result()).toEqual(inOrder);
+    });
+
     test.concurrent('dead letters that are not stored run before the later stored ones of their key', async () => {
       const service = await open();
       const { queue } = service;
