@@ -57,8 +57,8 @@ for (const broker of manualServers) {
       await service.deploy(queue, { read: readWith(() => ({ tenant: 'default' })) }, fail);
       await service.reject(queue, statuses, 12);
       const deploy = () =>
-        service.deploy(queue, { read: readWith(() => ({ tenant: 'acme', isFixed: true })) }, message => {
-          if (!Reflect.get(message, 'isFixed')) throw new PermanentError('old result of read');
+        service.deploy(queue, { read: readWith(() => ({ tenant: 'acme', readVersion: 2 })) }, message => {
+          if (Reflect.get(message, 'readVersion') !== 2) throw new PermanentError('old result of read');
         });
       const steps = stepsOf(page, 'Replay after fixing `read`');
 
