@@ -1,3 +1,4 @@
+import type { EntityManager as CoreEntityManager } from '@mikro-orm/core';
 import { defineEntity, MikroORM, p, type EntityManager } from '@mikro-orm/sqlite';
 import type { ConnectionOptions } from 'bullmq';
 import type { Message } from '../../../src/core/messages/message.ts';
@@ -107,7 +108,7 @@ export declare const kafkaBroker: Required<Transport>;
 export declare const natsBroker: Required<Transport>;
 export declare const book: (content: string) => Promise<void>;
 export declare const handleSale: (
-  unit: Unit<EntityManager>,
+  unit: Unit<CoreEntityManager>,
   message: TypedMessage<{ orderId: string }>,
 ) => Promise<void>;
 export declare const writeBooking: (em: EntityManager, sale: { orderId: string }) => Promise<void>;
