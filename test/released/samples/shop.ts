@@ -1,3 +1,4 @@
+import type { EntityManager as CoreEntityManager } from '@mikro-orm/core';
 import { defineEntity, MikroORM, p, type EntityManager } from '@mikro-orm/sqlite';
 import type { ConnectionOptions } from 'bullmq';
 import { z } from 'zod';
@@ -12,6 +13,8 @@ import {
   type RegisteredHandler,
   type TraceContext,
   type Transport,
+  type TypedMessage,
+  type Unit,
 } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { createTables, type TestOrm } from '../../support/orm.ts';
@@ -146,7 +149,22 @@ export declare const handlePlace: RegisteredHandler<EntityManager>;
 export declare const refundCharge: (chargeId: string) => Promise<void>;
 export declare const tenantOf: (message: Message) => string;
 export declare const relay: { stop(): Promise<void> };
-export declare const registry: { decode(value: Buffer): Promise<{ orderId: string }> };
+export declare const registry: {
+  getRegistryId(subject: string, version: number | string): Promise<number>;
+  encode(registryId: number, payload: object): Promise<Buffer>;
+  decode(value: Buffer): Promise<{ eventId?: string; orderId: string }>;
+};
+export declare const kafkaBroker: Required<Transport>;
+export declare const natsBroker: Required<Transport>;
+export declare const handleSale: (
+  unit: Unit<CoreEntityManager>,
+  message: TypedMessage<{ orderId: string }>,
+) => Promise<void>;
+export declare const writeBooking: (em: EntityManager, sale: { orderId: string }) => Promise<void>;
+export declare const hotel: {
+  reserve(room: { bookingId: string; room: string }, options: { readonly signal: AbortSignal }): Promise<void>;
+  release(filter: { readonly bookingId: string }): Promise<void>;
+};
 export declare class SoldOutError extends Error {}
 export declare const Sentry: { captureException(error: unknown, context: { tags: Record<string, string> }): void };
 export declare const tracer: {
