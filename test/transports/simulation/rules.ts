@@ -35,6 +35,8 @@ class Fate {
   isDropped = false;
   /** By the operator. */
   isDiscarded = false;
+  /** Whether its sender has sent it again. */
+  isDuplicated = false;
   /** Whether a consumer has logged `message_order_abandoned` for its key, near the delivery limit, since it was sent. */
   isUnordered = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
@@ -248,6 +250,9 @@ export class Rules {
 
   #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
     for (const earlier of request.slice(0, request.indexOf(sent)).filter(({ key }) => key === sent.key)) {
+      // If its first delivery couldn't be stored, it may have the later position of its duplicate.
+      if (earlier.defect === 'unstorable' && this.fateOf(earlier).isDuplicated) continue;
+
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
         this.#database.lettersOf(earlier).every(({ state }) => state !== 'stored') &&

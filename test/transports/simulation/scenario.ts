@@ -100,6 +100,7 @@ async function causeTrouble(world: World): Promise<void> {
     () => {
       const duplicate = aMessage();
       rules.note(null, `${duplicate.label} is sent again`);
+      rules.fateOf(duplicate).isDuplicated = true;
       broker.publish(duplicate);
     },
     () => {
