@@ -250,7 +250,9 @@ forEachDatabase(world => {
 
       const pages: number[] = [];
       await world.jobs.resurrect('j', { redo: ['quote'] });
-      await run(async job => job.iterate('seat', await job.step('quote', () => 20), (_, n) => void pages.push(n)));
+      await run(async job =>
+        job.iterate('seat', await job.step('quote', () => 20), async (_, n) => void pages.push(n)),
+      );
 
       expect([pages, await world.stateOf('j')]).toEqual([[20], 'succeeded']);
     });
