@@ -86,6 +86,7 @@ const features = [
 
 /** The cells behind each generated table of the manual. */
 export const cellsOf = {
+  headline: scenarios.filter(({ isHeadline }) => isHeadline).map(({ cell }) => cell),
   overview: scenarios.map(({ cell }) => cell),
   kafka: [...kafkaScenarios.map(({ cell }) => cell), ...kafkaFigures.map(([, cell]) => cell)],
   unpaired: repeated.map(({ cell }) => cell),

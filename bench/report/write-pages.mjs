@@ -36,7 +36,7 @@ export function writePages(results) {
   write('unpaired', unpaired(rows));
   write('features', featureCosts(rows));
   write('snapshot', heldSnapshot(rows));
-  writeBetweenMarkers('README.md', 'figures', [headline(rows), ...setupOf('overview')]);
+  writeBetweenMarkers('README.md', 'figures', [headline(rows), ...setupOf('headline')]);
 }
 
 function writeBetweenMarkers(page, marker, parts) {
@@ -49,16 +49,17 @@ function writeBetweenMarkers(page, marker, parts) {
   fs.writeFileSync(file, `${before}${[begin, ...parts, end].join('\n\n')}${after}`);
 }
 
-/** One sentence for each setup that contributed a measurement. */
+/** One sentence for each machine and servers that contributed a measurement, with the versions that ran there. */
 function setups(runs, rows) {
-  const sentences = runs
-    .filter(({ id }) => rows.some(({ run }) => run === id))
-    .map(
-      ({ version, machine, versions }) =>
-        `Version ${version} on ${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}.`,
-    );
+  const versionsBySetup = new Map();
+  for (const { version, machine, versions } of runs.filter(({ id }) => rows.some(({ run }) => run === id))) {
+    const setup = `${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}`;
+    versionsBySetup.set(setup, (versionsBySetup.get(setup) ?? new Set()).add(version));
+  }
 
-  return [...new Set(sentences)];
+  return [...versionsBySetup].map(
+    ([setup, versions]) => `Version${versions.size > 1 ? 's' : ''} ${[...versions].join(' and ')} on ${setup}.`,
+  );
 }
 
 function settingsTable() {

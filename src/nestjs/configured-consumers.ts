@@ -6,7 +6,7 @@ import type { DiscoveredMethod } from './discover-methods.ts';
 type Method = DiscoveredMethod<ConsumerMethodMetadata>;
 type Options = ConsumerMethodMetadata['options'];
 
-/** A value may be undefined, as a missing setting of `ConfigService` is. */
+/** An undefined value, such as a missing setting of `ConfigService`, leaves the decorator's option. */
 type ConsumerSettings = {
   readonly [Option in Exclude<keyof BrokerOptions, 'contextName'>]?: BrokerOptions[Option] | undefined;
 };
