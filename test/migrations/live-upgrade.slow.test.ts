@@ -145,7 +145,7 @@ describe('on postgresql', () => {
     const guide = ['CHANGELOG.md', 'docs/upgrading.md']
       .map(page => fs.readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8'))
       .join('');
-    const statements = ['### Upgrade from 0.2', '## From 1.1']
+    const statements = ['### Upgrade from 0.2', '### Large tables in 1.2']
       .map(heading => /```sql(.*?)```/s.exec(guide.slice(guide.indexOf(heading)))![1])
       .join('');
     const indexes = `select indexrelid, pg_get_indexdef(indexrelid) from pg_index where indrelid in ('durable_job'::regclass, 'durable_job_attempt'::regclass) order by 1`;
