@@ -142,10 +142,8 @@ describe('on postgresql', () => {
     await startApplication('postgresql');
     const orm = await shipped();
     await orm.migrator.up({ to: jobMigrations[5]!.name });
-    const guide = ['CHANGELOG.md', 'docs/upgrading.md']
-      .map(page => fs.readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8'))
-      .join('');
-    const statements = ['### Upgrade from 0.2', '### Large tables in 1.2']
+    const guide = fs.readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8');
+    const statements = ['### Upgrade from 0.2', '### Upgrade from 1.1']
       .map(heading => /```sql(.*?)```/s.exec(guide.slice(guide.indexOf(heading)))![1])
       .join('');
     const indexes = `select indexrelid, pg_get_indexdef(indexrelid) from pg_index where indrelid in ('durable_job'::regclass, 'durable_job_attempt'::regclass) order by 1`;
