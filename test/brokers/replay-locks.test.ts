@@ -35,6 +35,25 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
     afterEach(() => Promise.all([replaying.stop(), live.stop()]));
     afterAll(() => dropOrm(orm));
 
+    test.each([
+      ['warns once that replays without a key bypass `max_ack_pending: 1`', [null, null, null], {}, 1],
+      ['so do replays with different keys', ['order:1', 'order:2', 'order:3'], {}, 1],
+      ["doesn't warn if the consumer gives all messages one key", [null, 'order:1', null], { key: () => 'all' }, 0],
+    ])('%s', async (_, keys, options, warnings) => {
+      replaying = live = await new Billing(server, orm).declare(undefined, { max_ack_pending: 1 });
+      for (const [index, key] of keys.entries()) await replaying.send([`m-${index}`], key);
+      await replaying.reject(3, options);
+      expect(replaying.log.of('replay_may_overlap')).toEqual([]);
+
+      await replaying.replayAll();
+      await replaying.start(undefined, options);
+
+      await replaying.untilNoContent();
+      const logged = replaying.log.of('replay_may_overlap').map(({ option }) => option);
+      expect(logged).toEqual(Array(warnings).fill('max_ack_pending'));
+      if (warnings === 0) expect(replaying.ids).toEqual(['m-0', 'm-1', 'm-2']);
+    });
+
     if (driver === 'sqlite') {
       test('is not needed, and neither is an announcement', async () => {
         await deadLetters({ paid: 'order:42' });

@@ -36,6 +36,11 @@ export class DeadLetters<Delivery> {
   readonly #parts: DeadLettersParts<Delivery> & KeeperParts;
   readonly #replays: Replays;
   #lastArrival = 0;
+  /** The broker's setting that lets one live message run at a time, which a handler may rely on. */
+  #limitOption: string | undefined;
+  /** The key that all messages so far have had, or null if they share none. */
+  #commonKey: string | null | undefined;
+  #hasWarnedOfLimit = false;
 
   constructor(parts: DeadLettersParts<Delivery>) {
     const { source, store, status, held, concurrency, stopping } = parts;
@@ -59,7 +64,12 @@ export class DeadLetters<Delivery> {
     if (await settlesWithin(checked, tableCheckMs)) await checked;
   }
 
+  limitedToOneBy(option: string): void {
+    this.#limitOption = option;
+  }
+
   withKeeper(received: Received, delivery: Delivery, handle: DeliveryHandle): Received {
+    this.#noteKey(received);
     return { ...received, keeper: this.#keeperOf(received, delivery, handle) };
   }
 
@@ -97,8 +107,18 @@ export class DeadLetters<Delivery> {
   }
 
   #takeReplay(envelope: Envelope, handle: DeliveryHandle): void {
+    this.#noteKey(envelope);
+    if (this.#limitOption !== undefined && this.#commonKey === null && !this.#hasWarnedOfLimit) {
+      this.#hasWarnedOfLimit = true;
+      this.#parts.status.limitBypassed(this.#limitOption);
+    }
+
     const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(envelope));
     this.#parts.held.add({ ...envelope, isReplay: true, attempt }, handle);
+  }
+
+  #noteKey({ key }: Pick<Envelope, 'key'>): void {
+    this.#commonKey = this.#commonKey === undefined || this.#commonKey === key ? key : null;
   }
 
   #attemptReplay(envelope: Envelope): Promise<TryResult> {

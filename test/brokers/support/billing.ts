@@ -33,8 +33,8 @@ export class Billing {
     return this.handled.map(({ id }) => id);
   }
 
-  async declare(deliveries?: number): Promise<this> {
-    this.queue = await this.#server.declare(this.name, deliveries);
+  async declare(deliveries?: number, durable?: object): Promise<this> {
+    this.queue = await this.#server.declare(this.name, deliveries, durable);
     return this;
   }
 

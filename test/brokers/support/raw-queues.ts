@@ -7,8 +7,11 @@ import { RabbitmqServer } from './rabbitmq-server.ts';
 /** A broker whose queues take any bytes and headers, as another service would send them. */
 export interface RawServer {
   readonly url: string;
-  /** @param deliveries after how many the broker drops a message */
-  declare(name: string, deliveries?: number): Promise<RawQueue>;
+  /**
+   * @param deliveries after how many the broker drops a message
+   * @param durable further settings of a NATS consumer
+   */
+  declare(name: string, deliveries?: number, durable?: object): Promise<RawQueue>;
   stop(): Promise<void>;
 }
 
@@ -68,13 +71,13 @@ async function startNats(programs: string): Promise<RawServer> {
 
   return {
     url: server.url,
-    async declare(name, deliveries = -1) {
+    async declare(name, deliveries = -1, durable = {}) {
       let rejected = 0;
       for (const advisory of ['MSG_TERMINATED', 'MAX_DELIVERIES']) {
         connection.subscribe(`$JS.EVENT.ADVISORY.CONSUMER.${advisory}.${name}.>`, { callback: () => void rejected++ });
       }
       await streams.add({ name, subjects: [name] });
-      await consumers.add(name, { durable_name: name, ack_policy: 'explicit', max_deliver: deliveries });
+      await consumers.add(name, { durable_name: name, ack_policy: 'explicit', max_deliver: deliveries, ...durable });
 
       return {
         source: { stream: name, durable: name },
