@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { EntitySchema, LockMode, raw } from '@mikro-orm/core';
 import * as library from '../../src/index.ts';
@@ -34,10 +35,14 @@ const plainLoop = without(/^.*\.(flush|clear)\(\);$/gm);
 forEachDriver(driver => {
   let orm: TestOrm;
   let jobs: library.Jobs<Em>;
+  let log: Log;
+  let middleware: Array<library.JobMiddleware<Em>>;
 
   beforeEach(async () => {
     orm = await createOrm(driver, [...library.jobEntities, Account]);
-    jobs = new library.Jobs({ orm, logger: new Log() });
+    log = new Log();
+    middleware = [];
+    jobs = new library.Jobs({ orm, logger: log });
     await orm.em.fork().insert(Account, { id: 'a', balance: 0 });
   });
   afterEach(() => dropOrm(orm));
@@ -80,6 +85,41 @@ forEachDriver(driver => {
     });
   });
 
+  describe('if the context has loaded an entity', () => {
+    const tenant = new AsyncLocalStorage<{ balance: number }>();
+    const grouped = (sample: string) => sample.replaceAll('{ size: 20 }', "{ size: 20, groupBy: () => '' }");
+    const countOnTenant = async () => void tenant.getStore()!.balance++;
+    const loadWith = (emOf: (em: Em) => Em) => {
+      const enter = async <T>({ em }: { em: Em }, next: () => Promise<T>) =>
+        tenant.run(await emOf(em).findOneOrFail(Account, 'a'), next);
+      middleware = [enter];
+      jobs = new library.Jobs({ orm, logger: log, unitOfWork: { requestContext: enter } });
+    };
+
+    test("messages run alone in the manual's wrapper, and keep their changes to it", async () => {
+      loadWith(em => em);
+
+      expect([await consumeAll(countOnTenant, grouped), await balance()]).toEqual([10, 10]);
+      expect(log.of('batch_split').map(({ error }) => String(error))).toEqual([
+        expect.stringContaining('Load entities in the handler'),
+      ]);
+    });
+
+    test('messages share a batch if the context has used a fork', async () => {
+      loadWith(em => em.fork());
+
+      expect([await consumeAll(increments['assigns a raw() increment']!, grouped), await balance()]).toEqual([10, 10]);
+      expect(log.troubles).toEqual([]);
+    });
+
+    test("a batch of jobs warns that it hasn't written their changes to it", async () => {
+      loadWith(em => em);
+
+      expect(await runAll(countOnTenant, grouped)).toBe(10);
+      expect(log.of('unflushed_work')).not.toEqual([]);
+    });
+  });
+
   test("the wrapper's `clear()` drops none of the unit's jobs and outbox messages", async () => {
     await consumeWith(unchanged, async (unit, { payload }) => {
       unit.outbox.add(sold.create(payload));
@@ -100,7 +140,11 @@ forEachDriver(driver => {
     handleSale: (unit: library.Unit<Em>, message: library.TypedMessage<{ orderId: string }>) => Promise<void>,
   ): Promise<number> {
     const code = edit(sampleWith('docs/batch-processing.md', 'handleSale('));
-    const handler = await runSample<library.MessageHandler<Em>>(code, { ...library, sold, handleSale }, 'onEachSale');
+    const handler = await runSample<library.MessageHandler<Em>>(
+      code,
+      { ...library, jobs, sold, bookSale, handleSale },
+      'onEachSale',
+    );
     const messages = orderIds.map(id => ({ id, name: sold.name, version: '1', content: `{"orderId":"${id}"}` }));
 
     const results = await jobs.unitOfWork.consumeBatch(messages, 'ledger', handler);
@@ -111,11 +155,11 @@ forEachDriver(driver => {
   async function runAll(work: Work, edit: typeof unchanged): Promise<number> {
     const code = edit(sampleWith('docs/batch-processing.md', 'writeBooking('));
     const writeBooking = (em: Em, { orderId }: { orderId: string }) => work(em, orderId);
-    const scope = { ...library, jobs, bookSale, writeBooking };
+    const scope = { ...library, jobs, sold, bookSale, writeBooking };
     const handler = await runSample<library.RegisteredHandler<Em>>(code, scope, 'bookEach');
     await jobs.submit(orderIds.map(orderId => bookSale.create({ orderId }, { id: orderId })));
 
-    await testJobs(jobs).drain({ handlers: [handler] });
+    await testJobs(jobs).drain({ handlers: [handler], middleware });
     const stored = await Promise.all(orderIds.map(id => jobs.scope('').get(id)));
     return stored.filter(job => job?.state === 'succeeded').length;
   }
