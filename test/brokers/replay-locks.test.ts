@@ -36,22 +36,30 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
     afterAll(() => dropOrm(orm));
 
     test.each([
-      ['warns once that replays without a key bypass `max_ack_pending: 1`', [null, null, null], {}, 1],
-      ['so do replays with different keys', ['order:1', 'order:2', 'order:3'], {}, 1],
-      ["doesn't warn if the consumer gives all messages one key", [null, 'order:1', null], { key: () => 'all' }, 0],
-    ])('%s', async (_, keys, options, warnings) => {
-      replaying = live = await new Billing(server, orm).declare(undefined, { max_ack_pending: 1 });
-      for (const [index, key] of keys.entries()) await replaying.send([`m-${index}`], key);
-      await replaying.reject(3, options);
+      ['no key', [null, null, null]],
+      ['different keys', ['order:1', 'order:2', 'order:3']],
+      ['one key, which a live message may not have', ['order:1', 'order:1', 'order:1']],
+    ])('warns once that replays bypass `max_ack_pending: 1`, with %s', async (_, keys) => {
+      await deadLettersOneAtATime(keys);
       expect(replaying.log.of('replay_may_overlap')).toEqual([]);
 
       await replaying.replayAll();
-      await replaying.start(undefined, options);
+      await replaying.start();
 
       await replaying.untilNoContent();
-      const logged = replaying.log.of('replay_may_overlap').map(({ option }) => option);
-      expect(logged).toEqual(Array(warnings).fill('max_ack_pending'));
-      if (warnings === 0) expect(replaying.ids).toEqual(['m-0', 'm-1', 'm-2']);
+      expect(replaying.log.of('replay_may_overlap').map(({ option }) => option)).toEqual(['max_ack_pending']);
+    });
+
+    test('runs all replays one at a time and in order if the consumer gives them one key', async () => {
+      const options = { key: () => 'all' };
+      await deadLettersOneAtATime([null, 'order:1', null], options);
+      const handledBefore: string[][] = [];
+
+      await replaying.replayAll();
+      await replaying.start(() => void handledBefore.push(replaying.ids), options);
+
+      await replaying.untilNoContent();
+      expect(handledBefore).toEqual([[], ['m-0'], ['m-0', 'm-1']]);
     });
 
     if (driver === 'sqlite') {
@@ -190,6 +198,12 @@ async function deadLetters(keys: Record<string, string>, requested = Object.keys
   for (const [id, key] of Object.entries(keys)) await replaying.send([id], key);
   await replaying.reject(Object.keys(keys).length);
   for (const id of requested) await replaying.replay(id);
+}
+
+async function deadLettersOneAtATime(keys: ReadonlyArray<string | null>, options: object = {}): Promise<void> {
+  replaying = live = await new Billing(server, orm).declare(undefined, { max_ack_pending: 1 });
+  for (const [index, key] of keys.entries()) await replaying.send([`m-${index}`], key);
+  await replaying.reject(keys.length, options);
 }
 
 /** Starts a replica, and returns the function that ends its replay of this message. */

@@ -38,8 +38,6 @@ export class DeadLetters<Delivery> {
   #lastArrival = 0;
   /** The broker's setting that lets one live message run at a time, which a handler may rely on. */
   #limitOption: string | undefined;
-  /** The key that all messages so far have had, or null if they share none. */
-  #commonKey: string | null | undefined;
   #hasWarnedOfLimit = false;
 
   constructor(parts: DeadLettersParts<Delivery>) {
@@ -69,7 +67,6 @@ export class DeadLetters<Delivery> {
   }
 
   withKeeper(received: Received, delivery: Delivery, handle: DeliveryHandle): Received {
-    this.#noteKey(received);
     return { ...received, keeper: this.#keeperOf(received, delivery, handle) };
   }
 
@@ -107,18 +104,14 @@ export class DeadLetters<Delivery> {
   }
 
   #takeReplay(envelope: Envelope, handle: DeliveryHandle): void {
-    this.#noteKey(envelope);
-    if (this.#limitOption !== undefined && this.#commonKey === null && !this.#hasWarnedOfLimit) {
+    // Whatever the replay's key: only the user knows the keys of later messages, and of those on other replicas.
+    if (this.#limitOption !== undefined && !this.#hasWarnedOfLimit) {
       this.#hasWarnedOfLimit = true;
       this.#parts.status.limitBypassed(this.#limitOption);
     }
 
     const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(envelope));
     this.#parts.held.add({ ...envelope, isReplay: true, attempt }, handle);
-  }
-
-  #noteKey({ key }: Pick<Envelope, 'key'>): void {
-    this.#commonKey = this.#commonKey === undefined || this.#commonKey === key ? key : null;
   }
 
   #attemptReplay(envelope: Envelope): Promise<TryResult> {
