@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { isDeepStrictEqual } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { EntitySchema, LockMode, raw } from '@mikro-orm/core';
+import { Collection, EntitySchema, LockMode, raw } from '@mikro-orm/core';
 import * as library from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
@@ -10,10 +11,22 @@ import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.
 type Em = TestOrm['em'];
 type Work = (em: Em, orderId: string) => Promise<void>;
 
-const Account = new EntitySchema<{ id: string; balance: number }>({
+interface Account {
+  id: string;
+  balance: number;
+  tags: Collection<{ id: string }>;
+}
+
+const Tag = new EntitySchema<{ id: string }>({ name: 'Tag', properties: { id: { type: 'string', primary: true } } });
+const Account = new EntitySchema<Account>({
   name: 'Account',
-  properties: { id: { type: 'string', primary: true }, balance: { type: 'integer' } },
+  properties: {
+    id: { type: 'string', primary: true },
+    balance: { type: 'integer' },
+    tags: { kind: 'm:n', entity: () => Tag },
+  },
 });
+const imports = { ...library, Collection, isDeepStrictEqual };
 const sold = library.defineMessage<{ orderId: string }>()({ name: 'order.sold', key: null });
 const bookSale = library.defineJob<{ orderId: string }>()({ name: 'sale.book', onInterrupt: 'requeue' });
 const orderIds = Array.from({ length: 10 }, (_, index) => `order-${index}`);
@@ -30,7 +43,7 @@ const increments: Record<string, Work> = {
 
 const unchanged = (sample: string) => sample;
 const without = (lines: RegExp) => (sample: string) => sample.replace(lines, '');
-const plainLoop = without(/^.*\.(flush|clear)\(\);$/gm);
+const plainLoop = without(/^.*\.(flush|clear|push)\(.*\);$/gm);
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -39,7 +52,7 @@ forEachDriver(driver => {
   let middleware: Array<library.JobMiddleware<Em>>;
 
   beforeEach(async () => {
-    orm = await createOrm(driver, [...library.jobEntities, Account]);
+    orm = await createOrm(driver, [...library.jobEntities, Account, Tag]);
     log = new Log();
     middleware = [];
     jobs = new library.Jobs({ orm, logger: log });
@@ -54,7 +67,7 @@ forEachDriver(driver => {
     describe.each(Object.entries(increments))('with a handler that %s', (_name, increment) => {
       test("keep all updates in the manual's wrapper", async () => {
         expect(await handleAll(increment, unchanged)).toBe(10);
-        expect(await balance()).toBe(10);
+        expect([await balance(), log.of('batch_split')]).toEqual([10, []]);
       });
 
       test('all succeed in a plain loop, which keeps one update', async () => {
@@ -65,7 +78,7 @@ forEachDriver(driver => {
 
     test.each([
       ["the manual's wrapper", 10, unchanged],
-      ['a wrapper without `clear()`', 1, without(/^.*\.clear\(\);$/m)],
+      ['a wrapper without `clear()`', 1, without(/^.*\.(clear|push)\(.*\);$/gm)],
     ])('that read a row and update it with SQL keep, in %s, %i updates', async (_name, updates, edit) => {
       await handleAll(async em => {
         const account = await em.findOneOrFail(Account, 'a');
@@ -85,38 +98,49 @@ forEachDriver(driver => {
     });
   });
 
-  describe('if the context has loaded an entity', () => {
-    const tenant = new AsyncLocalStorage<{ balance: number }>();
+  describe('with an entity that the context keeps', () => {
+    const context = new AsyncLocalStorage<{ account?: Account }>();
     const grouped = (sample: string) => sample.replaceAll('{ size: 20 }', "{ size: 20, groupBy: () => '' }");
-    const countOnTenant = async () => void tenant.getStore()!.balance++;
-    const loadWith = (emOf: (em: Em) => Em) => {
-      const enter = async <T>({ em }: { em: Em }, next: () => Promise<T>) =>
-        tenant.run(await emOf(em).findOneOrFail(Account, 'a'), next);
+    const accountIn = async (em: Em) =>
+      (context.getStore()!.account ??= await em.findOneOrFail(Account, 'a', { populate: ['tags'] }));
+    const load = (when: 'at once' | 'on first use') => {
+      const enter = <T>({ em }: { em: Em }, next: () => Promise<T>) =>
+        context.run({}, () => (when === 'at once' ? accountIn(em).then(next) : next()));
       middleware = [enter];
       jobs = new library.Jobs({ orm, logger: log, unitOfWork: { requestContext: enter } });
     };
+    const count: Work = async em => void (await accountIn(em)).balance++;
+    const changes: Array<[string, Work, () => Promise<number>]> = [
+      ['a property', count, balance],
+      ['a raw() increment', async em => void ((await accountIn(em)).balance = raw('balance + 1')), balance],
+      ['a collection', async (em, id) => void (await accountIn(em)).tags.add(em.create(Tag, { id })), tagCount],
+    ];
 
-    test("messages run alone in the manual's wrapper, and keep their changes to it", async () => {
-      loadWith(em => em);
+    describe.each(['at once', 'on first use'] as const)('if `requestContext` loads it %s', when => {
+      beforeEach(() => load(when));
 
-      expect([await consumeAll(countOnTenant, grouped), await balance()]).toEqual([10, 10]);
-      expect(log.of('batch_split').map(({ error }) => String(error))).toEqual([
-        expect.stringContaining('Load entities in the handler'),
-      ]);
+      test.each(changes)("the manual's wrapper splits the batch, and keeps %s", async (_name, change, total) => {
+        expect([await consumeAll(change, grouped), await total()]).toEqual([10, 10]);
+        expect(log.of('batch_split').map(({ error }) => String(error))).toEqual([
+          expect.stringContaining('A kept entity was changed'),
+        ]);
+      });
+
+      test("handlers that don't change it share a batch", async () => {
+        expect(await consumeAll(async em => void (await accountIn(em)), grouped)).toBe(10);
+        expect(log.troubles).toEqual([]);
+      });
     });
 
-    test('messages share a batch if the context has used a fork', async () => {
-      loadWith(em => em.fork());
+    // Middleware doesn't run again after a split, so the first job keeps the entity of the batch's transaction.
+    test.each([
+      ['at once', 'unflushed_work'],
+      ['on first use', 'batch_split'],
+    ] as const)('a batch of jobs that changes what middleware loads %s logs %s', async (when, event) => {
+      load(when);
 
-      expect([await consumeAll(increments['assigns a raw() increment']!, grouped), await balance()]).toEqual([10, 10]);
-      expect(log.troubles).toEqual([]);
-    });
-
-    test("a batch of jobs warns that it hasn't written their changes to it", async () => {
-      loadWith(em => em);
-
-      expect(await runAll(countOnTenant, grouped)).toBe(10);
-      expect(log.of('unflushed_work')).not.toEqual([]);
+      expect(await runAll(count, grouped)).toBe(10);
+      expect(log.of(event)).not.toEqual([]);
     });
   });
 
@@ -142,7 +166,7 @@ forEachDriver(driver => {
     const code = edit(sampleWith('docs/batch-processing.md', 'handleSale('));
     const handler = await runSample<library.MessageHandler<Em>>(
       code,
-      { ...library, jobs, sold, bookSale, handleSale },
+      { ...imports, jobs, sold, bookSale, handleSale },
       'onEachSale',
     );
     const messages = orderIds.map(id => ({ id, name: sold.name, version: '1', content: `{"orderId":"${id}"}` }));
@@ -155,13 +179,17 @@ forEachDriver(driver => {
   async function runAll(work: Work, edit: typeof unchanged): Promise<number> {
     const code = edit(sampleWith('docs/batch-processing.md', 'writeBooking('));
     const writeBooking = (em: Em, { orderId }: { orderId: string }) => work(em, orderId);
-    const scope = { ...library, jobs, sold, bookSale, writeBooking };
+    const scope = { ...imports, jobs, sold, bookSale, writeBooking };
     const handler = await runSample<library.RegisteredHandler<Em>>(code, scope, 'bookEach');
     await jobs.submit(orderIds.map(orderId => bookSale.create({ orderId }, { id: orderId })));
 
     await testJobs(jobs).drain({ handlers: [handler], middleware });
     const stored = await Promise.all(orderIds.map(id => jobs.scope('').get(id)));
     return stored.filter(job => job?.state === 'succeeded').length;
+  }
+
+  async function tagCount(): Promise<number> {
+    return (await orm.em.fork().findOneOrFail(Account, 'a', { populate: ['tags'] })).tags.length;
   }
 
   async function balance(): Promise<number> {

@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { Collection } from '@mikro-orm/core';
 // Named imports would fail with the build of a commit that has no batches.
 import * as library from '../../dist/index.mjs';
 import { inParallel } from '../../host/in-parallel.mjs';
@@ -81,10 +83,19 @@ function singleHandlers(onEffects) {
 /** The work of the single handlers, in the wrapper of docs/batch-processing.md. */
 function wrappedHandlers(size) {
   const forEach = async (em, batch, handleOne) => {
+    const stateOf = entity => [
+      em.getComparator().prepareEntity(entity),
+      Object.values(entity).some(value => value instanceof Collection && value.isDirty()),
+    ];
+    const detached = [];
     for (const member of batch) {
       await handleOne(member);
       await em.flush();
+      for (const entity of em.getUnitOfWork().getIdentityMap()) detached.push([entity, stateOf(entity)]);
       em.clear();
+    }
+    if (detached.some(([entity, state]) => !isDeepStrictEqual(stateOf(entity), state))) {
+      throw new Error('A kept entity was changed.');
     }
   };
 
