@@ -1,7 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { Collection, EntitySchema, LockMode, raw } from '@mikro-orm/core';
+import { Collection, EntitySchema, LockMode, raw, Type } from '@mikro-orm/core';
 import * as library from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
@@ -26,6 +27,17 @@ const Account = new EntitySchema<Account>({
     tags: { kind: 'm:n', entity: () => Tag },
   },
 });
+
+class Salted extends Type<string, string> {
+  override convertToDatabaseValue = (value: string) => `${randomUUID()}${value}`;
+  override convertToJSValue = (value: string) => value.slice(36);
+  override getColumnType = () => 'text';
+}
+
+const Secret = new EntitySchema<{ id: string; text: string }>({
+  name: 'Secret',
+  properties: { id: { type: 'string', primary: true }, text: { type: new Salted() } },
+});
 const imports = { ...library, Collection, isDeepStrictEqual };
 const sold = library.defineMessage<{ orderId: string }>()({ name: 'order.sold', key: null });
 const bookSale = library.defineJob<{ orderId: string }>()({ name: 'sale.book', onInterrupt: 'requeue' });
@@ -43,7 +55,7 @@ const increments: Record<string, Work> = {
 
 const unchanged = (sample: string) => sample;
 const without = (lines: RegExp) => (sample: string) => sample.replace(lines, '');
-const plainLoop = without(/^.*\.(flush|clear|push)\(.*\);$/gm);
+const plainLoop = without(/^.*\.(flush|clear|set)\(.*\);$/gm);
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -52,7 +64,7 @@ forEachDriver(driver => {
   let middleware: Array<library.JobMiddleware<Em>>;
 
   beforeEach(async () => {
-    orm = await createOrm(driver, [...library.jobEntities, Account, Tag]);
+    orm = await createOrm(driver, [...library.jobEntities, Account, Tag, Secret]);
     log = new Log();
     middleware = [];
     jobs = new library.Jobs({ orm, logger: log });
@@ -78,7 +90,7 @@ forEachDriver(driver => {
 
     test.each([
       ["the manual's wrapper", 10, unchanged],
-      ['a wrapper without `clear()`', 1, without(/^.*\.(clear|push)\(.*\);$/gm)],
+      ['a wrapper without `clear()`', 1, without(/^.*\.(clear|set)\(.*\);$/gm)],
     ])('that read a row and update it with SQL keep, in %s, %i updates', async (_name, updates, edit) => {
       await handleAll(async em => {
         const account = await em.findOneOrFail(Account, 'a');
@@ -122,14 +134,25 @@ forEachDriver(driver => {
       test.each(changes)("the manual's wrapper splits the batch, and keeps %s", async (_name, change, total) => {
         expect([await consumeAll(change, grouped), await total()]).toEqual([10, 10]);
         expect(log.of('batch_split').map(({ error }) => String(error))).toEqual([
-          expect.stringContaining('A kept entity was changed'),
+          expect.stringContaining('An entity is kept between members'),
         ]);
       });
+    });
 
-      test("handlers that don't change it share a batch", async () => {
-        expect(await consumeAll(async em => void (await accountIn(em)), grouped)).toBe(10);
-        expect(log.troubles).toEqual([]);
-      });
+    test('later members read no stale values of what `requestContext` loads at once', async () => {
+      load('at once');
+      await consumeAll(async em => {
+        await em.nativeUpdate(Account, 'a', { balance: (await accountIn(em)).balance + 1 });
+      }, grouped);
+
+      expect(await balance()).toBe(10);
+    });
+
+    test("messages share a batch if they don't change what they load on first use", async () => {
+      load('on first use');
+
+      expect(await consumeAll(async em => void (await accountIn(em)), grouped)).toBe(10);
+      expect(log.troubles).toEqual([]);
     });
 
     // Middleware doesn't run again after a split, so the first job keeps the entity of the batch's transaction.
@@ -142,6 +165,15 @@ forEachDriver(driver => {
       expect(await runAll(count, grouped)).toBe(10);
       expect(log.of(event)).not.toEqual([]);
     });
+  });
+
+  test.each([
+    ['message', consumeAll],
+    ['job', runAll],
+  ])('a column that differs at each conversion fails no %s', async (_, handleAll) => {
+    await handleAll(async (em, id) => void em.create(Secret, { id, text: 'a' }), unchanged);
+
+    expect(await orm.em.fork().count(Secret)).toBe(10);
   });
 
   test("the wrapper's `clear()` drops none of the unit's jobs and outbox messages", async () => {

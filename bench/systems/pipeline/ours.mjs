@@ -83,19 +83,25 @@ function singleHandlers(onEffects) {
 /** The work of the single handlers, in the wrapper of docs/batch-processing.md. */
 function wrappedHandlers(size) {
   const forEach = async (em, batch, handleOne) => {
+    if (batch.length === 1) return void (await handleOne(batch[0]));
+
+    const error = 'An entity is kept between members.';
+    const managed = () => em.getUnitOfWork().getIdentityMap().values();
     const stateOf = entity => [
       em.getComparator().prepareEntity(entity),
       Object.values(entity).some(value => value instanceof Collection && value.isDirty()),
     ];
-    const detached = [];
+    const detached = new Map();
+    if (managed().length > 0) throw new Error(error);
+
     for (const member of batch) {
       await handleOne(member);
       await em.flush();
-      for (const entity of em.getUnitOfWork().getIdentityMap()) detached.push([entity, stateOf(entity)]);
+      for (const entity of managed()) detached.set(entity, stateOf(entity));
       em.clear();
     }
-    if (detached.some(([entity, state]) => !isDeepStrictEqual(stateOf(entity), state))) {
-      throw new Error('A kept entity was changed.');
+    for (const [entity, state] of detached) {
+      if (!isDeepStrictEqual(stateOf(entity), state)) throw new Error(error);
     }
   };
 
