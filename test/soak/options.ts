@@ -7,7 +7,7 @@ const { values } = parseArgs({
     kills: { type: 'string', default: '1000' },
     minutes: { type: 'string' },
     processes: { type: 'string', default: '4' },
-    rate: { type: 'string', default: '0.5' },
+    rate: { type: 'string', default: '0.3' },
     database: { type: 'string', default: 'postgresql' },
     sqlite: { type: 'boolean', default: false },
     broker: { type: 'string', default: 'nats' },

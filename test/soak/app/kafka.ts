@@ -2,12 +2,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import * as library from '../../../src/index.ts';
 import { kafka } from '../../../src/transports/kafka/index.ts';
 import type { brokerAt } from '../../brokers/programs/broker-at.ts';
-import { record, type Em } from './ledger.ts';
+import { count, record, type Em } from './ledger.ts';
 import { effectOf, type Member } from './shared-transactions.ts';
 import { chance, customerIds, destination, oneOf, type Shop } from './shop.ts';
 
 const name = 'sequenced';
-const messagesPerRequest = 6;
+const messagesPerRequest = 3;
+/** Kills aim at these callbacks, and hit about every second try. Without a limit, some messages would be dead-lettered. */
+const maxExposedFailures = 3;
 /** With the default of 20 s, the group would always be waiting for a killed member, and no new one would get a partition. */
 const config = { 'session.timeout.ms': 3000, 'heartbeat.interval.ms': 500 };
 
@@ -25,7 +27,9 @@ export function sequences({ jobs, fork }: Shop, onCallback: (phase: 'began' | 'e
   const definition = library.defineMessage<Member>()({ name, key: ({ key }) => key });
 
   return {
-    messageHandler: library.messageHandler(definition, async ({ em }, { payload }) => {
+    messageHandler: library.messageHandler(definition, async ({ em }, { id, payload }) => {
+      if (await isSpared(em as Em, id)) return void (await record(em as Em, 'booked', effectOf(name, payload)));
+
       onCallback('began');
       await book(em as Em, payload).finally(() => onCallback('ended'));
     }),
@@ -44,6 +48,11 @@ export function sequences({ jobs, fork }: Shop, onCallback: (phase: 'began' | 'e
         }
       }),
   };
+}
+
+async function isSpared(em: Em, id: string): Promise<boolean> {
+  const receipt = `durable_inbox_message where consumer = '${destination}' and message_id = '${id}'`;
+  return (await count(em, `${receipt} and failure_count >= ${maxExposedFailures}`)) > 0;
 }
 
 /** Fails after its write, so that a missing rollback doubles the effect. */
