@@ -176,6 +176,19 @@ forEachDriver(driver => {
     expect(await orm.em.fork().count(Secret)).toBe(10);
   });
 
+  test.each([
+    ['persists', 0, (em: Em, id: string) => void em.create(Tag, { id })],
+    ['inserts', 10, (em: Em, id: string) => em.insert(Tag, { id })],
+  ])("of the ten rows that a job's `afterCreate` hook %s, the wrapper writes %i", async (_, written, write) => {
+    orm.em.getEventManager().registerSubscriber({
+      getSubscribedEntities: () => [Account],
+      afterCreate: async ({ em, entity }) => void (await write(em as Em, (entity as { id: string }).id)),
+    });
+
+    expect(await runAll(async (em, id) => void em.create(Account, { id, balance: 0 }), unchanged)).toBe(10);
+    expect(await orm.em.fork().count(Tag)).toBe(written);
+  });
+
   test("the wrapper's `clear()` drops none of the unit's jobs and outbox messages", async () => {
     await consumeWith(unchanged, async (unit, { payload }) => {
       unit.outbox.add(sold.create(payload));
