@@ -170,7 +170,7 @@ forEachDriver(driver => {
   test.each([
     ['message', consumeAll],
     ['job', runAll],
-  ])('a column that differs at each conversion fails no %s', async (_, handleAll) => {
+  ])('a column with a random IV, which splits the batch, fails no %s', async (_, handleAll) => {
     await handleAll(async (em, id) => void em.create(Secret, { id, text: 'a' }), unchanged);
 
     expect(await orm.em.fork().count(Secret)).toBe(10);
