@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { defineMessage, InvalidOptionError, type Jobs, type Message, type MessageHandler } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
+import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { decorate, openShop } from './shop.ts';
 
@@ -140,6 +141,16 @@ test('consumers of several streams can share an entry, unless it would leave a s
   expect(broker.sources).toHaveLength(2);
   expect(await startupError(decorators, { consumers: { billing: { stream: 'eu' } } })).toContain(
     'not the same `stream`',
+  );
+});
+
+test('a missing setting fails the startup with the name of the method', async () => {
+  // The option is refused before the first connection.
+  const broker = rabbitmq({ url: 'amqp://broker.invalid' });
+  const consumers = { billing: { queue: undefined } };
+
+  expect(await startupError([ConsumeMessage({ consumer: 'billing' })], { broker, consumers })).toMatch(
+    /^Billing\.handle.* could not start\. Invalid option: `queue` must /,
   );
 });
 
