@@ -308,6 +308,18 @@ for (const broker of topicServers) {
       expect(log.of('batch_limited')).toMatchObject([{ option: isNats ? 'max_ack_pending' : 'prefetch' }]);
     });
 
+    test('a limit of one is reported with the order that raising it would end', async () => {
+      const queue = await openQueue(undefined, 1);
+      const warn = jest.spyOn(log, 'warn');
+
+      await queue.consume(messageBatchHandler({}, write), isNats ? {} : { prefetch: 1 });
+
+      expect(warn).toHaveBeenCalledWith(
+        expect.objectContaining({ event: 'batch_limited' }),
+        expect.stringMatching(/raise it to \d+, unless all messages must run in order$/),
+      );
+    });
+
     test('after SIGKILL during 200 messages, only the one that kills is dead-lettered', async () => {
       const queue = await openQueue(1000);
       const messages = messagesOf(200);
