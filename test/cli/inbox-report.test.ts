@@ -104,6 +104,16 @@ forEachDriver(driver => {
       expect((await json('messages', '--group', ` ${key.toUpperCase()} `)).received.messages).toHaveLength(4);
     });
 
+    test("explains that a group's `id` from the API is not its key", async () => {
+      await addIncident();
+      const { id, consumer } = (await on.jobs.inbox.groups()).groups[0]!;
+
+      expect(await operator.types('messages', '--consumer', consumer, '--group', id)).toMatchObject({
+        code: 1,
+        err: expect.stringContaining('--group takes the eight-character key'),
+      });
+    });
+
     test("changes nothing if it is unknown, empty, another consumer's or given without a consumer", async () => {
       await addIncident();
       await add({ id: 'own', isOwn: true });

@@ -32,12 +32,27 @@ export function groupKey({ state, name, version, reason, pattern }: DeadLetterGr
 }
 
 /**
+ * The key in `--group`, if that is given.
+ *
+ * @throws CliError for other text, such as a group's `id` from the API
+ */
+export function typedGroupKey(values: Invocation['values']): string | undefined {
+  const key = values.text('group')?.trim().toLowerCase();
+  if (key !== undefined && !/^[0-9a-f]{8}$/.test(key)) {
+    const message = '--group takes the eight-character key that `status` prints, not the `id` that `groups()` returns.';
+    throw new CliError('NOT_FOUND', exitCodes.problemFound, message);
+  }
+
+  return key;
+}
+
+/**
  * Narrows the filter to the group of `--group`, if that is given.
  *
  * @throws CliError if none of the latest 10,000 dead letters that match the filter is in that group
  */
 export async function withGroup({ jobs, values }: Invocation, filter: JobFilter): Promise<Selection> {
-  const key = values.text('group')?.trim().toLowerCase();
+  const key = typedGroupKey(values);
   if (key === undefined) {
     return filter;
   }

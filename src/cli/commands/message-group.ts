@@ -5,6 +5,7 @@ import { CliError, exitCodes } from '../cli-error.ts';
 import type { Options } from '../options/option.ts';
 import { shellQuote } from '../output/format.ts';
 import type { Invocation } from './command.ts';
+import { typedGroupKey } from './failure-group.ts';
 
 export const messageGroupOption: Options = {
   group: { value: 'KEY', summary: 'Only the dead letters of a group, by the key that `status` and `messages` print.' },
@@ -33,7 +34,7 @@ export async function selectedGroup(
   { jobs, values }: Invocation,
   { keys: _, ids: __, ...filter }: InboxFilter,
 ): Promise<InboxGroup | undefined> {
-  const key = values.text('group')?.trim().toLowerCase();
+  const key = typedGroupKey(values);
   if (key === undefined) {
     return undefined;
   }
