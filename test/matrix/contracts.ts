@@ -49,6 +49,8 @@ export interface Role {
   readonly recoveryDelay?: number;
   /** How long a slow item may wait for the earlier slow items of its key, in seconds. @default 0 */
   readonly slowKeyDelay?: number;
+  /** The key that an item's transaction locks, if any. A frozen process keeps those locks. */
+  lockedKeyOf?(id: string): string | null;
   /** The documented limit of `stop()` in an outage, in seconds. @default an executor's */
   readonly stopLimit?: number;
   /** How many connections it may open outside the pool, to cancel abandoned statements. @default 0 */

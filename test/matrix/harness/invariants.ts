@@ -6,7 +6,7 @@ import type { Worker } from './worker.ts';
 /** `drainTimeout`, `abortGrace` and the last try, in seconds. */
 export const stopLimit = 30 + 5 + 2;
 /** An expired lease, the maintenance turn that notices it, and a slow callback. */
-const recoveryLimit = 6 * lease;
+export const recoveryLimit = 6 * lease;
 /** MikroORM's default pool, and the listener. */
 const maxConnections = 11;
 /** One for the relay and one for the consumer, and for each the one that it replaces. */

@@ -68,6 +68,7 @@ function replaying(broker: QueueBroker): Role {
     ...role,
     name: `replaying dead letters of ${broker.name}`,
     exemptions: { ...role.exemptions, 'missing migration': 'the items would be dropped with their table' },
+    lockedKeyOf: keyOf,
     add: async (cell, ids, flaw) => {
       const receipts = await cell.sql<{ id: string }>('select message_id as id from durable_inbox_message');
       const dead = ids.filter(id => !isLive(id) && !receipts.some(receipt => receipt.id === id));
