@@ -41,6 +41,8 @@ import { ReceiptGroups } from './receipt-groups.ts';
  */
 interface Suspect {
   readonly answer: 'suspect';
+  /** An earlier try has already taken over the expired lease, and then snoozed or found its key locked. */
+  readonly wasPostponed: boolean;
 }
 
 type Lease = Pick<Receipt, 'token' | 'leaseUntil'>;
@@ -260,7 +262,7 @@ function answerFor(stored: ReceiptRow, delivery: Delivery, now: Micros): Acquire
       const until = Number(stored.busyUntil);
       const isSuspect = stored.state === 'processing' || stored.lastError === leaseExpiredError;
       return isSuspect && until <= now
-        ? { answer: 'suspect' }
+        ? { answer: 'suspect', wasPostponed: stored.state === 'failed' }
         : { answer: 'busy', until, isAwaitingRetry: stored.state === 'failed' };
     }
   }

@@ -115,6 +115,20 @@ forEachDriver(driver => {
       expect(await receiptOf(world)).toMatchObject({ failureCount: 2 });
     });
 
+    test('is logged once, however often the suspect is postponed', async () => {
+      const recoveries = () => world.logged.filter(({ event }) => event === 'message_recovered');
+      await lapse();
+      for (let snoozes = 0; snoozes < 3; snoozes++) {
+        expect(await consume(throwing(new SnoozeError(1000)))).toMatchObject({ outcome: 'snoozed' });
+        world.time.advance(1000);
+      }
+      expect(recoveries()).toMatchObject([{ messageId: 'm-1', failures: 1 }]);
+
+      await lapse();
+      await consume();
+      expect(recoveries()).toMatchObject([{ failures: 1 }, { failures: 2 }]);
+    });
+
     if (driver !== 'sqlite') {
       test('makes a message wait for another suspect, while other messages run', async () => {
         await lapse('first');
