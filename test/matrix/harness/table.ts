@@ -63,7 +63,13 @@ export async function withoutMissingBrokers(cell: TableCell): Promise<TableCell>
 export async function runCell({ fault, ...column }: TableCell): Promise<void> {
   const receiver = (await column.role.broker?.create()) ?? null;
   const needsOwnServer = fault.needsOwnServer ?? column.database.ownServerFaults?.includes(fault.name) ?? false;
-  const instance = await column.database.create({ needsOwnServer, encoding: fault.encoding ?? null });
+  const instance = await column.database
+    .create({ needsOwnServer, encoding: fault.encoding ?? null })
+    .catch(async error => {
+      // Its proxy would keep the process alive.
+      await receiver?.drop();
+      throw error;
+    });
   const cell = new Cell(column, instance, receiver);
 
   try {
