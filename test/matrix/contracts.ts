@@ -210,6 +210,8 @@ export interface Incoming {
   readonly document: string;
   /** Only Kafka has partitions. @default the producer's choice */
   readonly partition?: number;
+  /** Kafka's timestamp, which orders dead letters, so it must be in the workers' virtual time. @default the real time */
+  readonly sentAt?: number;
 }
 
 /** Overrides what a role would choose for a message. */

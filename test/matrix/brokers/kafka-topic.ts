@@ -40,7 +40,12 @@ export class KafkaTopic implements Queue {
 
     await this.#peer.send(
       this.name,
-      messages.map(({ key, document, partition }) => ({ key, value: document, partition })),
+      messages.map(({ key, document, partition, sentAt }) => ({
+        key,
+        value: document,
+        partition,
+        timestamp: sentAt?.toString(),
+      })),
     );
   }
 
@@ -72,7 +77,10 @@ export class KafkaTopic implements Queue {
   }
 
   async #create(): Promise<void> {
-    await this.#peer.createTopic(this.name, partitionCount);
+    // Virtual time is years ahead of the broker's clock.
+    await this.#peer.createTopic(this.name, partitionCount, {
+      'message.timestamp.after.max.ms': Number.MAX_SAFE_INTEGER,
+    });
     this.#isDeleted = false;
   }
 

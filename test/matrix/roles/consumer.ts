@@ -139,6 +139,7 @@ export function publish(cell: Cell, ids: readonly string[], key = (id: string) =
     key: key(id),
     document: JSON.stringify(messageOf(cell, id)),
     partition: cell.placements.get(id)?.partition,
+    sentAt: cell.now,
   });
 
   return (cell.receiver as Queue).publish(ids.map(incoming));
