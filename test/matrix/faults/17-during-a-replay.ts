@@ -1,11 +1,13 @@
 import type { Fault, Outage } from '../contracts.ts';
-import { accountCount, deadLetterCount, hasReplayed, isDeadLetter } from '../harness/accounts.ts';
+import { accountCount, deadLetterCount, isDeadLetter, replayCount } from '../harness/accounts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
 import { check, expectProgress, expectSign, stopLimit } from '../harness/invariants.ts';
 import type { Worker } from '../harness/worker.ts';
 
 /** The documented time from a request to the first ordered replay, and a second for the turns. */
 const replayDelay = 15 + 1;
+/** An announcement lasts a lease and 15 s. One poll finds it, and a later one deletes it. */
+const announcementExpiry = lease + 15 + 2 * 5 + 1;
 
 export const faults: Fault[] = [
   duringReplay('no fault', async () => {}),
@@ -20,6 +22,7 @@ export const faults: Fault[] = [
     await expectSign(cell, 'takeover');
   }),
   duringReplay('SIGSTOP of the replaying replica', async cell => {
+    await untilMidway(cell);
     const worker = await untilReplaying(cell);
     await worker.block();
     worker.freeze();
@@ -46,11 +49,13 @@ export const faults: Fault[] = [
   }),
   ...(['down', 'silent'] as const).map(outage => duringReplay(`database ${outage}`, cell => cutOff(cell, outage))),
   duringReplay('lost COMMIT replies', async cell => {
-    await untilReplaying(cell);
+    await untilMidway(cell);
     const restore = cell.instance.loseCommitReplies!();
 
     await traffic(cell, lease / 2);
     await restore();
+    // A replica doesn't know of an announcement whose reply it has lost, so that one must expire.
+    await traffic(cell, announcementExpiry);
   }),
   duringReplay('broker down', async cell => {
     // A replica can compete with its own lost connection.
@@ -92,14 +97,16 @@ async function storeDeadLetters(cell: Cell): Promise<void> {
   check('Safety', stored === deadLetterCount ? [] : [`${stored} of ${deadLetterCount} dead letters are stored`]);
 }
 
-/** Returns the replica that has begun to replay, while its callbacks are between their read and their write. */
+/** Returns the replica that starts the next replay, while that callback is between its read and its write. */
 async function untilReplaying(cell: Cell): Promise<Worker> {
-  await trafficUntil(cell, 'the first replay', cell.role.latency, () => cell.workers.some(hasReplayed));
+  const earlier = new Map(cell.workers.map(worker => [worker, replayCount(worker)]));
+  const hasStarted = (worker: Worker) => replayCount(worker) > (earlier.get(worker) ?? 0);
+  await trafficUntil(cell, 'the next replay', cell.role.latency, () => cell.workers.some(hasStarted));
 
-  return cell.workers.find(hasReplayed)!;
+  return cell.workers.find(hasStarted)!;
 }
 
-/** After an outage, the replays may end before NATS redelivers or batches form again, so live traffic must meet them earlier. */
+/** After an outage or a freeze, the replays may end before NATS redelivers or batches form, so live traffic must meet them earlier. */
 async function untilMidway(cell: Cell): Promise<void> {
   await untilReplaying(cell);
   await traffic(cell, 8);

@@ -14,6 +14,6 @@ export function isDeadLetter(id: string): boolean {
 }
 
 /** Only a callback that has found its account reports its start, so the start of a dead letter is a replay. */
-export function hasReplayed({ starts }: Worker): boolean {
-  return starts.some(({ id }) => isDeadLetter(id));
+export function replayCount({ starts }: Worker): number {
+  return starts.filter(({ id }) => isDeadLetter(id)).length;
 }
