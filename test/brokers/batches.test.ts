@@ -316,7 +316,7 @@ for (const broker of topicServers) {
 
       expect(warn).toHaveBeenCalledWith(
         expect.objectContaining({ event: 'batch_limited' }),
-        expect.stringMatching(/raise it to \d+, unless all messages must run in order$/),
+        expect.stringMatching(/raise it to \d+, unless you rely on the order that this limit keeps$/),
       );
     });
 
