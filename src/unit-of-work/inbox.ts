@@ -41,7 +41,7 @@ import { ReceiptGroups } from './receipt-groups.ts';
  */
 interface Suspect {
   readonly answer: 'suspect';
-  /** An earlier try has already taken over the expired lease, and then snoozed or found its key locked. */
+  /** The expiry isn't new: the message has since snoozed, found its key locked, or been replayed. */
   readonly wasPostponed: boolean;
 }
 

@@ -57,7 +57,7 @@ export const faults: Fault[] = [
     name: 'lost COMMIT replies',
     run: async cell => {
       await startWorkload(cell, 0);
-      // Kafka's client fetches in real time, and no batch can begin during this fault.
+      // Only a batch that is already running can lose the reply to its COMMIT, and Kafka's client fetches in real time.
       if (cell.role.name === 'consumer of Kafka with batches') {
         await cell.until('Progress: no batch begins', lease, () => cell.starts.some(each => each.batchSize > 1), 1);
       }
