@@ -383,6 +383,16 @@ forEachDatabase(
     const inTransaction = <T>(work: (em: Em) => Promise<T>) => world.orm.em.fork().transactional(work);
     const sendIn = (em: Em, value: string) => world.jobs.in(em).signal(cart, 'j', 'item', value);
 
+    /** On MySQL and MariaDB, racing senders can deadlock, and docs/mysql.md tells them to repeat the transaction. */
+    async function sendInRace(value: string, retries = 3): ReturnType<typeof sendIn> {
+      try {
+        return await inTransaction(em => sendIn(em, value));
+      } catch (error) {
+        if (retries === 0 || (error as { errno?: number }).errno !== 1213) throw error;
+        return sendInRace(value, retries - 1);
+      }
+    }
+
     test('a transaction sends several values, and a rollback leaves no gap', async () => {
       await submit();
       await run();
@@ -405,7 +415,7 @@ forEachDatabase(
         senders.map(async sender => {
           for (const value of valuesOf(sender)) {
             if (sender < 'c') await send(value);
-            else await inTransaction(em => sendIn(em, value));
+            else await sendInRace(value);
           }
         }),
       );
@@ -417,29 +427,33 @@ forEachDatabase(
     });
 
     test('senders that race a timeout with `isLast` get `sent` for exactly the values that are read', async () => {
+      const [timedOut, refused] = [latch(), latch()];
       const sendUntilRefused = async (sender: string) => {
         for (const values: string[] = []; ;) {
           const value = `${sender}${values.length}`;
-          const answer = sender === 'a' ? (await send(value))[0] : await inTransaction(em => sendIn(em, value));
+          const answer = sender === 'a' ? (await send(value))[0] : await sendInRace(value);
           if (answer !== 'sent') return { answer, values };
 
           values.push(value);
           // The job times out as soon as it has read all values, so the next one races that timeout.
           await until(async () => !(await world.history('j')).some(step => step.endsWith(' sent')));
           // On one connection, senders and the job can take turns without end.
-          if (values.length === 10) await until(async () => (await world.stateOf('j')) === 'succeeded');
+          if (values.length === 10) await timedOut.opened;
         }
       };
       const handler = world.jobs.handler(cart, async job => {
         const items = [(await job.waitForSignal('item', aDay))!.value];
         for (let item; (item = await job.waitForSignal('item', { timeout: 0, isLast: true }));) items.push(item.value);
+        timedOut.open();
+        // Once the job has succeeded, a sender with an old snapshot may get `finished` instead.
+        await refused.opened;
         return items;
       });
       const senders = ['a', 'b', 'c'];
       await submit();
       await world.start([handler]);
 
-      const sent = await Promise.all(senders.map(sendUntilRefused));
+      const sent = await Promise.all(senders.map(sendUntilRefused)).finally(() => refused.open());
       await until(async () => (await world.stateOf('j')) === 'succeeded');
 
       const items = (await result()) as string[];
