@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '
 import type { EntityManager } from '@mikro-orm/core';
 import type { EntityManager as SqlEntityManager } from '@mikro-orm/postgresql';
 import { z } from 'zod';
+import type { Logger } from '../../src/core/basics/logger.ts';
 import {
   defineMessage,
   jobEntities,
@@ -310,7 +311,7 @@ for (const broker of topicServers) {
 
     test('a limit of one is reported with the order that raising it would end', async () => {
       const queue = await openQueue(undefined, 1);
-      const warn = jest.spyOn(log, 'warn');
+      const warn = jest.spyOn(log as Logger, 'warn');
 
       await queue.consume(messageBatchHandler({}, write), isNats ? {} : { prefetch: 1 });
 
