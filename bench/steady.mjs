@@ -1,7 +1,7 @@
 /*
  * Do latency, tables, indexes and the heap level off under a steady load, with autovacuum and retention on?
  *
- *   npm run bench -- steady [--minutes 15] [--rate 50]
+ *   npm run bench -- steady [--minutes 30] [--rate 50]
  *
  * Exits with 1 if an effect is missing or repeated, or if a size or count keeps growing.
  */
@@ -15,7 +15,7 @@ import { minutesTable, verdictOf } from './steady/report.mjs';
 import { startSampler } from './steady/sampler.mjs';
 
 const { values: options } = parseArgs({
-  options: { minutes: { type: 'string', default: '15' }, rate: { type: 'string', default: '50' } },
+  options: { minutes: { type: 'string', default: '30' }, rate: { type: 'string', default: '50' } },
 });
 const [minutes, rate] = ['minutes', 'rate'].map(positiveInteger);
 const perMinute = rate * 60;

@@ -1,8 +1,8 @@
 import { median, sum } from '../measure/numbers.mjs';
 import { format, table } from '../report/table.mjs';
 
-/** In a shorter run, the tables are still filling during the middle third. */
-const leastMinutes = 15;
+/** Indexes can take ten minutes to reach their steady size, so in a shorter run they still fill during the middle third. */
+const leastMinutes = 30;
 /** What grows in proportion to the messages is 1.6 times as large in the last third as in the middle one. */
 const defaultLimit = 1.2;
 /** Below this size, a few pages would decide the verdict. */
