@@ -45,6 +45,7 @@ forEachDriver(driver => {
   const consume = (work = succeed, id = 'm-1') => world.unitOfWork.consume(aMessage({ id }), 'billing', work);
   const operator = () => new Jobs<Em>({ orm: world.orm, clock: world.time }).inbox;
   const listed = async () => (await operator().list()).messages;
+  const recoveries = () => world.logged.filter(({ event }) => event === 'message_recovered');
   const brokerInbox = (unitOfWork: { consume: Consume } = world.unitOfWork) =>
     new BrokerInbox<Em>(
       { unitOfWork },
@@ -116,7 +117,6 @@ forEachDriver(driver => {
     });
 
     test('is logged once, however often the suspect is postponed', async () => {
-      const recoveries = () => world.logged.filter(({ event }) => event === 'message_recovered');
       await lapse();
       for (let snoozes = 0; snoozes < 3; snoozes++) {
         expect(await consume(throwing(new SnoozeError(1000)))).toMatchObject({ outcome: 'snoozed' });
@@ -127,6 +127,18 @@ forEachDriver(driver => {
       await lapse();
       await consume();
       expect(recoveries()).toMatchObject([{ failures: 1 }, { failures: 2 }]);
+    });
+
+    test('is not logged again when the dead-lettered suspect is replayed', async () => {
+      world = await refresh(world, { maxFailures: 0 });
+      await lapse();
+      await lapse();
+      expect(await consume(uncalled)).toMatchObject({ outcome: 'dead_lettered' });
+
+      await operator().replay('m-1', 'billing');
+
+      expect(await consume()).toMatchObject({ outcome: 'processed' });
+      expect(recoveries()).toMatchObject([{ failures: 1 }]);
     });
 
     if (driver !== 'sqlite') {
