@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import { retryDownload } from './retry-download.ts';
 
 /** Installs conda-forge packages with micromamba, unless they are cached, and returns their `bin` folder. */
 export function condaPrograms(name: string, ...specs: readonly string[]): string {
@@ -9,7 +10,7 @@ export function condaPrograms(name: string, ...specs: readonly string[]): string
 
   if (!fs.existsSync(isDone)) {
     const args = ['create', '--yes', '--quiet', '--prefix', prefix, '-c', 'conda-forge', ...specs];
-    execFileSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] });
+    retryDownload(name, () => execFileSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] }));
     fs.writeFileSync(isDone, '');
   }
 

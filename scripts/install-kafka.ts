@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
+import { retryDownload } from './retry-download.ts';
 
 const root = path.join(import.meta.dirname, '..');
 const cache = path.join(root, 'node_modules/.cache');
@@ -22,7 +23,8 @@ export function installKafkaBroker(version = process.env.KAFKA_VERSION ?? '4.4.0
     if (fs.existsSync(isDone)) return;
 
     const properties = [`-Dkafka.version=${version}`, `-DoutputDirectory=${folder}`];
-    run('mvn', ['--batch-mode', '--quiet', 'dependency:copy-dependencies', ...properties], compat);
+    const args = ['--batch-mode', '--quiet', 'dependency:copy-dependencies', ...properties];
+    retryDownload('Kafka', () => run('mvn', args, compat));
     fs.writeFileSync(isDone, '');
   });
 
@@ -36,7 +38,7 @@ export function installKafkaBroker(version = process.env.KAFKA_VERSION ?? '4.4.0
 export function installKafkaClient({ optimized = false } = {}): void {
   exclusively(() => {
     if (!isClientUsable() || (optimized && fs.existsSync(unoptimizedMark))) {
-      run('npm', ['ci', ...npmFlags], compat);
+      retryDownload(packageName, () => run('npm', ['ci', ...npmFlags], compat));
       // The client's own fallback would download and compile OpenSSL, curl and more.
       spawnSync('node-pre-gyp', ['install'], { cwd: client, env: buildEnvironment() });
       if (!isClientUsable()) compileClient(optimized);
@@ -109,7 +111,9 @@ function folderWithNodeHeaders(): string {
   const found = folders.find(folder => fs.existsSync(path.join(folder, 'include/node/node.h')));
   if (found !== undefined) return found;
 
-  run('npm', ['install', `${name}@${process.versions.node}`, '--no-save', ...npmFlags], compat);
+  retryDownload(name, () =>
+    run('npm', ['install', `${name}@${process.versions.node}`, '--no-save', ...npmFlags], compat),
+  );
 
   return path.join(compat, 'node_modules', name);
 }

@@ -1,18 +1,20 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import { retryDownload } from './retry-download.ts';
 
 /** Installs test/compat/mikro-orm-<version>, unless the installation already matches its lock file. */
 export function installMikroOrm(version) {
   const folder = folderOf(version);
   if (!isInstalled(folder)) {
-    const { status } = spawnSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
-      cwd: folder,
-      stdio: 'inherit',
-      // Without a prebuilt binary, optimizing SQLite takes minutes longer than it saves in the tests.
-      env: { CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max', ...process.env },
-    });
-    if (status !== 0) process.exit(status ?? 1);
+    retryDownload(`MikroORM ${version}`, () =>
+      execFileSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
+        cwd: folder,
+        stdio: 'inherit',
+        // Without a prebuilt binary, optimizing SQLite takes minutes longer than it saves in the tests.
+        env: { CFLAGS: '-O0', CXXFLAGS: '-O0', JOBS: 'max', ...process.env },
+      }),
+    );
   }
 
   // Both installations of MikroORM 6 use the same `sqlite3`, which may have to be compiled.

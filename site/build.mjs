@@ -2,6 +2,7 @@
 //   [SITE_URL=<where it will be published>] npm run docs -- site [--serve]
 import fs from 'node:fs';
 import { parseArgs } from 'node:util';
+import { retryDownload } from '../scripts/retry-download.ts';
 import { report, run } from '../scripts/run.mjs';
 import { linkProblems } from './links.mjs';
 import { pagesFolder, siteFolder } from './locations.mjs';
@@ -14,7 +15,9 @@ report("the manual's index", indexProblems());
 if (process.exitCode) process.exit();
 
 // The site has its own packages, so that the repository's `npm ci` does not install them.
-run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], { cwd: siteFolder });
+retryDownload("the site's packages", () =>
+  run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], { cwd: siteFolder }),
+);
 const { build, serve } = await import('vitepress');
 const { searchProblems } = await import('./search.mjs');
 

@@ -1,0 +1,17 @@
+const maxAttempts = 3;
+
+/**
+ * Calls `download` up to three times, until it doesn't throw. npm retries a failed request, but not a response that breaks off, so
+ * one dropped connection would fail the whole check.
+ */
+export function retryDownload(subject: string, download: () => void): void {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      download();
+      return;
+    } catch (error) {
+      if (attempt === maxAttempts) throw error;
+      console.warn(`Installing ${subject} failed in attempt ${attempt} of ${maxAttempts}. Retrying.\n${String(error)}`);
+    }
+  }
+}

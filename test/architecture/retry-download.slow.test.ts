@@ -1,0 +1,51 @@
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { retryDownload } from '../../scripts/retry-download.ts';
+
+/** A registry with one package, whose first responses break off. It has its own process, because `retryDownload` blocks this one. */
+const registryProgram = `
+  let brokenResponses = Number(process.argv[1]);
+  const body = JSON.stringify({ name: 'sample', 'dist-tags': { latest: '1.2.3' }, versions: { '1.2.3': { version: '1.2.3' } } });
+  const server = require('node:http').createServer((request, response) => {
+    response.writeHead(200, { 'content-type': 'application/json', 'content-length': body.length });
+    if (brokenResponses-- > 0) response.write(body.slice(0, 10), () => response.destroy());
+    else response.end(body);
+  });
+  server.listen(0, '127.0.0.1', () => process.stdout.write('http://127.0.0.1:' + server.address().port));
+  process.stdin.resume().on('end', () => process.exit());`;
+
+async function downloadVersion(brokenResponses: number) {
+  const registry = spawn(process.execPath, ['-e', registryProgram, String(brokenResponses)]);
+  const [url] = await once(registry.stdout, 'data');
+  const cache = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-npm-'));
+  const flags = [`--registry=${url}`, `--cache=${cache}`, '--noproxy=127.0.0.1', '--no-update-notifier'];
+  const outcome: { attempts: number; version?: string; error?: string } = { attempts: 0 };
+
+  try {
+    retryDownload('a sample package', () => {
+      outcome.attempts++;
+      const args = ['view', 'sample', 'version', '--loglevel=error', ...flags];
+      outcome.version = execFileSync('npm', args, { encoding: 'utf8', stdio: 'pipe' }).trim();
+    });
+  } catch (error) {
+    outcome.error = String(error);
+  } finally {
+    registry.kill();
+    fs.rmSync(cache, { recursive: true });
+  }
+
+  return outcome;
+}
+
+describe('retryDownload', () => {
+  test('repeats npm until a response arrives whole', async () => {
+    expect(await downloadVersion(1)).toEqual({ attempts: 2, version: '1.2.3' });
+  });
+
+  test("throws npm's error after three broken responses", async () => {
+    expect(await downloadVersion(3)).toEqual({ attempts: 3, error: expect.stringContaining('ECONNRESET') });
+  });
+});
