@@ -1,9 +1,9 @@
 // Installs what the Kafka tests and benchmarks need, unless it is there: node scripts/install-kafka.ts [--optimized]
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
+import { withInstallLock } from './install-lock.ts';
 import { retryDownload } from './retry-download.ts';
 
 const root = path.join(import.meta.dirname, '..');
@@ -19,7 +19,7 @@ export function installKafkaBroker(version = process.env.KAFKA_VERSION ?? '4.4.0
   const folder = path.join(cache, `kafka-${version}`);
   const isDone = path.join(folder, 'is-complete');
 
-  exclusively(() => {
+  withInstallLock('kafka', () => {
     if (fs.existsSync(isDone)) return;
 
     const properties = [`-Dkafka.version=${version}`, `-DoutputDirectory=${folder}`];
@@ -36,7 +36,7 @@ export function installKafkaBroker(version = process.env.KAFKA_VERSION ?? '4.4.0
  * Without a prebuilt binary it is compiled, and `optimized`, which benchmarks need, makes that take much longer.
  */
 export function installKafkaClient({ optimized = false } = {}): void {
-  exclusively(() => {
+  withInstallLock('kafka', () => {
     if (!isClientUsable() || (optimized && fs.existsSync(unoptimizedMark))) {
       retryDownload(packageName, () => run('npm', ['ci', ...npmFlags], compat));
       // The client's own fallback would download and compile OpenSSL, curl and more.
@@ -50,23 +50,6 @@ export function installKafkaClient({ optimized = false } = {}): void {
       fs.symlinkSync(path.relative(path.dirname(link), client), link);
     }
   });
-}
-
-/** Test files install side by side. SQLite's lock is portable, and ends with a killed process. */
-function exclusively(work: () => void): void {
-  const Database = createRequire(import.meta.url)('better-sqlite3') as new (
-    file: string,
-    options: { timeout: number },
-  ) => { exec(sql: string): void; close(): void };
-
-  fs.mkdirSync(cache, { recursive: true });
-  const lock = new Database(path.join(cache, 'kafka.lock'), { timeout: 3_600_000 });
-  try {
-    lock.exec('begin immediate');
-    work();
-  } finally {
-    lock.close();
-  }
 }
 
 function isClientUsable(): boolean {

@@ -10,8 +10,11 @@ export function retryDownload(subject: string, download: () => void): void {
       download();
       return;
     } catch (error) {
-      if (attempt === maxAttempts) throw error;
-      console.warn(`Installing ${subject} failed in attempt ${attempt} of ${maxAttempts}. Retrying.\n${String(error)}`);
+      const isProgramMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+      if (attempt === maxAttempts || isProgramMissing) throw error;
+      process.stderr.write(
+        `${String(error)}\nInstalling ${subject} again, attempt ${attempt + 1} of ${maxAttempts}.\n`,
+      );
     }
   }
 }

@@ -15,9 +15,10 @@ report("the manual's index", indexProblems());
 if (process.exitCode) process.exit();
 
 // The site has its own packages, so that the repository's `npm ci` does not install them.
-retryDownload("the site's packages", () =>
-  run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], { cwd: siteFolder }),
-);
+retryDownload("the site's packages", () => {
+  run('npm', ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund'], { cwd: siteFolder });
+  run(process.execPath, ['../scripts/check-binaries.mjs'], { cwd: siteFolder });
+});
 const { build, serve } = await import('vitepress');
 const { searchProblems } = await import('./search.mjs');
 

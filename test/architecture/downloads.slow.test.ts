@@ -1,4 +1,4 @@
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -47,5 +47,43 @@ describe('retryDownload', () => {
 
   test("throws npm's error after three broken responses", async () => {
     expect(await downloadVersion(3)).toEqual({ attempts: 3, error: expect.stringContaining('ECONNRESET') });
+  });
+
+  test("doesn't repeat a program that is missing", () => {
+    let attempts = 0;
+    const download = () => {
+      attempts++;
+      execFileSync(path.join(import.meta.dirname, 'missing-program'));
+    };
+
+    expect(() => retryDownload('a sample package', download)).toThrow('ENOENT');
+    expect(attempts).toBe(1);
+  });
+});
+
+describe('check-binaries.mjs', () => {
+  const thisPlatform = { os: [process.platform], cpu: [process.arch] };
+  const packages = {
+    'node_modules/tool': { optionalDependencies: { 'tool-gnu': '1', 'tool-musl': '1', 'tool-other': '1' } },
+    'node_modules/tool-gnu': thisPlatform,
+    'node_modules/tool-musl': thisPlatform,
+    'node_modules/tool-other': { ...thisPlatform, os: ['other'] },
+  };
+
+  test.each([
+    { installed: ['tool', 'tool-gnu'], status: 0 },
+    { installed: ['tool'], status: 1 },
+    { installed: [], status: 0 },
+  ])('exits with $status if $installed is installed', ({ installed, status }) => {
+    const cwd = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-npm-'));
+    fs.writeFileSync(path.join(cwd, 'package-lock.json'), JSON.stringify({ packages }));
+    for (const name of installed) fs.mkdirSync(path.join(cwd, 'node_modules', name), { recursive: true });
+
+    const script = path.join(import.meta.dirname, '../../scripts/check-binaries.mjs');
+    const result = spawnSync(process.execPath, [script], { cwd, encoding: 'utf8' });
+    fs.rmSync(cwd, { recursive: true });
+
+    expect(result.status).toBe(status);
+    expect(result.stderr.includes('node_modules/tool lacks its binary')).toBe(status === 1);
   });
 });
