@@ -8,9 +8,11 @@ import { retryDownload } from './retry-download.ts';
 export function condaPrograms(name: string, ...specs: readonly string[]): string {
   const prefix = path.join(import.meta.dirname, '../node_modules/.cache', name);
   const isDone = path.join(prefix, 'is-complete');
+  const bin = path.join(prefix, 'bin');
+  if (fs.existsSync(isDone)) return bin;
 
   withInstallLock(name, () => {
-    if (fs.existsSync(isDone)) return;
+    if (fs.existsSync(isDone)) return; // another process has installed them meanwhile
 
     const args = ['create', '--yes', '--quiet', '--prefix', prefix, '-c', 'conda-forge', ...specs];
     retryDownload(name, () => {
@@ -20,5 +22,5 @@ export function condaPrograms(name: string, ...specs: readonly string[]): string
     fs.writeFileSync(isDone, '');
   });
 
-  return path.join(prefix, 'bin');
+  return bin;
 }

@@ -2,7 +2,7 @@ const maxAttempts = 3;
 
 /**
  * Calls `download` up to three times, until it doesn't throw. npm retries a failed request, but not a response that breaks off, so
- * one dropped connection would fail the whole check.
+ * one dropped connection would fail the whole check. A missing or interrupted program isn't retried.
  */
 export function retryDownload(subject: string, download: () => void): void {
   for (let attempt = 1; ; attempt++) {
@@ -10,8 +10,8 @@ export function retryDownload(subject: string, download: () => void): void {
       download();
       return;
     } catch (error) {
-      const isProgramMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
-      if (attempt === maxAttempts || isProgramMissing) throw error;
+      const { code, signal } = error as { code?: string; signal?: string | null };
+      if (attempt === maxAttempts || code === 'ENOENT' || signal) throw error;
       process.stderr.write(
         `${String(error)}\nInstalling ${subject} again, attempt ${attempt + 1} of ${maxAttempts}.\n`,
       );

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { expect, jest, test } from '@jest/globals';
 import { retryDownload } from '../../scripts/retry-download.ts';
 
 /** A registry with one package, whose first responses break off. It has its own process, because `retryDownload` blocks this one. */
@@ -41,22 +42,34 @@ async function downloadVersion(brokenResponses: number) {
 }
 
 describe('retryDownload', () => {
+  // In the log of a check, these expected errors would look like real ones.
+  let warnings: string;
+  beforeEach(() => {
+    warnings = '';
+    jest.spyOn(process.stderr, 'write').mockImplementation(text => Boolean((warnings += String(text))));
+  });
+  afterEach(() => jest.restoreAllMocks());
+
   test('repeats npm until a response arrives whole', async () => {
     expect(await downloadVersion(1)).toEqual({ attempts: 2, version: '1.2.3' });
+    expect(warnings).toMatch(/ECONNRESET.*Installing a sample package again, attempt 2 of 3/s);
   });
 
   test("throws npm's error after three broken responses", async () => {
     expect(await downloadVersion(3)).toEqual({ attempts: 3, error: expect.stringContaining('ECONNRESET') });
   });
 
-  test("doesn't repeat a program that is missing", () => {
+  test.each([
+    { state: 'missing', program: path.join(import.meta.dirname, 'missing-program') },
+    { state: 'interrupted', program: process.execPath },
+  ])("doesn't repeat a program that is $state", ({ program }) => {
     let attempts = 0;
     const download = () => {
       attempts++;
-      execFileSync(path.join(import.meta.dirname, 'missing-program'));
+      execFileSync(program, ['-e', 'process.kill(process.pid, "SIGINT")']);
     };
 
-    expect(() => retryDownload('a sample package', download)).toThrow('ENOENT');
+    expect(() => retryDownload('a sample package', download)).toThrow(program);
     expect(attempts).toBe(1);
   });
 });
