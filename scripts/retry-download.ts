@@ -2,7 +2,7 @@ const maxAttempts = 3;
 
 /**
  * Calls `download` up to three times, until it doesn't throw. npm retries a failed request, but not a response that breaks off, so
- * one dropped connection would fail the whole check. A missing or interrupted program isn't retried.
+ * one dropped connection would fail the whole check. The error of `execFileSync` for a missing or killed program ends the attempts.
  */
 export function retryDownload(subject: string, download: () => void): void {
   for (let attempt = 1; ; attempt++) {

@@ -61,7 +61,7 @@ describe('retryDownload', () => {
 
   test.each([
     { state: 'missing', program: path.join(import.meta.dirname, 'missing-program') },
-    { state: 'interrupted', program: process.execPath },
+    { state: 'killed', program: process.execPath },
   ])("doesn't repeat a program that is $state", ({ program }) => {
     let attempts = 0;
     const download = () => {
