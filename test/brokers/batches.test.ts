@@ -144,10 +144,13 @@ for (const broker of topicServers) {
       const messages = messagesOf(30);
       const bad = messages[20]!;
       await queue.send(messages);
-      let [running, most] = [0, 0];
+      let [running, most, startedAlone] = [0, 0, 0];
 
       const handler = messageBatchHandler({}, async (unit, members) => {
         most = Math.max(most, ++running);
+        // Short handlers overlap only by chance, so the first lone member after the split waits for the second.
+        const isAloneAfterSplit = members.length === 1 && log.of('batch_split').length > 0;
+        if (isAloneAfterSplit && ++startedAlone === 1) await eventually(() => startedAlone > 1);
         await write(unit, members);
         running--;
         if (idsOf(members).includes(bad.id)) throw new PermanentError('bad');
