@@ -2,7 +2,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { InboxQueries, OutboxQueries } from '../core/contracts/messages.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
-import type { MessagingProblems } from '../core/events/problems.ts';
+import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
 import type { RecurringAdminStore, Store } from '../core/contracts/store.ts';
 import type { LimitKeyStore } from '../core/contracts/limits.ts';
 
@@ -18,6 +18,7 @@ export interface ControlStores {
   readonly outbox?: OutboxQueries;
   readonly inbox?: InboxQueries;
   readonly messagingProblems?: Pick<MessagingProblems, 'current'>;
+  readonly databaseWatch?: Pick<DatabaseWatch, 'current'> | undefined;
   /** Returns the tables that the database role may not read, such as `inbox`. @throws SchemaMissingError */
   readonly checkSchema?: () => Promise<readonly string[]>;
 }

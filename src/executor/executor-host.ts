@@ -1,6 +1,6 @@
 import type { Clock } from '../core/basics/clock.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
-import type { MessagingProblems } from '../core/events/problems.ts';
+import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
 import type { ExecutorEnvironment } from '../core/contracts/executor-environment.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
 import type { Logger } from '../core/basics/logger.ts';
@@ -34,6 +34,7 @@ export type RunningHost<Em> = ExecutorHost<Em> &
     /** Stages the members of batches. Without it, handlers with steps are refused. */
     readonly stage?: Stage;
     readonly messagingProblems?: MessagingProblems;
+    readonly databaseWatch?: DatabaseWatch | undefined;
     /** The default `pollInterval`, if processes rely on polling. Cancel requests are then polled for too. */
     readonly pollIntervalMs?: number | undefined;
     /**

@@ -42,6 +42,6 @@ function problemIn({ storage, schema, ...others }: Health['checks']): string | u
     return schema.problem?.includes('lacks privileges') ? 'privileges are missing' : 'tables are missing';
   }
 
-  const problems = Object.values(others).flatMap(({ problem }) => problem ?? []);
+  const problems = [storage, ...Object.values(others)].flatMap(({ problem }) => problem ?? []);
   return problems.length === 0 ? undefined : problems.join('; ');
 }

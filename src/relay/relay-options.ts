@@ -5,7 +5,7 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { OutboxStore } from '../core/contracts/messages.ts';
 import type { EventStream } from '../core/events/event-stream.ts';
-import type { MessagingProblems } from '../core/events/problems.ts';
+import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
@@ -115,6 +115,7 @@ export interface RelayHost {
   readonly logger: Logger;
   readonly events: EventStream;
   readonly messagingProblems: MessagingProblems;
+  readonly databaseWatch?: DatabaseWatch | undefined;
   /** From 0 (inclusive) to 1, such as `Math.random`. */
   readonly random: () => number;
   /** @default none */

@@ -41,7 +41,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
     await listener.stop();
     expect(heard).toEqual(['news']);
     expect(log.entries).toMatchObject([
-      { level: 'warn', event: 'listen_deaf' },
+      { level: 'warn', event: 'listen_lost' },
       { level: 'info', event: 'listen_recovered' },
     ]);
     await proxy.stop();

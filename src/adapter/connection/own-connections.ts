@@ -3,9 +3,14 @@ import { AsyncResource } from 'node:async_hooks';
 import { uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { ormClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
+import { ormClientOf, ormConnectionOf, poolKeyOf } from '../drivers/mikro-orm.ts';
+import { asLibrary } from '../patches/connection-holders.ts';
 import { freeLostConnections } from '../patches/free-lost-connections.ts';
+import { driverPoolOf } from '../patches/native-client.ts';
 import { logSideFailuresTo } from '../patches/side-logins.ts';
+import { silenceWatchOf } from '../patches/watched-pools.ts';
+import { silenceReportOf, type SilenceReport } from '../silence/silence-report.ts';
+import { WatchedCalls } from '../silence/watched-calls.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
 import { runnerOf, sql, type Command, type Run } from '../sql/statement.ts';
@@ -14,7 +19,7 @@ import { OpenCalls } from './open-calls.ts';
 import { PostgresqlPreparedStatements } from './postgresql-prepared-statements.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import { hiding, isHiddenCall, unlogged } from './query-log.ts';
-import { assertOrmOpen, checkOut, isConnected, runOn, runWithAcquireHook } from './run.ts';
+import { assertOrmOpen, checkOut, hasOneConnection, isConnected, runOn, runWithAcquireHook } from './run.ts';
 import { SqlitePreparedStatements } from './sqlite-prepared-statements.ts';
 
 /**
@@ -27,6 +32,8 @@ export class OwnConnections {
   readonly prepared: PreparedStatements | null;
   readonly logger: Logger | undefined;
   readonly openCalls: OpenCalls;
+  /** Undefined for a database in the process, which can't fall silent. */
+  readonly silence: SilenceReport | undefined;
   /** The option `sharedStatements`. */
   readonly allowsSharing: boolean | undefined;
   /**
@@ -39,6 +46,9 @@ export class OwnConnections {
   readonly #run: Run;
   #setup: DatabaseSetup | undefined;
   #patchedClient: object | undefined;
+  #watchedPoolKey: object | undefined;
+  /** Set if the pool can't be watched. */
+  #watchedCalls: WatchedCalls | undefined;
   #sessionTransactions: SessionTransactions | undefined;
 
   constructor(
@@ -55,7 +65,36 @@ export class OwnConnections {
     this.allowsSharing = allowsSharing;
     this.openCalls = new OpenCalls(em, logger);
     this.#run = runOn(em, undefined, prepared);
+    this.silence = hasOneConnection(em) ? undefined : silenceReportOf(em.getDriver());
     if (logger !== undefined) logSideFailuresTo(em, logger);
+    if (this.silence !== undefined) this.silence.logger = logger ?? this.silence.logger;
+  }
+
+  /** Runs one of the library's own calls under the pool's `SilenceWatch`. Its first statement may already hang. */
+  watched<T>(call: () => Promise<T>): Promise<T> {
+    if (this.silence === undefined) {
+      return call();
+    }
+
+    const key = poolKeyOf(this.em);
+    return key !== undefined && key === this.#watchedPoolKey
+      ? this.#asLibrary(call)
+      : this.#watchPool().then(() => this.#asLibrary(call));
+  }
+
+  #asLibrary<T>(call: () => Promise<T>): Promise<T> {
+    return this.#watchedCalls?.track(asLibrary(call)) ?? asLibrary(call);
+  }
+
+  async #watchPool(): Promise<void> {
+    await freeLostConnections(this.em);
+    // Asking for the pool, like the call itself, would reopen an ORM that was closed meanwhile.
+    assertOrmOpen(this.em);
+    const isWatched = silenceWatchOf(await driverPoolOf(this.em)) !== undefined;
+    assertOrmOpen(this.em);
+
+    this.#watchedPoolKey = poolKeyOf(this.em);
+    this.#watchedCalls = isWatched ? undefined : (this.#watchedCalls ?? new WatchedCalls(this.silence!));
   }
 
   /**

@@ -53,7 +53,7 @@ class SideConnection {
     this.#main = main;
     beforeClose(em, async () => {
       this.#isClosed = true;
-      await this.#discard(this.#opened);
+      await settlesWithin(this.#discard(this.#opened), timeoutMs);
     });
   }
 

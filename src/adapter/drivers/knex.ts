@@ -1,5 +1,6 @@
 // The parts of knex 3.1 and 3.2, and of its pool tarn 3, that the library uses with MikroORM 6. `Client` is the type of
 // the driver's connections, such as `PgClient`.
+import type { ThreadClient } from './mysql2.ts';
 import type { PgClientClass } from './pg.ts';
 
 /** knex's wrapper of the driver and the pool. */
@@ -7,8 +8,14 @@ export interface KnexClient<Client = object> {
   /** Undefined after the ORM is closed. */
   readonly pool?: TarnPool<Client>;
   readonly driverName: string;
-  /** The driver's module: `pg` has `Client`, and `sqlite3` has `Database`. */
-  readonly driver?: { readonly Client?: PgClientClass; readonly Database?: { readonly prototype: object } };
+  /** The driver's module: `pg` has `Client`, `sqlite3` has `Database`, and the others have `createConnection`. */
+  readonly driver?: {
+    readonly Client?: PgClientClass;
+    readonly Database?: { readonly prototype: object };
+    readonly createConnection?: (settings: object) => ThreadClient;
+  };
+  /** The settings of the pool's latest login. */
+  readonly connectionSettings: DriverSettings;
   /** `connection` is a function if the password is one. */
   readonly config: { readonly connection: DriverSettings | (() => Promise<DriverSettings>) };
   acquireConnection(): Promise<Client>;
@@ -49,9 +56,17 @@ export interface TarnPool<Client = object> {
   readonly destroyed: boolean;
   /** The connections that are checked out. */
   readonly used?: ReadonlyArray<{ readonly resource: Client }>;
+  readonly free?: ReadonlyArray<{ readonly resource: Client }>;
+  readonly pendingCreates?: readonly TarnLogin[];
   acquire(): { readonly promise: Promise<Client> };
-  on(event: 'acquireSuccess', listener: (eventId: number, client: Client) => void): void;
+  on(event: 'acquireSuccess' | 'createSuccess', listener: (eventId: number, client: Client) => void): void;
   on(event: 'release', listener: (client: Client) => void): void;
+}
+
+/** A connection that is being opened. If it is rejected, the pool closes the connection when it arrives. */
+export interface TarnLogin {
+  readonly deferred: object;
+  reject(error: Error): void;
 }
 
 export function isTarnPool<Client = object>(pool: Partial<TarnPool<Client>>): pool is TarnPool<Client> {

@@ -1,7 +1,8 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../core/basics/logger.ts';
-import { Backoff, nextTurn, sleep, WakeUp } from '../../core/loops/waiting.ts';
+import type { DatabaseWatch } from '../../core/events/problems.ts';
+import { Backoff, nextTurn, settlesWithin, sleep, WakeUp, withTimeout } from '../../core/loops/waiting.ts';
 import type { PgClient } from '../drivers/pg.ts';
 import { clientPoolOf, unusedPoolOf, type ClientPool } from '../patches/client-pool.ts';
 
@@ -14,6 +15,8 @@ interface ListenerDeps {
   readonly onNotification: (payload: string | undefined) => void;
   /** Called when listening starts. Earlier notifications were missed. */
   readonly onListening: () => void;
+  /** When pooled connections fall silent, this one is checked at once. */
+  readonly databaseWatch?: Pick<DatabaseWatch, 'subscribe'> | undefined;
   readonly logger: Logger;
   /** The heartbeat interval. @default three minutes */
   readonly heartbeatIntervalMs?: number;
@@ -23,6 +26,8 @@ const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /** How long to wait for the heartbeat notification to arrive. */
 const heartbeatTimeoutMs = 3000;
+/** How long the login and each `listen` may take. `pg` would wait forever. */
+const answerTimeoutMs = 30_000;
 
 /**
  * Runs LISTEN on a dedicated connection and reconnects when it is lost. A connection may look alive but receive
@@ -85,7 +90,8 @@ export class Listener {
   async #listenOn(client: PgClient, stopped: AbortSignal): Promise<void> {
     const ended = new AbortController();
     const done = AbortSignal.any([stopped, ended.signal]);
-    const received = new WakeUp();
+    const [received, doubted] = [new WakeUp(), new WakeUp()];
+    const unsubscribe = this.#deps.databaseWatch?.subscribe(() => doubted.notify());
     client.on('error', error => ended.abort(error));
     client.on('end', () => ended.abort(null));
     client.on('notification', ({ channel, payload }) => {
@@ -99,10 +105,16 @@ export class Listener {
       await Promise.race([this.#subscribe(client), sleep(null, done)]);
 
       while (!(await this.#missesHeartbeat(received, done)) && !done.aborted) {
-        await sleep(this.#deps.heartbeatIntervalMs ?? 180_000, done);
+        await doubted.wait(this.#deps.heartbeatIntervalMs ?? 180_000, done);
+        doubted.clear();
+      }
+      // A pooler answers statements, and only keeps the notifications.
+      if (!done.aborted && !(await answers(client, done))) {
+        ended.abort(new Error(`The connection had no answer within ${heartbeatTimeoutMs} ms.`));
       }
       this.#logFailure(ended.signal.aborted ? 'listen_lost' : 'listen_deaf', ended.signal.reason, stopped);
     } finally {
+      unsubscribe?.();
       ended.abort();
       await disconnect(client);
     }
@@ -110,11 +122,9 @@ export class Listener {
 
   async #subscribe(client: PgClient): Promise<void> {
     // Disable `idle_session_timeout`, which some servers set. The setting doesn't exist before PostgreSQL 14.
-    await client.query(
-      `select set_config(name, '0', false) from pg_settings where name = 'idle_session_timeout'; ` +
-        `listen ${this.#heartbeatChannel}`,
-    );
-    await client.query(`listen ${await this.#deps.channel()}`);
+    const keepOpen = `select set_config(name, '0', false) from pg_settings where name = 'idle_session_timeout'`;
+    await inTime(client.query(`${keepOpen}; listen ${this.#heartbeatChannel}`));
+    await inTime(client.query(`listen ${await this.#deps.channel()}`));
     this.#deps.onListening();
   }
 
@@ -154,6 +164,14 @@ export class Listener {
       this.#deps.logger.info({ event: 'listen_recovered' }, 'listening for notifications again');
     }
   }
+}
+
+function inTime<T>(answer: Promise<T>): Promise<T> {
+  return withTimeout(answerTimeoutMs, `The connection had no answer within ${answerTimeoutMs} ms.`, () => answer);
+}
+
+function answers(client: PgClient, done: AbortSignal): Promise<boolean> {
+  return settlesWithin(Promise.race([client.query('select 1'), sleep(null, done)]), heartbeatTimeoutMs);
 }
 
 const connectionDown = 'the LISTEN connection is down; executors rely on polling until it is restored';
@@ -214,7 +232,10 @@ async function connect(client: PgClient, stopped: AbortSignal): Promise<PgClient
   stopped.addEventListener('abort', destroy, { once: true });
 
   try {
-    await client.connect();
+    await inTime(client.connect());
+  } catch (error) {
+    destroy();
+    throw error;
   } finally {
     stopped.removeEventListener('abort', destroy);
   }

@@ -5,12 +5,14 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { byteLength, isStorable, sha256 } from '../../core/basics/text.ts';
 import type { Hint, HintListener, NotifiedLane } from '../../core/contracts/claims.ts';
+import type { DatabaseWatch } from '../../core/events/problems.ts';
 import { runDetached } from '../../core/loops/async-context.ts';
 import { mergedLanes } from '../../core/stores/claim-rules.ts';
 import { dueHint, NotificationChannel } from '../../core/stores/notification-channel.ts';
 import { isConnected } from '../connection/run.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import type { PgClient, PgPool } from '../drivers/pg.ts';
+import { asLibrary } from '../patches/connection-holders.ts';
 import type { FollowUp } from '../patches/follow-up.ts';
 import { nativeClientOf } from '../patches/native-client.ts';
 import { runnerOf, sql, type Run, type Statement } from '../sql/statement.ts';
@@ -52,6 +54,7 @@ export function createHintChannel(
     onHint: hint => hints.deliver(hint),
     // The table lookup serves all requests, so it must not inherit the committing code's context.
     table: async run => (await runDetached(() => session.locatedTables(run))).job.sql,
+    databaseWatch: session.silence,
     logger,
   });
   hints.connect(remote);
@@ -83,7 +86,7 @@ function onPool(em: EntityManager, otherwise: Run): Run {
     }
 
     try {
-      return (await pool.query(formatted(em, statement))).rows;
+      return (await asLibrary(() => pool.query(formatted(em, statement)))).rows;
     } catch (error) {
       if (pool.ending) {
         return [];
@@ -110,6 +113,7 @@ interface NotificationsDeps {
   readonly onHint: (hint: Hint) => void;
   /** Returns the schema-qualified job table name, which determines the channel name. May query the database. */
   readonly table: (run: Run) => Promise<string>;
+  readonly databaseWatch?: DatabaseWatch | undefined;
   readonly logger: Logger;
 }
 
@@ -153,6 +157,7 @@ export class Notifications {
       sendHeartbeat: channel => this.#sendHeartbeat(channel),
       onNotification: payload => hintsOf(payload, deps.sender).forEach(hint => deps.onHint(hint)),
       onListening: () => deps.onHint({ kind: 'missed' }),
+      databaseWatch: deps.databaseWatch,
       logger: deps.logger,
     });
   }

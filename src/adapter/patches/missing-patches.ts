@@ -6,10 +6,12 @@ import { isSqlite } from '../drivers/sqlite.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { hasMethods, kyselyStatusOf, nativeClientOf } from './native-client.ts';
 import { hasWaitQueue } from './pool-priority.ts';
+import { canWatch } from './watched-pools.ts';
 
 const consequences = {
   transactions: 'a write that races with a rollback can be committed',
   pool: 'connections that are lost, read-only or held by an abandoned handler are not freed, and lease renewals wait behind a backlog',
+  silence: 'a connection that falls silent is not closed, and can block an executor or a shutdown',
   sqlite: 'a job can be committed although its transaction was rolled back',
 };
 
@@ -51,7 +53,10 @@ async function missingInKysely(em: EntityManager, connection: OrmConnection): Pr
     // Without a native client, the patch watches Kysely's connection instead.
     return client === undefined || isSqlite(client) ? missing : [...missing, 'sqlite'];
   }
-  return isPoolMissing(em, connection, client) ? [...missing, 'pool'] : missing;
+  if (isPoolMissing(em, connection, client)) {
+    return [...missing, 'pool'];
+  }
+  return client !== undefined && hasWaitQueue(client) && !canWatch(client) ? [...missing, 'silence'] : missing;
 }
 
 /** False where no pool is expected: with PGlite, or a Kysely instance or dialect that the application supplies. */
@@ -75,7 +80,7 @@ function isPoolMissing(em: EntityManager, connection: OrmConnection, pool: objec
 
 function missingInKnex(em: EntityManager, { pool, driverName, driver }: KnexClient): Patch[] {
   if (!sqlDialectOf(em).hasOneWriter) {
-    return hasMethods(pool, ['on', 'acquire']) && hasWaitQueue(pool!) ? [] : ['pool'];
+    return hasMethods(pool, ['on', 'acquire']) && hasWaitQueue(pool!) ? (canWatch(pool!) ? [] : ['silence']) : ['pool'];
   }
 
   const isOrdered = driverName !== 'sqlite3' || hasMethods(driver?.Database?.prototype, ['serialize', 'parallelize']);

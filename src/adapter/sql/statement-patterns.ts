@@ -10,3 +10,6 @@ export function startingWith(words: RegExp): RegExp {
 export function consistingOf(words: RegExp): RegExp {
   return startingWith(new RegExp(`(?:${words.source})(?:;|${filler})*$`));
 }
+
+/** Matches the first statement of a transaction, as Kysely and knex send it. */
+export const beginsTransaction = startingWith(/(begin|start transaction|set transaction)\b/);

@@ -99,6 +99,8 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       const { name, host, problems = [] } = problem.executor;
       return problems.map(({ code, message }) => [`${name} on ${host} reports ${code}`, message, '→ check its log']);
     }
+    case 'database_silent':
+      return [['Connections to the database are silent', 'statements get no answer', '→ doctor']];
     case 'jobs_orphaned': {
       const jobs = formatCount(problem.count, 'running job', problem.isMore);
       return [[`${jobs} without an active executor`, 'start an executor to recover them', '→ list --state running']];

@@ -25,7 +25,7 @@ export interface Health {
   /** The worst status of the checks. */
   readonly status: HealthStatus;
   readonly checks: {
-    /** Whether the database responded within `timeout`. */
+    /** `down` unless the database responded within `timeout`, and `degraded` while other connections are silent. */
     readonly storage: HealthCheck;
     /**
      * Whether all tables and columns exist, and whether the database role has the privileges that the executors and
@@ -120,7 +120,7 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
   return {
     status: affecting.length > 0 ? 'degraded' : 'ok',
     checks: {
-      storage: healthy,
+      storage: checkOf('storage', affecting),
       schema: healthy,
       executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
       queues: { ...checkOf('queues', affecting), behind, ...(limitKeys && { limitKeys }) },
@@ -137,6 +137,7 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
 const summaries: Readonly<
   Record<Exclude<Problem['code'], 'schema_missing' | 'jobs_failed'>, readonly [keyof Health['checks'], string]>
 > = {
+  database_silent: ['storage', 'some connections to the database are silent'],
   lease_expired: ['executors', 'executors with an expired lease: %n'],
   executor_unhealthy: ['executors', 'executors that report problems: %n'],
   jobs_orphaned: ['executors', 'jobs are running under an executor that is no longer active'],

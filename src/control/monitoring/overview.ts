@@ -60,6 +60,7 @@ export interface Limits extends MessageLimits {
 
 interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFacts, StallFacts {
   readonly keys: KeyFacts;
+  readonly isDatabaseSilent: boolean;
   readonly orphans: number;
   readonly firstDueRecurring: RecurringJob | undefined;
   readonly failed: DeadLetterGroups;
@@ -125,7 +126,7 @@ export async function assess(
  *   recurring jobs or messages may grant nothing on their tables
  */
 async function readFacts(
-  { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems }: ControlStores,
+  { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems, databaseWatch }: ControlStores,
   unreadable: readonly string[],
   limits: Limits,
   clock: Clock,
@@ -173,6 +174,7 @@ async function readFacts(
     keys,
     settings,
     lag: lagOf(backlog, settings),
+    isDatabaseSilent: (databaseWatch?.current.length ?? 0) > 0,
     orphans,
     justFinished,
     firstDueRecurring,
@@ -206,6 +208,7 @@ const deadStates = ['failed', 'interrupted'] as const;
 
 /** Each rule finds one kind of problem. Their order, most serious first, is the order of `Overview.problems`. */
 const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
+  ({ isDatabaseSilent }) => (isDatabaseSilent ? [{ code: 'database_silent', affectsHealth: true }] : []),
   expiredLeases,
   unhealthyExecutors,
   orphanedJobs,

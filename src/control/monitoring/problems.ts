@@ -13,6 +13,8 @@ export type Problem = ProblemDetails & {
 type ProblemDetails =
   /** A table, column or privilege is missing. Nothing else is examined then. */
   | { readonly code: 'schema_missing'; readonly message: string }
+  /** Statements of this process get no answer, although this check's did. */
+  | { readonly code: 'database_silent' }
   /** An executor has stopped renewing its lease, and no other one has taken over its jobs yet. */
   | { readonly code: 'lease_expired'; readonly executor: ExecutorSnapshot; readonly expiredMs: number }
   /** An executor reports `problems` of its own, such as hung handlers or a failing loop. */

@@ -140,6 +140,12 @@ export class MessagingProblems {
   }
 }
 
+/** The watch for silent connections in the pools of an ORM. */
+export interface DatabaseWatch extends Pick<MessagingProblems, 'current' | 'subscribe'> {
+  /** Makes the watch hurry until an executor, relay or consumer has stopped. Settles like `stopped`. */
+  whileStopping(stopped: Promise<void>): Promise<void>;
+}
+
 /** Whether a problem is a consumer's or relay's. These are stored in one list with an executor's own problems. */
 export function isMessagingProblem({ code }: ExecutorProblem): boolean {
   return /^(consumer|relay)_/.test(code);

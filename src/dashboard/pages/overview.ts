@@ -197,6 +197,11 @@ function alertsForProblem(
         return alert('bad', text, toExecutors);
       });
     }
+    case 'database_silent': {
+      const text = html`Statements of this process get no answer from the database.
+        <span class="sub">See its log.</span>`;
+      return [alert('bad', text, toExecutors)];
+    }
     case 'jobs_orphaned': {
       const text = html`${jobsText(problem.count, problem.isMore)} ${problem.count === 1 ? 'is' : 'are'} running without
         an active executor. <span class="sub">Start an executor to recover them.</span>`;

@@ -1,6 +1,6 @@
 import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import { LoopHealth, Problems, type MessagingProblems } from '../../core/events/problems.ts';
+import { LoopHealth, Problems, type DatabaseWatch, type MessagingProblems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
 interface ProblemPublisherParts {
@@ -12,6 +12,7 @@ interface ProblemPublisherParts {
   readonly events: Pick<EventStream, 'emit'>;
   /** The health problems of message consumers and outbox relays, which have no database row of their own. */
   readonly messagingProblems?: MessagingProblems;
+  readonly databaseWatch?: DatabaseWatch | undefined;
 }
 
 /**
@@ -23,7 +24,8 @@ export class ProblemPublisher {
   readonly #parts: ProblemPublisherParts;
   readonly #changed = new WakeUp();
   readonly #health: LoopHealth;
-  #messaging: MessagingProblems['current'] = [];
+  /** The problems of the rest of the process. */
+  #others: MessagingProblems['current'] = [];
   #hasPublished = false;
 
   constructor(parts: ProblemPublisherParts) {
@@ -40,8 +42,8 @@ export class ProblemPublisher {
 
   /** Publishes until the signal is aborted. Never rejects. */
   async run(stopping: AbortSignal): Promise<void> {
-    const unsubscribe = this.#parts.messagingProblems?.subscribe(() => this.#readMessaging());
-    this.#readMessaging();
+    const subscriptions = this.#sources.map(source => source.subscribe(() => this.#readOthers()));
+    this.#readOthers();
 
     while (!stopping.aborted) {
       await this.#changed.wait(this.#health.isFailing ? this.#parts.retryMs : null, stopping);
@@ -50,20 +52,24 @@ export class ProblemPublisher {
         await this.#publish();
       }
     }
-    unsubscribe?.();
+    subscriptions.forEach(unsubscribe => unsubscribe());
   }
 
-  #readMessaging(): void {
-    const current = this.#parts.messagingProblems?.current ?? [];
-    if (JSON.stringify(current) !== JSON.stringify(this.#messaging)) {
-      this.#messaging = current;
+  get #sources(): Array<Pick<MessagingProblems, 'current' | 'subscribe'>> {
+    return [this.#parts.databaseWatch, this.#parts.messagingProblems].filter(source => source !== undefined);
+  }
+
+  #readOthers(): void {
+    const current = this.#sources.flatMap(source => source.current);
+    if (JSON.stringify(current) !== JSON.stringify(this.#others)) {
+      this.#others = current;
       this.#changed.notify();
     }
   }
 
   async #publish(): Promise<void> {
     const { store, executorId, metadata } = this.#parts;
-    const problems = [...this.problems.current, ...this.#messaging];
+    const problems = [...this.problems.current, ...this.#others];
     this.#hasPublished = true;
 
     try {

@@ -16,13 +16,15 @@ export class PostgresProxy {
   cutsAfterCommitReply = () => false;
   /** Called with each chunk that a client sends. */
   onRequest: (data: Buffer) => void = () => {};
-  readonly #target: URL;
+  /** Where new connections lead. */
+  target: URL;
   readonly #server: net.Server;
   readonly #pairs = new Set<readonly [near: net.Socket, far: net.Socket | null]>();
+  readonly #forgotten = new WeakSet<object>();
   #state: 'there' | 'gone' | 'silent' = 'there';
 
   private constructor(target: URL) {
-    this.#target = target;
+    this.target = target;
     this.#server = net.createServer({ noDelay: true }, near => this.#accept(near));
   }
 
@@ -58,10 +60,14 @@ export class PostgresProxy {
     this.#state = 'silent';
   }
 
-  /** Silently drops the traffic of existing connections, like a firewall that expired them. New connections work. */
+  /**
+   * Silently drops the traffic of existing connections, like a firewall that expired them. Neither side learns that the
+   * other has closed. New connections work.
+   */
   forget(): void {
-    for (const sockets of this.#pairs) {
-      sockets.forEach(socket => socket?.removeAllListeners('data').pause());
+    for (const pair of this.#pairs) {
+      this.#forgotten.add(pair);
+      pair.forEach(socket => socket && Object.assign(socket.removeAllListeners('data'), { allowHalfOpen: true }));
     }
   }
 
@@ -89,7 +95,7 @@ export class PostgresProxy {
       return;
     }
 
-    const { protocol, hostname, port } = this.#target;
+    const { protocol, hostname, port } = this.target;
     const isCommitReply = protocol === 'mysql:' ? isMysqlCommitReply : isPostgresCommitReply;
     const far = net.connect({ port: Number(port), host: hostname, noDelay: true });
     const pair = [near, far] as const;
@@ -106,6 +112,7 @@ export class PostgresProxy {
     });
     for (const socket of pair) {
       socket.on('close', () => {
+        if (this.#forgotten.has(pair)) return;
         near.destroy();
         far.destroy();
         this.#pairs.delete(pair);

@@ -1,0 +1,115 @@
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { rowsOf, threadSocketOf, type ThreadClient } from '../drivers/mysql2.ts';
+import { SilentConnectionError, type Question, type Sessions } from './watched-pool.ts';
+
+/**
+ * Identifies one run of one server: `uuid_short()` begins with the server's id and the time of its start. Reading a
+ * variable instead would make a proxy pin the connection.
+ */
+const serverRun = 'cast(uuid_short() >> 24 as char)';
+const unknownThreadErrno = 1094;
+
+/** Each server counts its thread ids from 1, so they mean nothing on another one. Undefined until it has answered. */
+const servers = new WeakMap<ThreadClient, string | undefined>();
+
+/** Asks a connection, once, which server it leads to. Call it at a checkout, before any transaction begins. */
+export function identifyServer(client: ThreadClient): void {
+  if (!servers.has(client)) {
+    servers.set(client, undefined);
+    rowsOf(client, `select ${serverRun} as server`).then(
+      ([row]) => servers.set(client, row?.server?.toString()),
+      // The statement of the connection's holder follows, and reports a broken connection.
+      () => {},
+    );
+  }
+}
+
+/**
+ * Reads the sessions of MySQL or MariaDB on a new connection, which stays open until `ended` is aborted.
+ *
+ * @param opener resolves with a function that begins a login
+ */
+export function askMysql(opener: () => Promise<() => ThreadClient>, ended: AbortSignal): Question<ThreadClient> {
+  let control: ThreadClient | undefined;
+
+  const read = async () => {
+    const open = await opener();
+    ended.throwIfAborted();
+    const client = open();
+    control = client;
+    // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
+    client.on('error', () => {});
+    ended.addEventListener('abort', () => void disconnect(client));
+    await new Promise<void>((resolve, reject) =>
+      client.connect((error: Error | null) => (error ? reject(error) : resolve())),
+    );
+
+    return sessionsOn(client);
+  };
+
+  return {
+    sessions: read(),
+    isUnanswered: () => control !== undefined && (threadSocketOf(control)?.bytesRead ?? 0) === 0,
+    isRefusal,
+  };
+}
+
+/** Without a `quit`, the server would log an aborted connection. `mariadb` sends it in a later tick. */
+async function disconnect(control: ThreadClient): Promise<void> {
+  const socket = threadSocketOf(control);
+  control.end(() => {});
+  await nextTurn();
+  socket?.destroy(new SilentConnectionError('The question has ended.'));
+}
+
+/** The operating system's error numbers are negative, and those of the `mariadb` client begin at 45,000. */
+function isRefusal(error: unknown): boolean {
+  const { errno = 0 } = Object(error) as { readonly errno?: number };
+  return errno > 0 && errno < 45_000;
+}
+
+async function sessionsOn(control: ThreadClient): Promise<Sessions<ThreadClient>> {
+  const [own] = await rowsOf(
+    control,
+    `select connection_id() as id, ${serverRun} as server, @@read_only or @@innodb_read_only as is_replica`,
+  );
+  // A thread that can't send its answer isn't working, because nothing arrives.
+  const threads = await rowsOf(
+    control,
+    `select id as id, user as login, time as seconds,
+      command <> 'Sleep' and coalesce(state, '') not in ('Writing to net', 'Sending to client') as is_working
+    from information_schema.processlist`,
+  );
+  const server = own!.server?.toString();
+  const threadOf = ({ threadId }: ThreadClient) => threads.find(({ id }) => Number(id) === threadId);
+  // A proxy that makes up thread ids may also send a statement to another server.
+  const isDirect = Number(own!.id) === control.threadId && threadOf(control) !== undefined;
+
+  return {
+    verdictOn(client, seconds) {
+      const thread = threadOf(client);
+      // 16 million calls of `uuid_short()` also change a server's identity, so an old enough statement always counts.
+      const mayBeOurs = (servers.get(client) ?? server) === server || Number(thread?.seconds) >= seconds;
+      if (isDirect && Number(thread?.is_working) === 1 && mayBeOurs) {
+        return 'working';
+      }
+
+      return isDirect && Number(own!.is_replica) === 0 ? 'not_working' : 'unknown';
+    },
+
+    async end(client) {
+      const isOurs = servers.get(client) === server && threadOf(client)?.login === threadOf(control)!.login;
+      return isOurs && kill(control, client.threadId);
+    },
+  };
+}
+
+async function kill(control: ThreadClient, threadId: number): Promise<boolean> {
+  try {
+    await rowsOf(control, `kill ${Number(threadId)}`);
+    return true;
+  } catch (error) {
+    if ((error as { readonly errno?: unknown }).errno === unknownThreadErrno) return false;
+    throw error;
+  }
+}
