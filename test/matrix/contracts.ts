@@ -270,6 +270,10 @@ export interface DatabaseInstance {
   /** For a database whose tables all come from one migration, which can't be undone without losing the items. */
   hideTables?(): Promise<Restore>;
   loseCommitReplies?(): Restore;
+  /** The workers' open connections pass neither bytes nor closes from now on. The returned function cuts them. */
+  forgetConnections?(): Restore;
+  /** Does the same to one connection, when it commits the next such write. Resolves at that moment. */
+  forgetAtCommit?(isWrite: (sql: string) => boolean, lost: 'request' | 'answer'): Promise<void>;
   /** Crashes the server, and returns the function that restarts it. */
   crash?(): Promise<Restore>;
   /** Makes a replica that has everything until now, and returns the function that promotes it after a crash. */
@@ -289,6 +293,8 @@ export interface Fault {
   readonly encoding?: string;
   /** Whether good items that must not be repeated may end as `interrupted`. */
   readonly mayInterrupt?: boolean;
+  /** Like the role's, for the statements that the fault makes it abandon. The larger one counts. @default 0 */
+  readonly cancelConnections?: number;
   /** Causes the fault and ends it. The cell then checks what is left of the invariants. */
   run(cell: Cell): Promise<void>;
 }

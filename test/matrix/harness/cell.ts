@@ -120,7 +120,15 @@ export class Cell {
   }
 
   /** Starts a process and calls the role's `start()`. */
-  async spawn({ commit, blockAfterWrite = false, hasExtraStep = false }: SpawnOptions = {}): Promise<Worker> {
+  async spawn(options: SpawnOptions = {}): Promise<Worker> {
+    const worker = await this.spawnUnstarted(options);
+    worker.send({ type: 'start' });
+    await worker.advance(this.now);
+
+    return worker;
+  }
+
+  async spawnUnstarted({ commit, blockAfterWrite = false, hasExtraStep = false }: SpawnOptions = {}): Promise<Worker> {
     const seed = this.workers.length + 1;
     const { roleUrl: role, databaseUrl: database } = this.#column;
     const resumeFile = path.join(this.folder, `resume-${seed}`);
@@ -133,8 +141,6 @@ export class Cell {
 
     await worker.ready();
     if (blockAfterWrite) worker.send({ type: 'block after write' });
-    worker.send({ type: 'start' });
-    await worker.advance(this.now);
     return worker;
   }
 

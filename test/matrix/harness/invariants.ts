@@ -7,8 +7,8 @@ import type { Worker } from './worker.ts';
 export const stopLimit = 30 + 5 + 2;
 /** An expired lease, the maintenance turn that notices it, and a slow callback. */
 export const recoveryLimit = 6 * lease;
-/** MikroORM's default pool, and the listener. */
-const maxConnections = 11;
+/** MikroORM's default pool, the listener, and the connection on which the server is asked about silent ones. */
+const maxConnections = 12;
 /** One for the relay and one for the consumer, and for each the one that it replaces. */
 const maxBrokerConnections = 4;
 const maxFailuresPerMinute = 1200;
@@ -60,12 +60,21 @@ export async function expectAlarm(cell: Cell, limit = 2 * lease, except: readonl
 
 /** Visibility, where the operator can't know yet: `health()` in the worker itself is not `ok`. */
 export async function expectUnhealthy(cell: Cell, worker: Worker): Promise<void> {
+  check('Visibility', (await isHealthy(cell, worker)) ? ['health() in the worker is ok'] : []);
+}
+
+/** Visibility: `health()` in the worker itself returns to `ok`. */
+export async function expectHealthy(cell: Cell, worker: Worker): Promise<void> {
+  await cell.until('Visibility: health() in the worker stays bad', 2 * lease, () => isHealthy(cell, worker), 10);
+}
+
+async function isHealthy(cell: Cell, worker: Worker): Promise<boolean> {
   worker.health = null;
   worker.send({ type: 'health' });
   await worker.advance(cell.now);
   await cell.until("Bounds: health() doesn't answer within its timeout", 6, () => worker.health !== null, 1);
 
-  check('Visibility', worker.health === 'ok' ? ['health() in the worker is ok'] : []);
+  return worker.health === 'ok';
 }
 
 /** Bounds: `stop()` resolves within its limit. The process then ends. */
@@ -97,7 +106,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
   );
   check(
     'Bounds',
-    cell.workers.flatMap(worker => excesses(worker, cell.role)),
+    cell.workers.flatMap(worker => excesses(worker, cell.role, fault)),
   );
 }
 
@@ -139,7 +148,8 @@ function floods({ log, bornAt }: Worker, now: number): string[] {
   ];
 }
 
-function excesses({ usage, starts }: Worker, { cancelConnections = 0 }: Role): string[] {
+function excesses({ usage, starts }: Worker, role: Role, fault: Fault): string[] {
+  const cancelConnections = Math.max(role.cancelConnections ?? 0, fault.cancelConnections ?? 0);
   const { peakConnections, peakBrokerConnections, peakFailuresPerMinute } = usage;
   // Each start of a callback may fail a statement of its own; `maxAttempts` bounds those.
   const isStorm = peakFailuresPerMinute > maxFailuresPerMinute + starts.length;

@@ -9,6 +9,7 @@ import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
 import { dropMysqlDatabase, mysqlUrl } from '../../support/mysql.ts';
 import { scratchRoot } from '../../support/scratch.ts';
 import type { DatabaseInstance, Outage, Restore, Write } from '../contracts.ts';
+import { forgetAtCommit } from './forget-at-commit.ts';
 
 /** Commits survive a kill of the server. Without asynchronous I/O, the files of a stopped server don't change. */
 const ownSettings = {
@@ -83,8 +84,10 @@ export class MysqlInstance implements DatabaseInstance {
     const sessions = await this.#sessions();
     const waitsForLock = (port: number) =>
       sessions.some(each => each.port === this.#proxy.serverSidePortOf(port) && each.state === 'waiting for a lock');
+    const forgotten = ports.filter(port => this.#proxy.hasForgotten(port));
+    const areAllStalled = ports.every(port => forgotten.includes(port) || waitsForLock(port));
 
-    return sessions.every(({ state }) => state !== 'busy') && ports.every(waitsForLock) ? [...ports] : [];
+    return sessions.every(({ state }) => state !== 'busy') && areAllStalled ? [...ports] : forgotten;
   }
 
   async outlastLocks(): Promise<void> {
@@ -144,6 +147,15 @@ export class MysqlInstance implements DatabaseInstance {
     return () => void (this.#proxy.losesCommitReply = () => false);
   }
 
+  forgetConnections(): Restore {
+    this.#proxy.forget();
+    return () => this.#proxy.comeBack();
+  }
+
+  forgetAtCommit(isWrite: (sql: string) => boolean, lost: 'request' | 'answer'): Promise<void> {
+    return forgetAtCommit(this.#proxy, isWrite, lost);
+  }
+
   async crash(): Promise<Restore> {
     const { server } = this.#own!;
     this.#proxy.goAway();
@@ -180,9 +192,10 @@ export class MysqlInstance implements DatabaseInstance {
 
   /** Lock waits come from InnoDB's status, because `innodb_trx` is a cache that frequent reads keep from refreshing. */
   async #sessions(): Promise<Session[]> {
-    const sessions = await this.#sql<{ id: number; host: string; command: string; time: number }>(
-      `select id as id, host as host, command as command, time as time from information_schema.processlist where db = '${this.#name}'`,
-    );
+    // After `kill query`, MariaDB shows an idle session as `Killed` until its next statement.
+    const sessions = await this.#sql<{ id: number; host: string; isIdle: number; time: number }>(`
+      select id as id, host as host, time as time, command = 'Sleep' or (command = 'Killed' and info is null) as isIdle
+      from information_schema.processlist where db = '${this.#name}'`);
     const [innodb] = await this.#sql<{ Status: string }>('show engine innodb status');
     // The status begins with the last deadlock, whose sessions waited, too.
     const transactions = innodb!.Status.split('\n---TRANSACTION ').slice(1);
@@ -190,9 +203,9 @@ export class MysqlInstance implements DatabaseInstance {
 
     const holders = transactions.map(text => / [1-9]\d* row lock\(s\).*\n\w+ thread id (\d+)/.exec(text)?.[1]);
 
-    return sessions.map(({ id, host, command, time }) => ({
+    return sessions.map(({ id, host, isIdle, time }) => ({
       port: Number(host.split(':').at(-1)),
-      state: command === 'Sleep' ? 'idle' : waiters.includes(String(id)) ? 'waiting for a lock' : 'busy',
+      state: isIdle ? 'idle' : waiters.includes(String(id)) ? 'waiting for a lock' : 'busy',
       holdsLocks: holders.includes(String(id)),
       secondsInState: time,
     }));

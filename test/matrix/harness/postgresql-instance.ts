@@ -10,6 +10,7 @@ import { asNobody, PostgresServer } from '../../../scripts/postgres-server.ts';
 import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
 import { postgresUrl } from '../../support/orm.ts';
 import type { DatabaseInstance, InstanceOptions, Outage, Restore, Write } from '../contracts.ts';
+import { forgetAtCommit } from './forget-at-commit.ts';
 
 /** The WAL writer waits as long as it can, so that a crash loses what was committed asynchronously. */
 const ownSettings = { fsync: 'off', wal_writer_delay: '10s', shared_buffers: '16MB' };
@@ -77,8 +78,9 @@ export class PostgresqlInstance implements DatabaseInstance {
         where a.datname = current_database() and a.wait_event_type = 'Lock' and s.pid = any(pg_blocking_pids(a.pid))
       )
       select client_port from pg_stat_activity join stalled using (pid) where wait_event_type = 'Lock'`);
+    const waitsForLock = (port: number) => rows.some(row => row.client_port === this.#proxy.serverSidePortOf(port));
 
-    return ports.filter(port => rows.some(row => row.client_port === this.#proxy.serverSidePortOf(port)));
+    return ports.filter(port => this.#proxy.hasForgotten(port) || waitsForLock(port));
   }
 
   async outlastLocks(): Promise<void> {
@@ -115,6 +117,15 @@ export class PostgresqlInstance implements DatabaseInstance {
     this.#proxy.losesCommitReply = () => commits++ % 11 < 3;
 
     return () => void (this.#proxy.losesCommitReply = () => false);
+  }
+
+  forgetConnections(): Restore {
+    this.#proxy.forget();
+    return () => this.#proxy.comeBack();
+  }
+
+  forgetAtCommit(isWrite: (sql: string) => boolean, lost: 'request' | 'answer'): Promise<void> {
+    return forgetAtCommit(this.#proxy, isWrite, lost);
   }
 
   async crash(): Promise<Restore> {

@@ -17,6 +17,8 @@ export class Worker {
   usage: Usage = { peakConnections: 0, peakBrokerConnections: 0, peakFailuresPerMinute: 0 };
   isStarted = false;
   isStopped = false;
+  /** Whether `orm.close()` has resolved. */
+  isClosed = false;
   isBlocked = false;
   /** Whether the test has accounted for its exit. */
   isExitExpected = false;
@@ -157,6 +159,7 @@ export class Worker {
     this.#isReady ||= report.type === 'ready';
     this.isStarted ||= report.type === 'started';
     this.isStopped ||= report.type === 'stopped';
+    this.isClosed ||= report.type === 'closed';
     this.isBlocked ||= report.type === 'blocked';
     this.#onChange();
   }

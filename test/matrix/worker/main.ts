@@ -4,6 +4,7 @@ import readline from 'node:readline';
 import { inspect } from 'node:util';
 import { randomNumbers } from '../../support/random.ts';
 import type { App, Database } from '../contracts.ts';
+import { isWrite } from '../harness/is-write.ts';
 import { rolesAt } from '../harness/roles-at.ts';
 import { kafkaCalls } from './kafka-calls.ts';
 import type { Command, Quiet, Report, WorkerSetup } from './protocol.ts';
@@ -22,13 +23,11 @@ reportSignals();
 const role = (await rolesAt(setup.role)).find(({ name }) => name === setup.roleName)!;
 const { database } = (await import(setup.database)) as { database: Database };
 const library = (await import(setup.library)) as App['library'];
-const write = new RegExp(`\\b${role.write.verb}( into|( j)? from)? \\S*\\b${role.write.table}\\b`);
 let blocksAfterWrite = false;
 const failuresByMinute = new Map<number, number>();
 database.watch({
   sent: sql => {
-    // A check of privileges writes no row.
-    if (!role.hasCheckpoint && write.test(sql) && !sql.includes('where 1 = 0')) checkpoint();
+    if (!role.hasCheckpoint && isWrite(role.write, sql)) checkpoint();
   },
   uses: (socket, expectsReply) => sockets.follow(socket, expectsReply),
   waited: ms => void (time.now += ms),
@@ -73,6 +72,10 @@ async function obey(command: Command): Promise<void> {
     case 'stop':
       await service.stop();
       return report({ type: 'stopped' });
+    case 'stop and close':
+      await obey({ type: 'stop' });
+      await orm.close();
+      return report({ type: 'closed' });
     case 'health':
       return report({ type: 'health', status: (await jobs.health()).status });
     case 'set clock':

@@ -22,11 +22,11 @@ export type Command =
   | ({ readonly type: 'advance'; readonly to: number } & Quiet)
   | { readonly type: 'burst'; readonly seconds: number }
   | { readonly type: 'set clock'; readonly offset: number }
-  | { readonly type: 'start' | 'stop' | 'health' | 'block' | 'block after write' | 'end hangs' };
+  | { readonly type: 'start' | 'stop' | 'stop and close' | 'health' | 'block' | 'block after write' | 'end hangs' };
 
 /** Lines on the worker's stdout. */
 export type Report =
-  | { readonly type: 'ready' | 'started' | 'stopped' | 'blocked' | 'signal' }
+  | { readonly type: 'ready' | 'started' | 'stopped' | 'closed' | 'blocked' | 'signal' }
   | ({ readonly type: 'advanced' } & Progress & Usage)
   | { readonly type: 'health'; readonly status: HealthStatus }
   | ({ readonly type: 'callback' } & Start)

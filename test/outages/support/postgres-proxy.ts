@@ -4,6 +4,8 @@ import { postgresUrl } from '../../support/orm.ts';
 
 const readyOutsideTransaction = 'Z\0\0\0\x05I';
 
+type Pair = readonly [near: net.Socket, far: net.Socket | null];
+
 /** A proxy between a process and PostgreSQL, or MySQL for a `mysql:` URL, that simulates network and server outages. */
 export class PostgresProxy {
   /** The number of connection attempts, successful or not. */
@@ -16,10 +18,12 @@ export class PostgresProxy {
   cutsAfterCommitReply = () => false;
   /** Called with each chunk that a client sends. */
   onRequest: (data: Buffer) => void = () => {};
+  /** Called with each chunk that a client sends. Forgets its connection, and loses either the chunk or the answer. */
+  forgetsAt: (data: Buffer, connection: object) => 'request' | 'answer' | null = () => null;
   /** Where new connections lead. */
   target: URL;
   readonly #server: net.Server;
-  readonly #pairs = new Set<readonly [near: net.Socket, far: net.Socket | null]>();
+  readonly #pairs = new Set<Pair>();
   readonly #forgotten = new WeakSet<object>();
   #state: 'there' | 'gone' | 'silent' = 'there';
 
@@ -46,7 +50,12 @@ export class PostgresProxy {
 
   /** The `client_port` that the server sees for the connection from this port. */
   serverSidePortOf(clientPort: number): number | undefined {
-    return [...this.#pairs].find(([near]) => near.remotePort === clientPort)?.[1]?.localPort;
+    return this.#pairFrom(clientPort)?.[1]?.localPort;
+  }
+
+  hasForgotten(clientPort: number): boolean {
+    const pair = this.#pairFrom(clientPort);
+    return pair !== undefined && this.#forgotten.has(pair);
   }
 
   /** Cuts every connection, including new ones. */
@@ -65,10 +74,7 @@ export class PostgresProxy {
    * other has closed. New connections work.
    */
   forget(): void {
-    for (const pair of this.#pairs) {
-      this.#forgotten.add(pair);
-      pair.forEach(socket => socket && Object.assign(socket.removeAllListeners('data'), { allowHalfOpen: true }));
-    }
+    this.#pairs.forEach(pair => this.#forget(pair));
   }
 
   /** Data sent meanwhile is lost with its connection. */
@@ -102,7 +108,14 @@ export class PostgresProxy {
     this.#pairs.add(pair);
     far.on('error', () => {});
     near.on('data', (data: Buffer) => this.onRequest(data));
-    near.on('data', data => this.#state === 'there' && far.write(data));
+    near.on('data', (data: Buffer) => {
+      if (this.#state !== 'there') return;
+      const lost = this.forgetsAt(data, pair);
+      if (lost === 'request') return this.#forget(pair);
+      // The rest of a long request may follow in other chunks.
+      if (lost === 'answer') far.removeAllListeners('data').once('data', () => this.#forget(pair));
+      far.write(data);
+    });
     far.on('data', (data: Buffer) => {
       if (this.#state !== 'there' || near.writableEnded) return;
       const idleAt = data.indexOf(readyOutsideTransaction, 0, 'latin1');
@@ -118,6 +131,16 @@ export class PostgresProxy {
         this.#pairs.delete(pair);
       });
     }
+  }
+
+  /** A forgotten pair outlives its client, whose port a later connection may get. */
+  #pairFrom(clientPort: number): Pair | undefined {
+    return [...this.#pairs].reverse().find(([near]) => near.remotePort === clientPort);
+  }
+
+  #forget(pair: Pair): void {
+    this.#forgotten.add(pair);
+    pair.forEach(socket => socket && Object.assign(socket.removeAllListeners('data'), { allowHalfOpen: true }));
   }
 
   #cutAll(): void {
