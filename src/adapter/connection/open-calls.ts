@@ -5,6 +5,7 @@ import { onExit } from '../../core/loops/on-exit.ts';
 import { awaitOnSignals } from '../../core/loops/stop-on-signals.ts';
 import { nextTurn, setStallTimer, settlesWithin } from '../../core/loops/waiting.ts';
 import { beforeClose } from '../patches/before-close.ts';
+import { silenceReportOf } from '../silence/silence-report.ts';
 import type { AcquireTimeout } from './run.ts';
 
 /** How long a shutdown waits in total. The default `drainTimeout` of the NestJS module is the same. */
@@ -81,8 +82,13 @@ export class OpenCalls {
     const leftMs = Math.max(drainTimeoutMs - msBetween(this.#shutdownBeganAt, uptime.now()), lastChanceMs);
     // The extra turn lets the last caller acknowledge its message.
     const awaitCurrent = () => Promise.allSettled(this.#calls.keys()).then(() => nextTurn());
-    if (!(await settlesWithin(awaitCurrent().then(awaitCurrent), leftMs))) {
+    const silence = silenceReportOf(this.#em.getDriver());
+    const ended = Promise.race([awaitCurrent().then(awaitCurrent), silence.whenGivenUp().then(() => 'unreachable')]);
+
+    if (!(await silence.whileStopping(settlesWithin(ended, leftMs)))) {
       this.#giveUp(`the shutdown waited ${drainTimeoutMs / 1000} s, and continues`);
+    } else if ((await ended) === 'unreachable') {
+      this.#giveUp('the database is unreachable, so the shutdown continues');
     }
   };
 

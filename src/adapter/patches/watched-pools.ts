@@ -1,6 +1,7 @@
 // Shows the pools of `pg` 8, `mysql2` 3 and knex 3 to `SilenceWatch`. None of them limits the wait for an answer, or has
 // a public way to list its connections.
 import type { EntityManager } from '@mikro-orm/core';
+import { nextTurn } from '../../core/loops/waiting.ts';
 import { isTarnPool, markDisposed, type KnexClient, type TarnLogin, type TarnPool } from '../drivers/knex.ts';
 import { knexClientOf, replicasOf } from '../drivers/mikro-orm.ts';
 import {
@@ -42,7 +43,6 @@ export function watchForSilence(em: EntityManager, pool: object): void {
 
   watches.set(pool, watch);
   followCheckouts(pool, watch);
-  if (isThreadPool(pool)) endDespiteTimeouts(pool);
   for (const replica of replicasOf(em)) {
     const found = replica.getNativeClient?.() ?? Promise.resolve(replica.getKnex?.().client.pool);
     // The replica's first statement reports why it has no pool.
@@ -89,6 +89,7 @@ function watchReplica(pool: object | undefined, report: SilenceReport): void {
   }
 }
 
+/** Call it once for each pool, because it adds listeners. */
 function viewOf(
   pool: object,
   knex: KnexClient | undefined,
@@ -98,6 +99,7 @@ function viewOf(
     return undefined;
   }
   if (isThreadPool(pool)) {
+    endDespiteTimeouts(pool);
     return threadPoolView(pool, password);
   }
 
@@ -113,7 +115,10 @@ function pgPoolView(pool: PgPool): WatchedPool<PgClient> {
     isClosing: () => pool.ending,
     connections: () => pool._clients!,
     stateOf: pgStateOf,
-    close: closeSocket,
+    close(client, error) {
+      if (activeQueryOf(client)?.state !== undefined) endCursorWith(client);
+      closeSocket(client, error);
+    },
     dropIfIdle(client) {
       if (pool._idle!.some(idle => idle.client === client)) {
         pool._remove!(client);
@@ -123,6 +128,11 @@ function pgPoolView(pool: PgPool): WatchedPool<PgClient> {
     },
     ask: ended => askPostgresql(server, ended),
   };
+}
+
+/** Kysely awaits the close of a stream's cursor, and pg-cursor 2 waits for the server even if the connection has ended. */
+function endCursorWith(client: PgClient): void {
+  client.once('end', () => void nextTurn().then(() => client.connection.emit('readyForQuery', { status: 'I' })));
 }
 
 function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | undefined): WatchedPool<ThreadClient> {
@@ -138,7 +148,14 @@ function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | u
     isClosing: () => pool._closed!,
     connections: () => pool._allConnections.toArray(),
     stateOf: threadStateOf,
-    close: closeSocket,
+    close(client, error) {
+      const command = client._command;
+      closeSocket(client, error);
+      // `mysql2` reports a lost connection to callbacks, but not to a stream.
+      if (command?.sql !== undefined && !command.onResult && command.listenerCount('error') > 0) {
+        command.emit('error', error);
+      }
+    },
     dropIfIdle(client) {
       if (pool._freeConnections!.toArray().includes(client)) {
         client.destroy();

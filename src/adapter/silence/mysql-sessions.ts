@@ -73,11 +73,12 @@ async function sessionsOn(control: ThreadClient): Promise<Sessions<ThreadClient>
     control,
     `select connection_id() as id, ${serverRun} as server, @@read_only or @@innodb_read_only as is_replica`,
   );
-  // A thread that can't send its answer isn't working, because nothing arrives.
+  // A thread that can't send its answer isn't working. MariaDB lists an idle one as `Killed` after a `kill query`.
   const threads = await rowsOf(
     control,
     `select id as id, user as login, time as seconds,
-      command <> 'Sleep' and coalesce(state, '') not in ('Writing to net', 'Sending to client') as is_working
+      command <> 'Sleep' and not (command = 'Killed' and info is null)
+        and coalesce(state, '') not in ('Writing to net', 'Sending to client') as is_working
     from information_schema.processlist`,
   );
   const server = own!.server?.toString();

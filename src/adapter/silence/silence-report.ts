@@ -42,12 +42,13 @@ export class SilenceReport implements DatabaseWatch {
   readonly #affected = new Set<object>();
   readonly #listeners = new Set<() => void>();
   #stops = 0;
+  #givenUp: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined;
 
   get current(): ExecutorProblem[] {
     return this.#affected.size > 0 ? [problem] : [];
   }
 
-  /** Whether an executor, relay or consumer waits for its stop. */
+  /** Whether a shutdown waits for an executor, relay, consumer or call. */
   get isStopping(): boolean {
     return this.#stops > 0;
   }
@@ -57,9 +58,22 @@ export class SilenceReport implements DatabaseWatch {
     return () => void this.#listeners.delete(listener);
   }
 
-  whileStopping(stopped: Promise<void>): Promise<void> {
+  whileStopping<T>(stopped: Promise<T>): Promise<T> {
     this.#stops++;
     return stopped.finally(() => this.#stops--);
+  }
+
+  /** Resolves when a watch next finds that a shutdown waits for an unreachable server. */
+  whenGivenUp(): Promise<void> {
+    let resolve = () => {};
+    this.#givenUp ??= { promise: new Promise(done => (resolve = done)), resolve };
+
+    return this.#givenUp.promise;
+  }
+
+  gaveUp(): void {
+    this.#givenUp?.resolve();
+    this.#givenUp = undefined;
   }
 
   setProblem(watch: object, isAffected: boolean): void {

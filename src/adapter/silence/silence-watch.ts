@@ -26,7 +26,7 @@ const logPause = 60;
 const questionTimeouts = { running: 10, stopping: 5, closing: 3 } as const;
 const noRouteCodes: readonly unknown[] = ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
 
-/** `stopping`: an executor, relay or consumer waits for its stop. `closing`: `orm.close()` waits for the pool. */
+/** `stopping`: a shutdown waits for an executor, relay, consumer or call. `closing`: `orm.close()` waits for the pool. */
 type Phase = keyof typeof questionTimeouts;
 
 /** Why a question has failed: nothing came back, the server sent an error, or anything else. */
@@ -39,6 +39,8 @@ interface Silence<Connection> {
   readonly since: number;
   /** When the connection last received something. */
   readonly heardAt: number;
+  /** When a byte last moved, or the server may have been working on the statement. */
+  aliveAt: number;
   askedAt?: number;
   verdict?: Verdict;
   /** When the first of the consecutive `not_working` verdicts arrived. */
@@ -162,7 +164,7 @@ export class SilenceWatch<Connection extends object> {
     }
 
     const heardAt = hasHeard ? this.#now : (known?.heardAt ?? this.#now);
-    const silence = { connection, state, since: this.#now, heardAt };
+    const silence = { connection, state, since: this.#now, aliveAt: this.#now, heardAt };
     this.#silences.set(connection, silence);
     return silence;
   }
@@ -171,8 +173,14 @@ export class SilenceWatch<Connection extends object> {
     return this.#look(silence.connection) === silence;
   }
 
-  #holderOf({ connection, state }: Silence<Connection>): Holder {
-    return state.awaits === 'login' && this.#ownLogins.has(connection) ? 'library' : state.holder;
+  #holderOf({ connection, state, since }: Silence<Connection>): Holder {
+    if (state.awaits === 'login' && this.#ownLogins.has(connection)) {
+      return 'library';
+    }
+
+    // `orm.close()` ends the pool only when it has stopped waiting for handlers.
+    const isLeftBehind = state.holder === 'handler' && this.#phase === 'closing' && this.#now - since >= patience;
+    return isLeftBehind ? 'abandoned' : state.holder;
   }
 
   /**
@@ -190,6 +198,7 @@ export class SilenceWatch<Connection extends object> {
       const own = waiting.filter(silence => this.#holderOf(silence) !== 'application' && !silence.state.isOpaque);
       this.#dropIdle();
       this.#close(own, 'unreachable', 0);
+      this.#report.gaveUp();
     }
   }
 
@@ -202,16 +211,26 @@ export class SilenceWatch<Connection extends object> {
     const isHurried = this.#phase !== 'running' || this.#now - this.#closedAt < patience;
     const usualPause = this.#hasFailed ? patience : loginPause;
     const pause = isHurried ? Math.min(hurry * 2 ** this.#fruitless, loginPause) : usualPause;
-    const due = waiting.filter(({ since, askedAt }) =>
-      askedAt === undefined
-        ? this.#now - since >= this.#firstWait
-        : this.#now - askedAt >= (isHurried ? hurry : patience),
-    );
+    const due = waiting.filter(silence => this.#now >= this.#dueAt(silence, isHurried));
 
     if (due.length > 0 && this.#now - this.#askedAt >= pause) {
       this.#question = { about: due, expired: new AbortController(), beganAt: this.#now };
       void this.#ask(this.#question);
     }
+  }
+
+  #dueAt({ since, heardAt, aliveAt, askedAt, doubtedAt }: Silence<Connection>, isHurried: boolean): number {
+    if (askedAt === undefined) {
+      // A statement that is sent late on a connection that was lost long ago must not start the wait anew.
+      const early = isHurried ? Math.max(heardAt + patience, since + hurry) : Infinity;
+      return Math.min(since + this.#firstWait, early);
+    }
+    if (isHurried) {
+      return askedAt + hurry;
+    }
+
+    // Failed questions may have delayed the first no, and an executor's lease is running out.
+    return doubtedAt === askedAt ? aliveAt + 2 * patience : askedAt + patience;
   }
 
   #expire({ about, expired, beganAt }: OpenQuestion<Connection>): void {
@@ -230,8 +249,9 @@ export class SilenceWatch<Connection extends object> {
       (error: unknown) => ({ sessions: undefined, error }),
     );
     const silent = open.about.filter(silence => this.#lasts(silence));
-    this.#hasFailed = error !== undefined;
-    this.#outage = this.#hasFailed && silent.length > 0 ? failureOf(question!, error) : null;
+    this.#hasFailed = error !== undefined && silent.length > 0;
+    if (this.#hasFailed) this.#outage = failureOf(question!, error);
+    if (sessions !== undefined) this.#outage = null;
     this.#fruitless++;
 
     const confirmed = silent.filter(silence => this.#judge(silence, sessions, open.beganAt));
@@ -251,8 +271,9 @@ export class SilenceWatch<Connection extends object> {
     await this.#closeLost(confirmed, sessions, open);
 
     ended.abort();
-    open.about.forEach(silence => (silence.askedAt = this.#now));
-    this.#askedAt = this.#now;
+    // The time for which a question has waited in vain counts towards the next one.
+    this.#askedAt = this.#hasFailed ? open.beganAt : this.#now;
+    open.about.forEach(silence => (silence.askedAt = this.#askedAt));
     this.#question = null;
   }
 
@@ -264,12 +285,13 @@ export class SilenceWatch<Connection extends object> {
     const given = sessions && (state.awaits === 'login' ? 'not_working' : sessions.verdictOn(connection, seconds));
     silence.verdict = given === undefined || (given === 'not_working' && state.isOpaque) ? 'unknown' : given;
 
-    // Nobody waits for an abandoned handler's statement, which the library tries to cancel anyway.
+    // Nobody waits for an abandoned handler's statement, so closing it needs no proof.
     const isDoubted =
       silence.verdict === 'not_working' ||
-      (silence.verdict === 'unknown' && state.holder === 'abandoned' && !state.isOpaque);
+      (silence.verdict === 'unknown' && this.#holderOf(silence) === 'abandoned' && !state.isOpaque);
     silence.doubtedAt = isDoubted ? (doubtedAt ?? this.#now) : undefined;
 
+    if (!isDoubted && sessions !== undefined) silence.aliveAt = this.#now;
     if (isDoubted && doubtedAt === undefined) this.#fruitless = 0;
     if (isDoubted && this.#isEvidence(silence)) this.#dropIdle();
     return isDoubted && doubtedAt !== undefined;
@@ -287,14 +309,14 @@ export class SilenceWatch<Connection extends object> {
   ): Promise<void> {
     const proofs = confirmed.filter(silence => this.#isEvidence(silence));
     this.#lostAt = Math.max(this.#lostAt, ...proofs.map(({ doubtedAt }) => doubtedAt!));
-    const unproved = confirmed.filter(({ state, heardAt }) => state.holder === 'handler' && heardAt > this.#lostAt);
+    const unproved = confirmed.filter(each => this.#holderOf(each) === 'handler' && each.heardAt > this.#lostAt);
     const lost = confirmed.filter(silence => this.#holderOf(silence) !== 'application' && !unproved.includes(silence));
     this.#warn('handler', unproved);
 
     // The sessions end first, so that no retry waits for their locks.
     const closable: Array<Silence<Connection>> = [];
     let endedSessions = 0;
-    open.beganAt = this.#now;
+    if (lost.length > 0) open.beganAt = this.#now;
     for (const silence of lost) {
       try {
         const hasSession = silence.state.awaits === 'answer' && silence.verdict === 'not_working';
