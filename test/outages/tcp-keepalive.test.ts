@@ -18,8 +18,8 @@ import {
 import { until } from '../support/until.ts';
 
 const page = 'docs/tcp-keepalive.md';
-const [forPg, forMysql, forMikroOrm7, forMikroOrm6] = samplesOf(page).map(({ code }) => code);
-const [onPostgresql, onMariadb] = samplesOf(page, 'sql').map(({ code }) => code);
+const [forPg, forMysql] = samplesOf(page).map(({ code }) => code);
+const [behindPooler, onPostgresql, onMariadb] = samplesOf(page, 'sql').map(({ code }) => code);
 
 const slow = defineJob<null>()({ name: 'slow', timeout: '1s' });
 const poolSize = 4;
@@ -54,10 +54,11 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
   }
 
   function initAsDocumented(): Promise<TestOrm> {
-    const samples = [isMysql(driver) ? forMysql : forPg, mikroOrmMajor === 7 ? forMikroOrm7 : forMikroOrm6];
-    const body = samples.join('\n').replace(/^import .*/m, '');
+    const connection: object = vm.runInThisContext(
+      `() => { ${isMysql(driver) ? forMysql : forPg} return connection; }`,
+    )();
 
-    return vm.runInThisContext(`async (MikroORM, entities) => { ${body}\nreturn orm; }`)({ init }, [...jobEntities]);
+    return init({ driverOptions: mikroOrmMajor === 7 ? connection : { connection } });
   }
 
   async function expectNewSocketsToProbe(): Promise<void> {
@@ -107,6 +108,14 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
   }
 
   if (driver === 'postgresql') {
+    test('the limit for idle transactions reaches new sessions', async () => {
+      await admin.em.execute(behindPooler!.replaceAll('shop', dbNameOf(admin)));
+
+      const [row] = await (await init({})).em.execute('show idle_in_transaction_session_timeout');
+
+      expect(row).toEqual({ idle_in_transaction_session_timeout: '1min' });
+    });
+
     test("the server's settings reach its sockets", async () => {
       await admin.em.execute(onPostgresql!.replaceAll('shop', dbNameOf(admin)));
 
