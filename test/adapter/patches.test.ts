@@ -79,6 +79,19 @@ forEachDriver(driver => {
     );
   }
 
+  if (driver !== 'sqlite') {
+    test('start() warns and doctor fails if the pool hides its idle connections', async () => {
+      const pool = (await connection().getNativeClient?.()) ?? connection().getKnex().client.pool;
+      const hiding = new Proxy(pool, {
+        has: (target, name) => !['_idle', '_freeConnections', 'free'].includes(String(name)) && name in target,
+      });
+      if (mikroOrmMajor === 6) connection().getKnex().client.pool = hiding;
+      else connection().getNativeClient = async () => hiding;
+
+      await expectReported('silence');
+    });
+  }
+
   if (mikroOrmMajor === 6) {
     test("start() warns and doctor fails if knex's driver or pool has another shape", async () => {
       const { client } = connection().getKnex();
