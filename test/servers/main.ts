@@ -1,5 +1,5 @@
 // Runs the tests that need other servers or tools than the check's: `npm test -- --suite servers [<part of a run's name>…]`.
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { condaPrograms } from '../../scripts/conda-programs.ts';
 import { debianUnstablePrograms } from './debian-unstable.ts';
@@ -25,6 +25,23 @@ const ofPostgresql = [
 ];
 const ofMysql = [...ofStore, 'test/mysql/migration.test.ts'];
 const conda = (spec: string) => () => condaPrograms(spec.replace('=', '-'), spec);
+
+const silentDatabase: Run = {
+  driver: 'postgresql,mysql,mariadb',
+  tests: ['test/servers/silent-database.test.ts', '--maxConcurrency=100'],
+};
+const droppedPackets: Run = {
+  ...silentDatabase,
+  // The test's routes and firewall rules end with these namespaces.
+  command: ['unshare', '--net', '--mount', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...npmTest],
+  env: { SILENCE: 'firewall' },
+  // Nothing can be downloaded inside them.
+  install() {
+    execFileSync('node', ['-e', "import('./scripts/install-mikro-orm.mjs').then(it => it.installMikroOrm('6'))"]);
+    return condaPrograms('mysql', 'mysql-server=8.4');
+  },
+};
+const onV6 = (run: Run): Run => ({ ...run, tests: ['--suite', 'v6', ...run.tests] });
 
 const runs: Record<string, Run> = {
   'postgresql-13': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=13') },
@@ -63,6 +80,10 @@ const runs: Record<string, Run> = {
   'kafka-hosts': { driver: 'postgresql', command: checkHosts, tests: ['Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
   restore: { driver: 'sqlite,postgresql,mysql,mariadb', tests: ['test/servers/restore.test.ts'] },
+  'silent-proxy-v7': silentDatabase,
+  'silent-proxy-v6': onV6(silentDatabase),
+  'silent-firewall-v7': droppedPackets,
+  'silent-firewall-v6': onV6(droppedPackets),
   'node-26': {
     driver: 'sqlite,postgresql',
     // An npm script would run on the Node in package.json.
