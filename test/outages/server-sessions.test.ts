@@ -10,6 +10,7 @@ import type { PgClient, PgClientClass } from '../../src/adapter/drivers/pg.ts';
 import { askMysql, identifyServer } from '../../src/adapter/silence/mysql-sessions.ts';
 import { askPostgresql } from '../../src/adapter/silence/postgresql-sessions.ts';
 import { PgBouncer } from '../poolers/support/pgbouncer.ts';
+import { describeWith } from '../support/describe-with.ts';
 import { mysqlUrl, startMysql } from '../support/mysql.ts';
 import { drivers, isMysql } from '../support/orm.ts';
 import { scratchRoot } from '../support/scratch.ts';
@@ -78,9 +79,8 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     expect((await sessionsAt(server.url)).verdictOn(client!, 29)).toBe('unknown');
   });
 
-  (PgBouncer.isInstalled || process.env.REQUIRE_SERVERS ? test : test.skip)(
-    'behind a pooler, any statement of the login that is old enough may be ours, and no session is ended',
-    async () => {
+  describeWith('pgbouncer', PgBouncer.isInstalled)('behind a pooler', () => {
+    test('any statement of the login that is old enough may be ours, and no session is ended', async () => {
       const bouncer = await PgBouncer.start((await startServer()).server.url);
       cleanups.push(() => bouncer.stop());
       const [ours, other] = [await connect(bouncer.url), await connect(bouncer.url)];
@@ -94,8 +94,8 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
 
       expect([sessions.verdictOn(ours, 0), sessions.verdictOn(ours, 600)]).toEqual(['unknown', 'not_working']);
       expect(await sessions.end(ours)).toBe(false);
-    },
-  );
+    });
+  });
 });
 
 describe.each(drivers.filter(isMysql))('on %s', flavor => {

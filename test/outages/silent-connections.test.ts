@@ -58,7 +58,10 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     await db.pass(55);
     expect(db.logged).toEqual([]);
 
-    expect(await db.passUntil(call, 20)).toMatchObject({ code: 'ETIMEDOUT', message: expect.stringMatching(closedMessage) });
+    expect(await db.passUntil(call, 20)).toMatchObject({
+      code: 'ETIMEDOUT',
+      message: expect.stringMatching(closedMessage),
+    });
     expect(await db.jobs.submit(work.create(null))).toMatchObject({ created: true });
     expect(db.logged).toEqual(['connections_closed not_working']);
     expect(db.questions).toHaveLength(2);

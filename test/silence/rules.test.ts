@@ -98,9 +98,10 @@ describe('a lost connection', () => {
   });
 
   test('is closed by a later question if the server falls silent while its session is being ended', async () => {
-    const lost = pool.add('library');
-    pool.onEnd = () => new Promise(() => {});
+    const [lost, next] = [pool.add('library'), pool.add('library')];
+    pool.onEnd = connection => (connection === lost ? new Promise(() => {}) : undefined);
     await pool.pass(80);
+    expect(next.sessionEndedAt).toBeUndefined();
 
     pool.onEnd = () => {};
     await pool.pass(30);
@@ -437,6 +438,30 @@ describe('a shutdown', () => {
     await pool.pass(300, () => pool.ticks.now % 25 === 0 && healthy.read++);
 
     expect(waiting.closedAt).toBeUndefined();
+  });
+
+  test('forgets a failed question once a later one is answered', async () => {
+    const slow = pool.add('transaction', { verdict: 'working' });
+    pool.server = 'silent';
+    await pool.pass(45);
+    pool.server = 'answering';
+    await pool.pass(30);
+
+    pool.beginStop();
+    await pool.pass(100);
+
+    expect(slow.closedAt).toBeUndefined();
+  });
+
+  test('gives a statement on a quiet connection two seconds before the first question', async () => {
+    const late = pool.add('transaction', { awaits: null });
+    pool.beginStop();
+    await pool.pass(100);
+
+    late.awaits = 'answer';
+    await pool.pass(4);
+
+    expect(pool.questions).toEqual([103]);
   });
 
   test('forgets a failed question once an answer has arrived', async () => {

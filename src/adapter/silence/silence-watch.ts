@@ -51,7 +51,7 @@ interface Silence<Connection> {
 interface OpenQuestion<Connection> {
   readonly about: ReadonlyArray<Silence<Connection>>;
   readonly expired: AbortController;
-  beganAt: number;
+  readonly beganAt: number;
 }
 
 /**
@@ -316,7 +316,6 @@ export class SilenceWatch<Connection extends object> {
     // The sessions end first, so that no retry waits for their locks.
     const closable: Array<Silence<Connection>> = [];
     let endedSessions = 0;
-    if (lost.length > 0) open.beganAt = this.#now;
     for (const silence of lost) {
       try {
         const hasSession = silence.state.awaits === 'answer' && silence.verdict === 'not_working';
