@@ -19,7 +19,7 @@ import { askPostgresql } from '../silence/postgresql-sessions.ts';
 import { silenceReportOf, type SilenceReport } from '../silence/silence-report.ts';
 import { SilenceWatch } from '../silence/silence-watch.ts';
 import {
-  SilentConnectionError,
+  timeoutError,
   type ConnectionState,
   type Holder,
   type Question,
@@ -189,7 +189,7 @@ function tarnPoolView(pool: TarnPool<PooledClient>, knex: KnexClient): WatchedPo
     close: (connection, error) => (isLogin(connection) ? connection.reject(error) : closeSocket(connection, error)),
     dropIfIdle(connection) {
       if (!isLogin(connection) && pool.free!.some(({ resource }) => resource === connection)) {
-        closeSocket(connection, new SilentConnectionError('The connection was idle while another one fell silent.'));
+        closeSocket(connection, timeoutError('The connection was idle while another one fell silent.'));
       }
     },
     ask: ended => askThroughKnex(knex, ages, ended),

@@ -1,6 +1,6 @@
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { rowsOf, threadSocketOf, type ThreadClient } from '../drivers/mysql2.ts';
-import { SilentConnectionError, type Question, type Sessions } from './watched-pool.ts';
+import { timeoutError, type Question, type Sessions } from './watched-pool.ts';
 
 /**
  * Identifies one run of one server: `uuid_short()` begins with the server's id and the time of its start. Reading a
@@ -59,7 +59,7 @@ async function disconnect(control: ThreadClient): Promise<void> {
   const socket = threadSocketOf(control);
   control.end(() => {});
   await nextTurn();
-  socket?.destroy(new SilentConnectionError('The question has ended.'));
+  socket?.destroy(timeoutError('The question has ended.'));
 }
 
 /** The operating system's error numbers are negative, and those of the `mariadb` client begin at 45,000. */

@@ -2,7 +2,7 @@ import { runDetached } from '../../core/loops/async-context.ts';
 import { unlessAborted } from '../../core/loops/waiting.ts';
 import { closureReasons, type ClosureReason, type SilenceReport, type WarningReason } from './silence-report.ts';
 import {
-  SilentConnectionError,
+  timeoutError,
   type ConnectionState,
   type Holder,
   type Question,
@@ -236,7 +236,7 @@ export class SilenceWatch<Connection extends object> {
   #expire({ about, expired, beganAt }: OpenQuestion<Connection>): void {
     const seconds = this.#now - beganAt;
     if (seconds >= questionTimeouts[this.#phase] || !about.some(silence => this.#lasts(silence))) {
-      expired.abort(new SilentConnectionError(`A new connection had no answer within ${seconds} s.`));
+      expired.abort(timeoutError(`A new connection had no answer within ${seconds} s.`));
     }
   }
 
@@ -347,7 +347,7 @@ export class SilenceWatch<Connection extends object> {
     }
     for (const { connection } of silences) {
       const message = `The connection had fallen silent, and was closed: ${closureReasons[reason]}.`;
-      this.#pool.close(connection, new SilentConnectionError(message));
+      this.#pool.close(connection, timeoutError(message));
     }
   }
 

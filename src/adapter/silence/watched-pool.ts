@@ -62,6 +62,6 @@ export interface Sessions<Connection> {
 export type Verdict = 'working' | 'not_working' | 'unknown';
 
 /** Has the code with which the operating system gives up on a connection, so callers treat both alike. */
-export class SilentConnectionError extends Error {
-  readonly code = 'ETIMEDOUT';
+export function timeoutError(message: string): Error {
+  return Object.assign(new Error(message), { code: 'ETIMEDOUT' });
 }
