@@ -1,17 +1,22 @@
-// What the watch for silent connections concludes from a server's sessions, if that isn't the connection's own server.
+// What the watch for silent connections concludes from a server's sessions and a socket's counters, where they can mislead.
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { createConnection } from 'mysql2';
+import { once } from 'node:events';
 import fs from 'node:fs';
+import net from 'node:net';
 import path from 'node:path';
 import pg from 'pg';
+import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
 import { PostgresServer } from '../../scripts/postgres-server.ts';
 import { rowsOf, type ThreadClient } from '../../src/adapter/drivers/mysql2.ts';
-import type { PgClient, PgClientClass } from '../../src/adapter/drivers/pg.ts';
+import { pgSocketOf, type PgClient, type PgClientClass } from '../../src/adapter/drivers/pg.ts';
+import { bytesSentBy } from '../../src/adapter/drivers/socket.ts';
 import { askMysql, identifyServer } from '../../src/adapter/silence/mysql-sessions.ts';
 import { askPostgresql } from '../../src/adapter/silence/postgresql-sessions.ts';
 import { PgBouncer } from '../poolers/support/pgbouncer.ts';
+import { SecureServer } from '../processes/support/secure-server.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { mysqlUrl, startMysql } from '../support/mysql.ts';
+import { createUser, dropMysqlDatabase, mysqlUrl, onMysqlServer, startMysql } from '../support/mysql.ts';
 import { drivers, isMysql } from '../support/orm.ts';
 import { scratchRoot } from '../support/scratch.ts';
 import { until } from '../support/until.ts';
@@ -21,6 +26,10 @@ afterEach(async () => {
   for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
 });
 
+describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => {
+  return isMysql(driver) ? ofMysql(driver) : ofPostgresql();
+});
+
 function untilEndOfTest(): AbortSignal {
   const ended = new AbortController();
   cleanups.push(() => ended.abort());
@@ -28,7 +37,7 @@ function untilEndOfTest(): AbortSignal {
   return ended.signal;
 }
 
-describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => {
+function ofPostgresql(): void {
   async function startServer(): Promise<{ server: PostgresServer; folder: string }> {
     const folder = fs.mkdtempSync(path.join(scratchRoot(), 'mikro-orm-jobs-pg-'));
     PostgresServer.initialise(folder);
@@ -67,6 +76,44 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     expect([await sessions.end(busy), await sessions.end(idle)]).toEqual([false, true]);
   });
 
+  test('a login with another default role sees and ends its own session', async () => {
+    const { url } = (await startServer()).server;
+    await (
+      await connect(url)
+    ).query('create role owner; create role app login in role owner; alter role app set role owner');
+    const ofApp = Object.assign(new URL(url), { username: 'app' }).href;
+    const idle = await connect(ofApp);
+
+    const sessions = await sessionsAt(ofApp);
+
+    expect([sessions.verdictOn(idle, 29), await sessions.end(idle)]).toEqual(['not_working', true]);
+  });
+
+  test('a statement that is still being sent over TLS counts as traffic', async () => {
+    const server = await SecureServer.start('secret');
+    let near: net.Socket | undefined;
+    const link = net.createServer(socket => {
+      const far = net.connect(Number(new URL(server.url).port), '127.0.0.1').on('error', () => {});
+      near = socket.on('error', () => {}).on('data', data => far.write(data));
+      far.pipe(socket);
+    });
+    await once(link.listen(0, '127.0.0.1'), 'listening');
+    const { port } = link.address() as net.AddressInfo;
+    const { username: user } = new URL(server.url);
+    const ssl = { rejectUnauthorized: false };
+    const client = new pg.Client({ host: '127.0.0.1', port, user, password: 'secret', database: 'postgres', ssl });
+    await client.on('error', () => {}).connect();
+    const socket = pgSocketOf(client as unknown as PgClient)!;
+    cleanups.push(() => (socket.destroy(), near!.destroy(), link.close(), server.stop()));
+    near!.on('data', () => near!.bytesRead > 20_000_000 && near!.pause());
+
+    client.query(`select length('${'x'.repeat(80_000_000)}')`).catch(() => {});
+    const atFirst = bytesSentBy(socket);
+    await until(() => near!.isPaused());
+
+    expect(bytesSentBy(socket)).toBeGreaterThan(atFirst);
+  });
+
   test('a standby gives no verdict', async () => {
     const { server, folder } = await startServer();
     await server.stop();
@@ -96,11 +143,12 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
       expect(await sessions.end(ours)).toBe(false);
     });
   });
-});
+}
 
-describe.each(drivers.filter(isMysql))('on %s', flavor => {
+function ofMysql(flavor: MysqlFlavor): void {
   const open = (url: string) => createConnection(url).on('error', () => {}) as unknown as ThreadClient;
-  const sessionsAt = (url: string) => askMysql(async () => () => open(url), untilEndOfTest()).sessions;
+  const sessionsAt = (url: string, ...about: ThreadClient[]) =>
+    askMysql(async () => () => open(url), untilEndOfTest(), about).sessions;
 
   async function connect(url: string): Promise<ThreadClient> {
     const client = open(url);
@@ -116,6 +164,23 @@ describe.each(drivers.filter(isMysql))('on %s', flavor => {
     await rowsOf(admin, `kill query ${idle.threadId}`);
 
     expect((await sessionsAt(mysqlUrl(flavor))).verdictOn(idle, 29)).toBe('not_working');
+  });
+
+  test("a thread that is hidden in another user's procedure has no verdict, unlike one that has ended", async () => {
+    const name = `routines_${process.pid}`;
+    await onMysqlServer(flavor, `create database ${name}; create procedure ${name}.report() select sleep(600)`);
+    const { options, drop } = await createUser(flavor, [`execute on ${name}.*`]);
+    cleanups.push(drop, () => dropMysqlDatabase(flavor, name));
+    const url = Object.assign(new URL(mysqlUrl(flavor)), { username: options.user, pathname: name }).href;
+    const [admin, hidden, ended] = [await connect(mysqlUrl(flavor)), await connect(url), await connect(url)];
+    rowsOf(hidden, 'call report()').catch(() => {});
+    await rowsOf(admin, `kill ${ended.threadId}`);
+    const states = `select state as state from information_schema.processlist where db = '${name}'`;
+    await until(async () => (await rowsOf(admin, states)).map(({ state }) => state).join() === 'User sleep');
+
+    const sessions = await sessionsAt(url, hidden, ended);
+
+    expect([sessions.verdictOn(hidden, 29), sessions.verdictOn(ended, 29)]).toEqual(['unknown', 'not_working']);
   });
 
   test("after a failover, the thread with the connection's id is spared, and a replica gives no verdict", async () => {
@@ -134,4 +199,4 @@ describe.each(drivers.filter(isMysql))('on %s', flavor => {
     await rowsOf(admin, 'set global read_only = on');
     expect((await sessionsAt(promoted.url)).verdictOn(lost, 600)).toBe('unknown');
   });
-});
+}

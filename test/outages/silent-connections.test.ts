@@ -88,6 +88,30 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     expect((await db.jobs.health()).status).toBe('ok');
   });
 
+  test("a slow call isn't reported after the ORM's first login has failed", async () => {
+    if (mikroOrmMajor === 7) db.proxy.goAway();
+    await db.open();
+    await db.jobs.get('none').catch(() => {});
+    db.proxy.comeBack();
+    const holder = db.admin.em.fork();
+    await holder.begin();
+    await new Jobs({ orm: db.admin }).stage(holder, work.create(null, { id: 'account' }));
+    await until(() =>
+      db.jobs.get('none').then(
+        () => true,
+        () => false,
+      ),
+    );
+    const call = db.jobs.submit(work.create(null, { id: 'account' }));
+    await until(async () => (await db.lockWaits()) === 1);
+
+    await db.pass(100);
+    await holder.commit();
+    await call;
+
+    expect(db.logged).toEqual([]);
+  });
+
   test('a transaction whose first statement is lost is closed too', async () => {
     await db.open();
     await db.jobs.unitOfWork.execute(({ em }) => deposit(em));

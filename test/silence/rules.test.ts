@@ -461,7 +461,7 @@ describe('a shutdown', () => {
     late.awaits = 'answer';
     await pool.pass(4);
 
-    expect(pool.questions).toEqual([103]);
+    expect([pool.questions, pool.windows]).toEqual([[103], [1]]);
   });
 
   test('forgets a failed question once an answer has arrived', async () => {

@@ -87,13 +87,18 @@ export class OwnConnections {
   }
 
   async #watchPool(): Promise<void> {
+    const key = poolKeyOf(this.em);
     await freeLostConnections(this.em);
     // Asking for the pool, like the call itself, would reopen an ORM that was closed meanwhile.
     assertOrmOpen(this.em);
-    const isWatched = silenceWatchOf(await driverPoolOf(this.em)) !== undefined;
-    assertOrmOpen(this.em);
+    if (key !== poolKeyOf(this.em)) {
+      // The ORM has connected meanwhile. If its first statement has failed, the pool wasn't found.
+      return this.#watchPool();
+    }
 
-    this.#watchedPoolKey = poolKeyOf(this.em);
+    const isWatched = key !== undefined && silenceWatchOf(await driverPoolOf(this.em)) !== undefined;
+    assertOrmOpen(this.em);
+    this.#watchedPoolKey = key;
     this.#watchedCalls = isWatched ? undefined : (this.#watchedCalls ?? new WatchedCalls(this.silence!));
   }
 

@@ -13,7 +13,7 @@ import {
   type ThreadPool,
 } from '../drivers/mysql2.ts';
 import { activeQueryOf, isPgPool, pgSocketOf, type PgClient, type PgPool } from '../drivers/pg.ts';
-import type { DriverSocket } from '../drivers/socket.ts';
+import { bytesSentBy, type DriverSocket } from '../drivers/socket.ts';
 import { askMysql, identifyServer } from '../silence/mysql-sessions.ts';
 import { askPostgresql } from '../silence/postgresql-sessions.ts';
 import { silenceReportOf, type SilenceReport } from '../silence/silence-report.ts';
@@ -83,7 +83,8 @@ function followCheckouts(pool: object, watch: AnyWatch | undefined): void {
 function watchReplica(pool: object | undefined, report: SilenceReport): void {
   const view = pool === undefined || watches.has(pool) ? undefined : viewOf(pool, undefined, undefined);
   if (view !== undefined) {
-    const watch = new SilenceWatch({ ...view, ask: undefined }, report);
+    delete view.ask;
+    const watch = new SilenceWatch(view, report);
     watches.set(pool!, watch);
     recordCheckouts(pool!, { began: () => watch.checkoutBegan(), ended: () => watch.checkoutEnded() });
   }
@@ -162,7 +163,7 @@ function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | u
         threadSocketOf(client)?.destroy();
       }
     },
-    ask: ended => askMysql(opener, ended),
+    ask: (ended, about) => askMysql(opener, ended, about),
   };
 }
 
@@ -192,12 +193,17 @@ function tarnPoolView(pool: TarnPool<PooledClient>, knex: KnexClient): WatchedPo
         closeSocket(connection, timeoutError('The connection was idle while another one fell silent.'));
       }
     },
-    ask: ended => askThroughKnex(knex, ages, ended),
+    ask: (ended, about) => askThroughKnex(knex, ages, ended, about),
   };
 }
 
 /** Doesn't use `acquireRawConnection()`, whose login can't be cancelled. */
-function askThroughKnex(knex: KnexClient, ages: SessionAges, ended: AbortSignal): Question<PooledClient> {
+function askThroughKnex(
+  knex: KnexClient,
+  ages: SessionAges,
+  ended: AbortSignal,
+  about: readonly object[],
+): Question<PooledClient> {
   const { Client, createConnection } = knex.driver!;
   const settings = async () => (await withCurrentPassword(knex)).connectionSettings;
   const opener = async () => {
@@ -205,7 +211,9 @@ function askThroughKnex(knex: KnexClient, ages: SessionAges, ended: AbortSignal)
     return () => createConnection!({ ...given, password: given.password, connectTimeout: 0 });
   };
 
-  return Client === undefined ? askMysql(opener, ended) : askPostgresql({ Client, settings, ageOf: ages.of }, ended);
+  return Client === undefined
+    ? askMysql(opener, ended, about.filter(isThreadClient))
+    : askPostgresql({ Client, settings, ageOf: ages.of }, ended);
 }
 
 function closeSocket(client: PooledClient, error: Error): void {
@@ -277,8 +285,7 @@ function stateOf(
     return { awaits, holder, read: 0, sent: statement, isOpaque: true };
   }
 
-  const sent = socket.bytesWritten! - (socket._handle?.writeQueueSize ?? 0);
-  return { awaits, holder, read: socket.bytesRead, sent, isOpaque: false };
+  return { awaits, holder, read: socket.bytesRead, sent: bytesSentBy(socket), isOpaque: false };
 }
 
 const longestLoginSeconds = 10;

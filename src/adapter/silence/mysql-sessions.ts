@@ -7,20 +7,22 @@ import { timeoutError, type Question, type Sessions } from './watched-pool.ts';
  * variable instead would make a proxy pin the connection.
  */
 const serverRun = 'cast(uuid_short() >> 24 as char)';
-const unknownThreadErrno = 1094;
 
-/** Each server counts its thread ids from 1, so they mean nothing on another one. Undefined until it has answered. */
+/** The server of each connection. Each counts its thread ids from 1, so they mean nothing on another one. */
 const servers = new WeakMap<ThreadClient, string | undefined>();
+/** The connections that still wait for the answer about their server. */
+const identifying = new WeakSet<ThreadClient>();
 
 /** Asks a connection, once, which server it leads to. Call it at a checkout, before any transaction begins. */
 export function identifyServer(client: ThreadClient): void {
   if (!servers.has(client)) {
     servers.set(client, undefined);
-    rowsOf(client, `select ${serverRun} as server`).then(
-      ([row]) => servers.set(client, row?.server?.toString()),
+    identifying.add(client);
+    void rowsOf(client, `select ${serverRun} as server`)
+      .then(([row]) => servers.set(client, row?.server?.toString()))
       // The statement of the connection's holder follows, and reports a broken connection.
-      () => {},
-    );
+      .catch(() => {})
+      .then(() => identifying.delete(client));
   }
 }
 
@@ -29,7 +31,11 @@ export function identifyServer(client: ThreadClient): void {
  *
  * @param opener resolves with a function that begins a login
  */
-export function askMysql(opener: () => Promise<() => ThreadClient>, ended: AbortSignal): Question<ThreadClient> {
+export function askMysql(
+  opener: () => Promise<() => ThreadClient>,
+  ended: AbortSignal,
+  about: readonly ThreadClient[],
+): Question<ThreadClient> {
   let control: ThreadClient | undefined;
 
   const read = async () => {
@@ -44,7 +50,7 @@ export function askMysql(opener: () => Promise<() => ThreadClient>, ended: Abort
       client.connect((error: Error | null) => (error ? reject(error) : resolve())),
     );
 
-    return sessionsOn(client);
+    return sessionsOn(client, about);
   };
 
   return {
@@ -68,10 +74,11 @@ function isRefusal(error: unknown): boolean {
   return errno > 0 && errno < 45_000;
 }
 
-async function sessionsOn(control: ThreadClient): Promise<Sessions<ThreadClient>> {
+async function sessionsOn(control: ThreadClient, about: readonly ThreadClient[]): Promise<Sessions<ThreadClient>> {
   const [own] = await rowsOf(
     control,
-    `select connection_id() as id, ${serverRun} as server, @@read_only or @@innodb_read_only as is_replica`,
+    `select connection_id() as id, ${serverRun} as server, @@read_only or @@innodb_read_only as is_replica,
+      version() like '%MariaDB%' as is_mariadb`,
   );
   // A thread that can't send its answer isn't working. MariaDB lists an idle one as `Killed` after a `kill query`.
   const threads = await rowsOf(
@@ -85,17 +92,26 @@ async function sessionsOn(control: ThreadClient): Promise<Sessions<ThreadClient>
   const threadOf = ({ threadId }: ThreadClient) => threads.find(({ id }) => Number(id) === threadId);
   // A proxy that makes up thread ids may also send a statement to another server.
   const isDirect = Number(own!.id) === control.threadId && threadOf(control) !== undefined;
+  const mayBeHere = (client: ThreadClient) => (servers.get(client) ?? server) === server;
+
+  // A thread in a procedure, function or trigger belongs to the definer, so a user without `PROCESS` doesn't see it.
+  const hidden = new Set<ThreadClient>();
+  for (const client of isDirect ? about : []) {
+    const mayBeHidden =
+      client.threadId && threadOf(client) === undefined && mayBeHere(client) && !identifying.has(client);
+    if (mayBeHidden && (await exists(control, client.threadId, Number(own!.is_mariadb) === 1))) hidden.add(client);
+  }
 
   return {
     verdictOn(client, seconds) {
       const thread = threadOf(client);
       // 16 million calls of `uuid_short()` also change a server's identity, so an old enough statement always counts.
-      const mayBeOurs = (servers.get(client) ?? server) === server || Number(thread?.seconds) >= seconds;
+      const mayBeOurs = mayBeHere(client) || Number(thread?.seconds) >= seconds;
       if (isDirect && Number(thread?.is_working) === 1 && mayBeOurs) {
         return 'working';
       }
 
-      return isDirect && Number(own!.is_replica) === 0 ? 'not_working' : 'unknown';
+      return isDirect && Number(own!.is_replica) === 0 && !hidden.has(client) ? 'not_working' : 'unknown';
     },
 
     async end(client) {
@@ -105,12 +121,24 @@ async function sessionsOn(control: ThreadClient): Promise<Sessions<ThreadClient>
   };
 }
 
+/** The statement has no effect, and looks for the thread before it checks privileges. */
+function exists(control: ThreadClient, threadId: number, isMariadb: boolean): Promise<boolean> {
+  return rowsOf(control, `${isMariadb ? 'show explain for' : 'explain for connection'} ${Number(threadId)}`).then(
+    () => true,
+    error => !isUnknownThread(error),
+  );
+}
+
 async function kill(control: ThreadClient, threadId: number): Promise<boolean> {
   try {
     await rowsOf(control, `kill ${Number(threadId)}`);
     return true;
   } catch (error) {
-    if ((error as { readonly errno?: unknown }).errno === unknownThreadErrno) return false;
+    if (isUnknownThread(error)) return false;
     throw error;
   }
+}
+
+function isUnknownThread(error: unknown): boolean {
+  return (error as { readonly errno?: unknown }).errno === 1094;
 }

@@ -1,4 +1,4 @@
-import { pgSocketOf, type PgClient, type PgClientClass, type PgSettings } from '../drivers/pg.ts';
+import { pgSocketOf, type PgClient, type PgClientClass, type PgResult, type PgSettings } from '../drivers/pg.ts';
 import type { Question, Sessions, Verdict } from './watched-pool.ts';
 
 interface PgServer {
@@ -55,12 +55,15 @@ export function askPostgresql(server: PgServer, ended: AbortSignal): Question<Pg
 }
 
 async function activityOn(control: PgClient): Promise<Activity[]> {
-  const { rows } = await control.query(`
+  const rows = await asLogin(
+    control,
+    `
     select pid::text, usename::text as login, ${verdict} as verdict, ${secondsSince('query_start')}::text as seconds,
       (pid = pg_backend_pid())::text as is_own, pg_is_in_recovery()::text as is_standby
     from pg_stat_activity
     where datname = current_database()
-  `);
+  `,
+  );
 
   return rows as unknown as Activity[];
 }
@@ -87,11 +90,14 @@ function sessionsOf(server: PgServer, control: PgClient, all: readonly Activity[
 
       // After a failover, the id may be that of another session, but hardly of one with the age of this connection.
       const [youngest, oldest] = server.ageOf(client);
-      const { rows } = await control.query(`
+      const rows = await asLogin(
+        control,
+        `
         select pg_terminate_backend(pid) from pg_stat_activity
         where pid = ${Number(client.processID)} and ${verdict} = 'not_working'
           and ${secondsSince('backend_start')} between ${youngest} and ${oldest}
-      `);
+      `,
+      );
       return rows.length > 0;
     },
   };
@@ -104,6 +110,12 @@ function sessionsOf(server: PgServer, control: PgClient, all: readonly Activity[
 function behindPooler(sessions: readonly Activity[], seconds: number): Verdict {
   const mayBeOurs = (row: Activity) => row.verdict !== 'not_working' && Number(row.seconds ?? seconds) >= seconds;
   return sessions.some(mayBeOurs) ? 'unknown' : 'not_working';
+}
+
+/** A login whose default role is another one could neither see nor end its own sessions. */
+async function asLogin(control: PgClient, sql: string): Promise<PgResult['rows']> {
+  const [, result] = (await control.query(`set local role none; ${sql}`)) as unknown as PgResult[];
+  return result!.rows;
 }
 
 function secondsSince(column: string): string {

@@ -243,7 +243,10 @@ export class SilenceWatch<Connection extends object> {
   /** Never rejects. */
   async #ask(open: OpenQuestion<Connection>): Promise<void> {
     const ended = new AbortController();
-    const question = this.#pool.ask?.(ended.signal);
+    const question = this.#pool.ask?.(
+      ended.signal,
+      open.about.map(({ connection }) => connection),
+    );
     const { sessions, error } = await inTime(open, question?.sessions).then(
       sessions => ({ sessions, error: undefined }),
       (error: unknown) => ({ sessions: undefined, error }),
@@ -279,8 +282,8 @@ export class SilenceWatch<Connection extends object> {
 
   /** @returns whether this is the second doubt in a row, or a later one */
   #judge(silence: Silence<Connection>, sessions: Sessions<Connection> | undefined, askedAt: number): boolean {
-    const { connection, state, doubtedAt } = silence;
-    const seconds = (doubtedAt === undefined ? this.#firstWait : askedAt - doubtedAt) - 1;
+    const { connection, state, since, doubtedAt } = silence;
+    const seconds = (doubtedAt === undefined ? Math.min(askedAt - since, this.#firstWait) : askedAt - doubtedAt) - 1;
     // The question's own login has overtaken a pending one.
     const given = sessions && (state.awaits === 'login' ? 'not_working' : sessions.verdictOn(connection, seconds));
     silence.verdict = given === undefined || (given === 'not_working' && state.isOpaque) ? 'unknown' : given;

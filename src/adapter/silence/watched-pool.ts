@@ -11,7 +11,7 @@ export interface WatchedPool<Connection> {
   /** Closes it unless it is checked out. */
   dropIfIdle(connection: Connection): void;
   /** Opens a connection outside the pool, until `ended` is aborted. Absent if the server can't be asked. */
-  readonly ask?: ((ended: AbortSignal) => Question<Connection>) | undefined;
+  ask?(ended: AbortSignal, about: readonly Connection[]): Question<Connection>;
 }
 
 export interface ConnectionState {
