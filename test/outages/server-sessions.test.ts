@@ -194,7 +194,7 @@ function ofMysql(flavor: MysqlFlavor): void {
     const sessions = await sessionsAt(promoted.url);
 
     expect([sessions.verdictOn(lost, 600), await sessions.end(lost)]).toEqual(['not_working', false]);
-    expect([sessions.verdictOn(lost, 0), sessions.verdictOn(other, 600)]).toEqual(['working', 'working']);
+    expect([sessions.verdictOn(lost, 0), sessions.verdictOn(other, 600)]).toEqual(['unknown', 'working']);
 
     await rowsOf(admin, 'set global read_only = on');
     expect((await sessionsAt(promoted.url)).verdictOn(lost, 600)).toBe('unknown');

@@ -71,7 +71,7 @@ describe('a lost connection', () => {
 
     await pool.pass(62);
 
-    expect(late.closedAt).toBeUndefined();
+    expect([late.closedAt, pool.logged]).toEqual([undefined, ['connections_closed not_working']]);
   });
 
   test("keeps its session if its answer arrives while another one's is being ended", async () => {
@@ -366,7 +366,7 @@ describe('a shutdown', () => {
     pool.isEnding = true;
     await pool.pass(25);
 
-    expect([old.closedAt, unknown.closedAt, young.closedAt]).toEqual([101, 103, undefined]);
+    expect([old.closedAt, unknown.closedAt, young.closedAt]).toEqual([101, undefined, undefined]);
   });
 
   test('that has ended hurries no longer', async () => {
@@ -453,15 +453,15 @@ describe('a shutdown', () => {
     expect(slow.closedAt).toBeUndefined();
   });
 
-  test('gives a statement on a quiet connection two seconds before the first question', async () => {
+  test('gives a statement on a quiet connection ten seconds before the first question', async () => {
     const late = pool.add('transaction', { awaits: null });
     pool.beginStop();
     await pool.pass(100);
 
     late.awaits = 'answer';
-    await pool.pass(4);
+    await pool.pass(12);
 
-    expect([pool.questions, pool.windows]).toEqual([[103], [1]]);
+    expect([pool.questions, pool.windows]).toEqual([[111], [9]]);
   });
 
   test('forgets a failed question once an answer has arrived', async () => {

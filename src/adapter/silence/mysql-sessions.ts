@@ -105,10 +105,10 @@ async function sessionsOn(control: ThreadClient, about: readonly ThreadClient[])
   return {
     verdictOn(client, seconds) {
       const thread = threadOf(client);
-      // 16 million calls of `uuid_short()` also change a server's identity, so an old enough statement always counts.
-      const mayBeOurs = mayBeHere(client) || Number(thread?.seconds) >= seconds;
-      if (isDirect && Number(thread?.is_working) === 1 && mayBeOurs) {
-        return 'working';
+      if (isDirect && Number(thread?.is_working) === 1) {
+        if (mayBeHere(client)) return 'working';
+        // 16 million calls of `uuid_short()` also change a server's identity.
+        if (thread!.login === threadOf(control)!.login && Number(thread!.seconds) >= seconds) return 'unknown';
       }
 
       return isDirect && Number(own!.is_replica) === 0 && !hidden.has(client) ? 'not_working' : 'unknown';

@@ -222,7 +222,7 @@ export class SilenceWatch<Connection extends object> {
   #dueAt({ since, heardAt, aliveAt, askedAt, doubtedAt }: Silence<Connection>, isHurried: boolean): number {
     if (askedAt === undefined) {
       // A statement that is sent late on a connection that was lost long ago must not start the wait anew.
-      const early = isHurried ? Math.max(heardAt + patience, since + hurry) : Infinity;
+      const early = isHurried ? Math.max(heardAt + patience, since + loginPause) : Infinity;
       return Math.min(since + this.#firstWait, early);
     }
     if (isHurried) {
@@ -288,16 +288,20 @@ export class SilenceWatch<Connection extends object> {
     const given = sessions && (state.awaits === 'login' ? 'not_working' : sessions.verdictOn(connection, seconds));
     silence.verdict = given === undefined || (given === 'not_working' && state.isOpaque) ? 'unknown' : given;
 
-    // Nobody waits for an abandoned handler's statement, so closing it needs no proof.
     const isDoubted =
-      silence.verdict === 'not_working' ||
-      (silence.verdict === 'unknown' && this.#holderOf(silence) === 'abandoned' && !state.isOpaque);
+      silence.verdict === 'not_working' || (silence.verdict === 'unknown' && this.#needsNoVerdict(silence));
     silence.doubtedAt = isDoubted ? (doubtedAt ?? this.#now) : undefined;
 
     if (!isDoubted && sessions !== undefined) silence.aliveAt = this.#now;
     if (isDoubted && doubtedAt === undefined) this.#fruitless = 0;
     if (isDoubted && this.#isEvidence(silence)) this.#dropIdle();
     return isDoubted && doubtedAt !== undefined;
+  }
+
+  /** Nobody waits for an abandoned handler's statement, or for a read that keeps a replica's pool from closing. */
+  #needsNoVerdict(silence: Silence<Connection>): boolean {
+    const { holder, isOpaque } = silence.state;
+    return !isOpaque && (this.#pool.ask === undefined ? this.#holderOf(silence) : holder) === 'abandoned';
   }
 
   /** A proxy can send a handler's long read to a replica and the question to the primary, so that read proves nothing. */
@@ -334,16 +338,19 @@ export class SilenceWatch<Connection extends object> {
     }
 
     const closed = closable.filter(silence => this.#lasts(silence) && this.#holderOf(silence) !== 'application');
-    const reason = closed.some(({ verdict }) => verdict === 'not_working') ? 'not_working' : 'abandoned';
+    const isProved = endedSessions > 0 || closed.some(({ verdict }) => verdict === 'not_working');
+    const reason = isProved ? 'not_working' : 'abandoned';
     this.#close(closed, reason, endedSessions);
   }
 
   #close(silences: ReadonlyArray<Silence<Connection>>, reason: ClosureReason, endedSessions: number): void {
-    if (silences.length === 0) {
+    // On a path that has just healed, the end of a session closes its connection first.
+    const count = Math.max(silences.length, endedSessions);
+    if (count === 0) {
       return;
     }
 
-    if (this.#mayLog(reason)) this.#report.closed(reason, silences.length, endedSessions);
+    if (this.#mayLog(reason)) this.#report.closed(reason, count, endedSessions);
     if (reason === 'not_working') {
       this.#closedAt = this.#now;
       this.#fruitless = 0;
