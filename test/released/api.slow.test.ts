@@ -22,8 +22,17 @@ const entryFiles = Object.values(entries).map(entry => path.join(root, entry));
 const program = programOf([...entryFiles, ...Object.values(breaks), ...pairs.map(({ released }) => released)]);
 const [ofBreaks, ...problems] = missingTypes(program, [breaks, ...pairs], {
   madeByUs: ['JobDefinition', 'RunningJob', 'Fact', 'Admin', 'Control'],
-  // `'limit_queue'` stands for `AuditAction`.
-  mayGrow: ['EventName', 'JobsEvent', 'Ability', 'WaitingReason', 'WhyWaiting', `'limit_queue'`],
+  // `'limit_queue'` stands for `AuditAction`, and `'queue_late'` for the codes of `Problem`.
+  mayGrow: [
+    'EventName',
+    'JobsEvent',
+    'Ability',
+    'WaitingReason',
+    'WhyWaiting',
+    'Problem',
+    `'limit_queue'`,
+    `'queue_late'`,
+  ],
 });
 
 describe.each(releases)('after %s', release => {
