@@ -6,7 +6,7 @@ import { jobEntities, Jobs } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { aSubmission, buildReport, createJobs, whenMade, type TestJobs } from '../support/builders.ts';
 import { nodeSqlite } from '../support/node-sqlite.ts';
-import { createOrm, dropOrm, forEachDriver, mikroOrmMajor } from '../support/orm.ts';
+import { createOrm, dropOrm, forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';
 
 interface Connection {
   getClient(): object;
@@ -79,7 +79,8 @@ forEachDriver(driver => {
     );
   }
 
-  if (driver !== 'sqlite') {
+  // MikroORM 7.0 doesn't expose its pool.
+  if (driver !== 'sqlite' && !isMikroOrm70) {
     test('start() warns and doctor fails if the pool hides its idle connections', async () => {
       const pool = (await connection().getNativeClient?.()) ?? connection().getKnex().client.pool;
       const hiding = new Proxy(pool, {

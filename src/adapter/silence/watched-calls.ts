@@ -5,7 +5,7 @@ const pending = { awaits: 'answer', holder: 'library', read: 0, sent: 0, isOpaqu
 
 /**
  * Warns of the library's calls that don't end, where the pool can't be reached: with the application's own Kysely, and
- * on MySQL before MikroORM 7.2. Each call stands for a connection whose traffic is hidden.
+ * on MySQL with MikroORM 7.0 and 7.1. Each call stands for a connection whose traffic is hidden.
  */
 export class WatchedCalls {
   readonly #calls = new Set<object>();
