@@ -81,7 +81,7 @@ export const bank = {
 export const mailer = { async send(_orderId: string, _signal?: AbortSignal): Promise<void> {} };
 
 export const handleCharge: JobHandler<typeof chargeCard> = async job => {
-  await bank.charge(job.payload, { idempotencyKey: job.id, signal: job.signal });
+  await bank.charge(job.payload, { idempotencyKey: `${job.scope}:${job.id}`, signal: job.signal });
 };
 export const handleReceipt: JobHandler<typeof sendReceipt> = job => mailer.send(job.payload.orderId, job.signal);
 
@@ -120,6 +120,10 @@ export declare const hotel: {
 export declare const place: JobDefinition<{ orderId: string }, { orderId: string }>;
 export declare const handlePlace: RegisteredHandler<EntityManager>;
 export declare const refundCharge: (chargeId: string) => Promise<void>;
+export declare class Account {
+  id: string;
+  balance: number;
+}
 export declare class SoldOutError extends Error {}
 export declare const notifyShop: JobDefinition<{ customer: string }, { customer: string }>;
 export declare const receiverOf: (customer: string) => Promise<{ readonly url: string; readonly secret: string }>;
