@@ -19,7 +19,14 @@ import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { isDeclared } from '../core/recurring/recurring-options.ts';
 import { occurrencesOf } from '../core/recurring/occurrences-of.ts';
-import { recurringJobOf, snapshotOf, upserted, type StoredJob, type StoredRecurringJob } from './tables/rows.ts';
+import {
+  hasSchedule,
+  recurringJobOf,
+  snapshotOf,
+  upserted,
+  type StoredJob,
+  type StoredRecurringJob,
+} from './tables/rows.ts';
 
 /** An in-memory store for recurring jobs. NOT DURABLE: lost when the process ends. */
 export class MemoryRecurringStore implements RecurringStore {
@@ -124,10 +131,10 @@ export class MemoryRecurringStore implements RecurringStore {
     return { due: due.map(stored => this.#answer(stored)), nextFireAt: soonest[due.length]?.nextFireAt ?? null };
   }
 
-  async fire({ key, expected, next, occurrences }: Firing): Promise<FireAnswer> {
+  async fire({ key, expected, next, occurrences, schedule }: Firing): Promise<FireAnswer> {
     return this.#database.atomically(() => {
       const job = this.#get(key);
-      if (job === undefined || job.isPaused || job.nextFireAt !== expected) {
+      if (job === undefined || job.isPaused || job.nextFireAt !== expected || !hasSchedule(job, schedule ?? job)) {
         return { won: false, created: 0 };
       }
 

@@ -202,7 +202,9 @@ forEachDriver(driver => {
       expect(await recurring().get('broken')).toMatchObject({ nextFireAt: dateOf(minute(1)), occurrences: [] });
       expect((await recurring().list()).map(({ id }) => id)).toEqual(['broken', 'sound']);
       await recurring().upsert('broken', minutely);
-      expect(await recurring().get('broken')).toMatchObject({ timeZone: 'UTC', nextFireAt: dateOf(minute(3)) });
+      expect(await recurring().get('broken')).toMatchObject({ timeZone: 'UTC' });
+      await eventually(async () => (await made('broken')).length === 1);
+      expect(await recurring().get('broken')).toMatchObject({ nextFireAt: dateOf(minute(3)) });
     });
 
     test('applies every job option to on-time, catch-up and manual occurrences', async () => {

@@ -32,10 +32,18 @@ export const lastFired = new Raw(
   `case when last_fire_at > advanced.new_last then last_fire_at else coalesce(advanced.new_last, last_fire_at) end`,
 );
 
+/** The condition in `advanceRecurring` that a row still has the schedule from which `new_next` was computed. */
+export function hasPlannedSchedule(advance: 'm' | 'advanced'): Raw {
+  return new Raw(
+    `cron = coalesce(${advance}.planned_cron, cron) and time_zone = coalesce(${advance}.planned_zone, time_zone)`,
+  );
+}
+
 /**
  * Inserts a recurring job or overwrites its settings. It keeps `last_fire_at`, and also `next_fire_at` if cron
  * expression and time zone are unchanged, so an upsert can't move `next_fire_at` back to an occurrence that has just
- * been fired.
+ * been fired. A changed schedule keeps it if one of its own occurrences has passed since, which the scheduler then
+ * fires. Deciding that here needs no earlier read, which a concurrent firing or upsert could outdate.
  */
 export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): Statement {
   const { template, missed } = job;
@@ -80,6 +88,8 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
       next_fire_at = case
         when ${stored('cron')} = ${given('cron')} and ${stored('time_zone')} = ${given('time_zone')}
         then coalesce(${stored('next_fire_at')}, ${given('next_fire_at')})
+        when not ${stored('paused')} and ${stored('next_fire_at')} <= ${job.previousFireAt ?? null}
+        then ${stored('next_fire_at')}
         else ${given('next_fire_at')}
       end
     `,

@@ -250,7 +250,9 @@ export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchRea
   }
 }
 
-function moveOf({ key, expected, next, occurrences }: Firing): RecurringAdvance {
+function moveOf({ key, expected, next, occurrences, schedule }: Firing): RecurringAdvance {
   const [scope_hash, id] = hashedKey(key);
-  return { scope_hash, id, expected, new_next: next, new_last: occurrences.at(-1) ?? null };
+  const planned = { planned_cron: schedule?.cron ?? null, planned_zone: schedule?.timeZone ?? null };
+
+  return { scope_hash, id, expected, ...planned, new_next: next, new_last: occurrences.at(-1) ?? null };
 }

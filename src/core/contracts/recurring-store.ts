@@ -49,7 +49,16 @@ export interface RecurringJob extends JobKey {
 }
 
 /** The values of an upsert. `nextFireAt` is used only if `cron` or `timeZone` changed, or none is stored. */
-export type RecurringUpsert = Omit<RecurringJob, 'lastFireAt' | 'isPaused' | 'lastState' | 'lastJobId' | 'unreadable'>;
+export type RecurringUpsert = Omit<
+  RecurringJob,
+  'lastFireAt' | 'isPaused' | 'lastState' | 'lastJobId' | 'unreadable'
+> & {
+  /**
+   * @internal The schedule's latest occurrence up to now. If an unpaused recurring job has been due since then or
+   * longer, that occurrence hasn't fired, so the stored `nextFireAt` stays even though the schedule changed.
+   */
+  readonly previousFireAt?: Micros | null;
+};
 
 /** The argument of `fire()`, which advances a recurring job to its next occurrence and creates its jobs. */
 export interface Firing {
@@ -59,6 +68,8 @@ export interface Firing {
   readonly next: Micros | null;
   /** The occurrences that get a job, earliest first; empty to skip them. */
   readonly occurrences: readonly Micros[];
+  /** @internal The schedule from which `next` was computed. It is compared too, because an edit can keep `expected`. */
+  readonly schedule?: Pick<RecurringJob, 'cron' | 'timeZone'>;
 }
 
 export interface FireAnswer {

@@ -32,8 +32,8 @@ export interface RecurringOptions {
    */
   readonly overlap?: Overlap;
   /**
-   * The template for each job: a submission with the payload, queue and other options. Its id and `keep` are ignored.
-   * It can't have a due time, `dedupe`, a unique key or parents.
+   * The template for each job: a submission with the payload, queue and other options. Its id is ignored, and so
+   * is `keep`, with a warning. It can't have a due time, `dedupe`, a unique key or parents.
    */
   readonly job: Submission;
 }
@@ -69,7 +69,7 @@ export function upsertOf(
     template: checkedTemplate(key.scope, job),
     missed: checkedMissed(missed),
     overlap: checkedOverlap(overlap),
-    nextFireAt: schedule.next(now),
+    ...schedule.around(now),
   };
 }
 
@@ -117,7 +117,7 @@ function checkedOverlap(overlap: unknown): Overlap {
 }
 
 /** A recurring job that a handler declares with `@HandleJob`. The executors that have the handler store and fire it. */
-export type DeclaredSchedule = Omit<RecurringUpsert, 'nextFireAt'>;
+export type DeclaredSchedule = Omit<RecurringUpsert, 'nextFireAt' | 'previousFireAt'>;
 
 const prefix = 'declared:';
 /** The metadata that marks a declared schedule. The prefix isn't enough: applications may use it for their own ids. */

@@ -46,6 +46,11 @@ export class Schedule {
     return this.#times.next(after);
   }
 
+  /** Returns the occurrences on both sides of `now`, as an upsert needs them. One at `now` is the previous one. */
+  around(now: Micros): { readonly previousFireAt: Micros | null; readonly nextFireAt: Micros | null } {
+    return { previousFireAt: this.#latest(now), nextFireAt: this.next(now) };
+  }
+
   /** Returns the next `count` occurrences after this time. */
   occurrences(after: Micros, count: number): Micros[] {
     const runs: Micros[] = [];
@@ -92,14 +97,18 @@ export class Schedule {
   /** Returns the last `count` occurrences from the stored one up to now, or the stored one if there are none. */
   #past(nextFireAt: Micros, now: Micros, count: number): Micros[] {
     const runs: Micros[] = [];
-    // Search back from the next whole second: croner strips milliseconds here too, and would skip the current one.
-    let run = this.#times.previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
+    let run = this.#latest(now);
     while (run !== null && run >= nextFireAt && runs.length < count) {
       runs.push(run);
       run = this.#times.previous(run);
     }
 
     return runs.length === 0 ? [nextFireAt] : runs.reverse();
+  }
+
+  #latest(now: Micros): Micros | null {
+    // Search back from the next whole second: croner strips milliseconds here too, and would skip the current one.
+    return this.#times.previous((Math.floor(now / 1_000_000) + 1) * 1_000_000);
   }
 }
 

@@ -80,8 +80,8 @@ export class DeclaredSchedules {
     if (stored !== null && !isDeclared(stored)) {
       this.#warnOfTakenId(schedule.id);
     } else if (stored === null || stored.unreadable !== undefined || settingsOf(stored) !== settingsOf(schedule)) {
-      const nextFireAt = new Schedule(schedule.cron, schedule.timeZone).next(firedUntil(stored, clock.now()));
-      await recurring.upsertRecurring({ ...schedule, nextFireAt });
+      const times = new Schedule(schedule.cron, schedule.timeZone).around(clock.now());
+      await recurring.upsertRecurring({ ...schedule, ...times });
     }
   }
 
@@ -121,14 +121,6 @@ export async function pruneUndeclared(due: readonly RecurringJob[], parts: Prune
 
 function isAbandoned(job: RecurringJob, now: Micros): boolean {
   return isDeclared(job) && !job.isPaused && job.nextFireAt !== null && job.nextFireAt <= now - keptOverdue;
-}
-
-/**
- * The time after which a changed schedule continues. Executors stop and start during a deployment, so the stored
- * schedule may be due, and continuing from `now` would drop an occurrence that both schedules have.
- */
-function firedUntil(stored: RecurringJob | null, now: Micros): Micros {
-  return stored === null || stored.isPaused || stored.nextFireAt === null ? now : Math.min(now, stored.nextFireAt - 1);
 }
 
 function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {

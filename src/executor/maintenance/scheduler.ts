@@ -239,12 +239,13 @@ async function planned({ clock, events }: FiringParts, pass: FiringPass, due: re
       await nextTurn();
     }
 
-    const { scope, id, missed, nextFireAt, lastFireAt } = job;
+    const { scope, id, cron, timeZone, missed, nextFireAt, lastFireAt } = job;
     const expected = nextFireAt!;
     try {
       refuseUnreadable(job);
       const { fire, next } = pass.scheduleOf(job).plan(expected, clock.now(), missed, pass.since, lastFireAt);
-      plans.push({ job, firing: { key: { scope, id }, expected, next, occurrences: fire } });
+      const schedule = { cron, timeZone };
+      plans.push({ job, firing: { key: { scope, id }, expected, next, occurrences: fire, schedule } });
     } catch (error) {
       if (pass.skipBroken(job)) {
         events.emit({ event: 'schedule_broken', scope, id, error });

@@ -195,11 +195,12 @@ export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'>;
 
 /**
  * Merges an upsert into the stored row. Keeps `lastFireAt` and `isPaused`, and also `nextFireAt` unless cron or time
- * zone changed.
+ * zone changed and no occurrence of the new schedule is due.
  */
 export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | undefined): StoredRecurringJob {
   const { scope, id, cron, timeZone, missed, overlap } = job;
-  const isSameSchedule = stored?.cron === cron && stored.timeZone === timeZone;
+  const isDue = stored?.isPaused === false && (stored.nextFireAt ?? Infinity) <= (job.previousFireAt ?? -Infinity);
+  const keepsNext = stored !== undefined && (isDue || hasSchedule(stored, job));
 
   return {
     scope,
@@ -209,10 +210,17 @@ export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | unde
     template: templateOf(job.template, scope),
     missed: typeof missed === 'string' ? missed : Object.freeze({ ...missed }),
     overlap,
-    nextFireAt: isSameSchedule ? (stored.nextFireAt ?? job.nextFireAt) : job.nextFireAt,
+    nextFireAt: keepsNext ? (stored.nextFireAt ?? job.nextFireAt) : job.nextFireAt,
     lastFireAt: stored?.lastFireAt ?? null,
     isPaused: stored?.isPaused ?? false,
   };
+}
+
+export function hasSchedule(
+  job: StoredRecurringJob,
+  { cron, timeZone }: Pick<RecurringJob, 'cron' | 'timeZone'>,
+): boolean {
+  return job.cron === cron && job.timeZone === timeZone;
 }
 
 /** @param last the newest job that the recurring job has enqueued */
@@ -361,6 +369,7 @@ export function attemptOf(job: StoredJob, token: string, startedAt: Micros): Att
     startedAt,
     ...(isCrash(job.failureReason) && { isAfterCrash: true }),
     ...(job.failure !== undefined && { failure: job.failure }),
+    ...(job.limitKey !== undefined && { limitKey: job.limitKey }),
   });
 }
 

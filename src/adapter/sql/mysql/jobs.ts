@@ -233,8 +233,15 @@ export async function advanceRecurring(
     select ${recurringColumns} from ${t.recurring} ${byPrimaryKey}
     where ${hasKey(['scope_hash', 'id', 'next_fire_at'], expected)} and not paused for update skip locked
   `);
-  const locked = new Set(rows.map(rowKey));
-  const won = advances.filter(({ scope_hash, id }) => locked.has(rowKey({ scope_hash, id })));
+  const locked = new Map(rows.map(row => [rowKey(row), row]));
+  const won = advances.filter(advance => {
+    const row = locked.get(rowKey(advance));
+    return (
+      row !== undefined &&
+      row.cron === (advance.planned_cron ?? row.cron) &&
+      row.time_zone === (advance.planned_zone ?? row.time_zone)
+    );
+  });
 
   if (won.length > 0) {
     await run(sql`
@@ -244,7 +251,7 @@ export async function advanceRecurring(
     `);
   }
 
-  return rows;
+  return won.map(advance => locked.get(rowKey(advance))!);
 }
 
 /**

@@ -12,7 +12,7 @@ import {
   type NewJobRow,
   type RowKey,
 } from '../job-row.ts';
-import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
+import { hasPlannedSchedule, lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
 import { Columns, prepared, preparedOnce, Raw, sql, type Run, type Statement } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
@@ -276,9 +276,11 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
     with advanced as materialized (
       select r.scope_hash as advanced_scope_hash, r.id as advanced_id, m.new_next, m.new_last
       from json_to_recordset(${JSON.stringify(advances)}::json) as m(
-        scope_hash varchar, id varchar, expected bigint, new_next bigint, new_last bigint
+        scope_hash varchar, id varchar, expected bigint, planned_cron varchar, planned_zone varchar, new_next bigint,
+        new_last bigint
       )
       join ${t.recurring} r on r.scope_hash = m.scope_hash and r.id = m.id and r.next_fire_at = m.expected and not r.paused
+        and ${hasPlannedSchedule('m')}
       for update of r skip locked
     )
     update ${t.recurring}

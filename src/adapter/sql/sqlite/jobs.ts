@@ -10,7 +10,7 @@ import {
   type NewJobRow,
   type RowKey,
 } from '../job-row.ts';
-import { lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
+import { hasPlannedSchedule, lastFired, recurringColumns, type RecurringRow } from '../recurring.ts';
 import { prunableJobs } from '../retention.ts';
 import { prepared, Raw, sql, type Run, type Selected, type Statement, type Columns } from '../statement.ts';
 import type { StepOwner } from '../steps.ts';
@@ -102,10 +102,12 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
     update ${t.recurring}
     set next_fire_at = advanced.new_next, last_fire_at = ${lastFired}
     from (
-      select m.scope_hash as advanced_scope_hash, m.id as advanced_id, m.expected, m.new_next, m.new_last
-      from ${jsonRows(advances, ['scope_hash', 'id', 'expected', 'new_next', 'new_last'])} as m
+      select m.scope_hash as advanced_scope_hash, m.id as advanced_id, m.expected, m.planned_cron, m.planned_zone,
+        m.new_next, m.new_last
+      from ${jsonRows(advances, ['scope_hash', 'id', 'expected', 'planned_cron', 'planned_zone', 'new_next', 'new_last'])} as m
     ) as advanced
     where scope_hash = advanced.advanced_scope_hash and id = advanced.advanced_id and next_fire_at = advanced.expected and not paused
+      and ${hasPlannedSchedule('advanced')}
     returning ${recurringColumns}
   `;
 }
