@@ -1,8 +1,9 @@
 import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { warnOfAmbiguousSchedules } from '../core/basics/input-warnings.ts';
+import { warnOfSchedules } from '../core/basics/input-warnings.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Logger } from '../core/basics/logger.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
 import type { Missed, Overlap, RecurringJob, RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { RecurringAdminStore } from '../core/contracts/store.ts';
@@ -25,7 +26,7 @@ import type { ControlStores, WithStores } from './with-stores.ts';
 export interface RecurringControl {
   /**
    * Creates or updates a recurring job. An update keeps the next occurrence unless `cron`, `every` or `timeZone`
-   * changed.
+   * changed. If the stored schedule is overdue, the new one's occurrences since then still fire, as `missed` says.
    *
    * @param id follows the rules for job ids
    * @throws InvalidOptionError for an invalid option, or the id of a schedule that `@HandleJob` declares
@@ -35,7 +36,7 @@ export interface RecurringControl {
   upsert(id: string, options: RecurringOptions): Promise<void>;
   /**
    * Upserts these recurring jobs and removes all others of the scope, except those that `@HandleJob` declares. Returns
-   * the removed ids.
+   * the removed ids, and logs them as `schedules_removed`.
    */
   replaceAll(jobs: Readonly<Record<string, RecurringOptions | RecurringIntervalOptions>>): Promise<string[]>;
   /** The cron form alone, as for `upsert`. */
@@ -75,7 +76,7 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
       return withStores('recurring.upsert()', async ({ recurring: store, logger }) => {
         const upsert = upsertOf(keyOf(id), options, clock.now());
         await refuseDeclared(store, [upsert]);
-        warnOfAmbiguousSchedules(logger, [upsert]);
+        warnOfSchedules(logger, [upsert]);
 
         return store.upsertRecurring(upsert);
       });
@@ -88,9 +89,13 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
         const now = clock.now();
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
         await refuseDeclared(store, upserts);
-        warnOfAmbiguousSchedules(logger, upserts);
+        warnOfSchedules(logger, upserts);
 
-        return store.replaceRecurring(scope, upserts);
+        const removed = await store.replaceRecurring(scope, upserts);
+        if (removed.length > 0) {
+          warnOfRemoved(logger, scope, removed);
+        }
+        return removed;
       });
     },
     get: (id: string, options?: OccurrencesOption) => {
@@ -121,6 +126,15 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
       return on('runNow', async store => store.runRecurringNow(keyOf(id), doneBy(by)));
     },
   });
+}
+
+/** A process of an older release that calls `replaceAll()` at its start removes the schedules of the newer one. */
+function warnOfRemoved(logger: Logger, scope: string, ids: readonly string[]): void {
+  logger.warn(
+    { event: 'schedules_removed', scope, count: ids.length, ids: ids.slice(0, 10) },
+    '`replaceAll()` removed the recurring jobs that it was not given; if another release or service needs them, ' +
+      'upsert them again',
+  );
 }
 
 /** Retries if the schedule changed concurrently: the next occurrence must match the stored cron and time zone. */

@@ -4,19 +4,46 @@ import { describeKey, shown } from './errors.ts';
 import type { JobKey } from './job-key.ts';
 import type { Logger } from './logger.ts';
 
-/** Warns of schedules that probably fire at unintended times. They are valid, so an application may rely on them. */
-export function warnOfAmbiguousSchedules(
-  logger: Logger,
-  schedules: ReadonlyArray<JobKey & { readonly cron: string; readonly timeZone: string }>,
-): void {
-  for (const { scope, id, cron, timeZone } of schedules) {
-    for (const ambiguity of scheduleAmbiguities({ cron, timeZone })) {
-      logger.warn(
-        { event: 'schedule_ambiguous', scope, id, cron, timeZone },
-        `recurring job ${describeKey({ scope, id })} may run at unintended times. ${ambiguity}`,
-      );
-    }
+interface GivenSchedule extends JobKey {
+  readonly cron: string;
+  readonly timeZone: string;
+  readonly template: { readonly name: string; readonly keep?: string };
+}
+
+/** Warns of schedules that probably don't do what was meant. They are valid, so an application may rely on them. */
+export function warnOfSchedules(logger: Logger, schedules: readonly GivenSchedule[]): void {
+  for (const schedule of schedules) {
+    warnOfAmbiguousTimes(logger, schedule);
+    warnOfIgnoredKeep(logger, schedule);
   }
+}
+
+function warnOfAmbiguousTimes(logger: Logger, { scope, id, cron, timeZone }: GivenSchedule): void {
+  for (const ambiguity of scheduleAmbiguities({ cron, timeZone })) {
+    logger.warn(
+      { event: 'schedule_ambiguous', scope, id, cron, timeZone },
+      `recurring job ${describeKey({ scope, id })} may run at unintended times. ${ambiguity}`,
+    );
+  }
+}
+
+/** An application may have a schedule for each of its users, so each job name is reported once. */
+const namesWithIgnoredKeep = new WeakMap<Logger, Set<string>>();
+
+function warnOfIgnoredKeep(logger: Logger, { scope, id, template }: GivenSchedule): void {
+  const { name, keep = 'everything' } = template;
+  const warned = namesWithIgnoredKeep.get(logger) ?? new Set<string>();
+  if (keep === 'everything' || warned.has(name)) {
+    return;
+  }
+
+  namesWithIgnoredKeep.set(logger, warned.add(name));
+  logger.warn(
+    { event: 'keep_overridden', name, scope, id },
+    `${name} has \`keep: '${keep}'\`, but the jobs of recurring job ${describeKey({ scope, id })} are kept with their ` +
+      'payloads and attempts until their retention ends. To poll without leaving rows, let each job stage the next one. ' +
+      "Otherwise give the schedule's job `keep: 'everything'`.",
+  );
 }
 
 /** Warns of names that look like a badly split list. They aren't trimmed, because a queue may have exactly that name. */
