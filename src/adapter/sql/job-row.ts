@@ -240,7 +240,7 @@ export function toSnapshot(row: SnapshotRow | (NewJobRow & Partial<SnapshotRow>)
 /** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */
 export function toBriefJob(
   row: TableRow<'job', 'scope' | 'id' | 'name' | 'version' | 'state' | 'failure_reason' | 'last_error' | 'finished_at'>,
-): BriefJob {
+): BriefJob & Pick<JobSnapshot, 'lastError'> {
   return {
     scope: row.scope,
     id: row.id,
@@ -248,6 +248,7 @@ export function toBriefJob(
     version: row.version,
     state: row.state,
     failureReason: textOrNull(row.failure_reason),
+    lastError: textOrNull(row.last_error),
     lastErrorMessage: firstLineOf(textOrNull(row.last_error)),
     finishedAt: dateOrNull(row.finished_at),
   };
@@ -271,7 +272,7 @@ export const attemptColumnNames = storedAttemptColumns.and(columnsOf('job', ['pa
 export type StartedRow = Selected<typeof attemptColumns> &
   TableRow<'job', 'limit_key'> & { readonly row_id: string | number };
 
-export function toAttempt(row: StartedRow, startedAt: Micros): Attempt {
+export function toAttempt(row: StartedRow, startedAt: Micros, hasRate = false): Attempt {
   const { metadata, retryPolicy, unreadable } = storedFieldsOf(row.metadata, row.retry_policy);
   const failure = storedFailureOf(row.failure);
   const attempt = {
@@ -298,6 +299,8 @@ export function toAttempt(row: StartedRow, startedAt: Micros): Attempt {
     ...(isCrash(row.failure_reason) && { isAfterCrash: true }),
     ...(failure !== null && { failure }),
     ...(row.subject !== null && { subject: row.subject }),
+    ...(typeof row.limit_key === 'string' && { limitKey: row.limit_key }),
+    ...(hasRate && { hasRate }),
   };
 
   return Object.freeze(unreadable === undefined ? attempt : { ...attempt, unreadable });

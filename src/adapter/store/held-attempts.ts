@@ -43,10 +43,10 @@ export class HeldAttempts {
   /** Records the attempt of a started job's row. Call this after the start is committed. */
   start(
     row: StartedRow,
-    { executorId, now }: { executorId: string; now: Micros },
+    { executorId, now, hasRate }: { executorId: string; now: Micros; hasRate?: boolean },
     hasConcurrencyLimit: boolean,
   ): Attempt {
-    const attempt = toAttempt(row, now);
+    const attempt = toAttempt(row, now, hasRate);
     const keep = row.keep ?? 'everything';
     const limitKey = isRealKey(row.limit_key) ? row.limit_key : null;
     this.#byToken.set(attempt.token, {

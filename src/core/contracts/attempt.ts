@@ -50,6 +50,10 @@ export interface Attempt extends AttemptRef, StoredOptions {
   readonly unreadable?: string;
   /** Set by the built-in stores for a failure job (`onFailure`). */
   readonly failure?: JobFailure;
+  /** @internal The limit key with which the job was stored. Absent if its definition had no `limit`. */
+  readonly limitKey?: string;
+  /** @internal Set if the job started under a rate limit, which keeps all its rows whatever its `keep`. */
+  readonly hasRate?: true;
 }
 
 /** An attempt that is running according to the database, with the fields needed to end it if its executor is gone. */

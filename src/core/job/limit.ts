@@ -11,8 +11,9 @@ import type { StandardSchema } from './standard-schema.ts';
 /** The `limit` option of `defineJob`. The limits hold for each key, across all processes. */
 export interface LimitOptions<Payload = never> {
   /**
-   * Returns the job's key, 1 to 128 characters, or null for a job without limits. It is called once, at `create`. Keys
-   * are shared by all scopes and definitions, and take turns.
+   * Returns the job's key, 1 to 128 characters, or null for a job without limits. Keys are shared by all scopes and
+   * definitions, and take turns. A job keeps the key that it got at `create`. With `ordered`, the executor calls the
+   * function again, only to warn if it now returns another key.
    * @default one key for the whole definition
    */
   readonly key?: (payload: Payload) => string | null;
@@ -77,6 +78,18 @@ const oneKeyField = Symbol.for('mikro-orm-jobs.definition.hasOneLimitKey');
 /** Whether a definition has `limit` without `key`, so that all its jobs count together. */
 export function hasOneLimitKey(definition: object): boolean {
   return (definition as { readonly [oneKeyField]?: boolean })[oneKeyField] ?? false;
+}
+
+const keepField = Symbol.for('mikro-orm-jobs.definition.limitedKeep');
+
+/** The `keep` option of a definition with `limit`. */
+export function limitedKeepOf(definition: object): Keep {
+  return (definition as { readonly [keepField]?: Keep })[keepField] ?? 'everything';
+}
+
+/** The key that a definition with `limit` gives a stored payload today. @throws InvalidSubmissionError */
+export function currentKeyOf(definition: object, payload: string): string {
+  return (definition as { readonly [keyField]: KeyOfJson })[keyField](payload);
 }
 
 const maxKeyLength = 128;
@@ -241,7 +254,14 @@ function withLimit(
     const limitKey = keyOf(submission.payload, payload);
     return limit.ordered && isRealKey(limitKey) ? { limitKey, [orderedField]: true } : { limitKey };
   };
-  return { fields: { [limitField]: limit, [keyField]: keyOf, [oneKeyField]: options.key === undefined }, keysOf };
+  const fields = {
+    [limitField]: limit,
+    [keyField]: keyOf,
+    [oneKeyField]: options.key === undefined,
+    [keepField]: keep,
+  };
+
+  return { fields, keysOf };
 }
 
 /** `key` gets the payload as the handler does, so `create` and `createFromJson` give the same key. */

@@ -254,7 +254,9 @@ export class KeyCapacities {
     });
     // The rate counts attempt rows, so `keep` must not delete this one.
     const rate = defined && effectiveLimit(defined, this.#database.limitKeys.get(key) ?? null).rate;
-    return startJob(this.#database, rate ? { ...job, keep: 'everything' } : job, executorId, this.#now);
+    const attempt = startJob(this.#database, rate ? { ...job, keep: 'everything' } : job, executorId, this.#now);
+
+    return rate ? Object.freeze({ ...attempt, hasRate: true }) : attempt;
   }
 
   /** @param limit the result of `effectiveLimit()` */

@@ -385,10 +385,12 @@ async function claimKeys(deps: StoreDeps, claim: UndatedClaim): Promise<KeyedAtt
   const rows =
     (await inBatch(deps, claim, limitedQueue, dated)) ?? (await inTransaction(deps, claim, limitedQueue, dated));
 
-  return inTurns(rows, claim).map(row => ({
-    key: row.limit_key!,
-    attempt: deps.held.start(row, { executorId: claim.executorId, now }, hasConcurrencyLimit),
-  }));
+  return inTurns(rows, claim).map(row => {
+    const hasRate = claim.keys.some(({ key, hasRate }) => hasRate && key === row.limit_key);
+    const attempt = deps.held.start(row, { executorId: claim.executorId, now, hasRate }, hasConcurrencyLimit);
+
+    return { key: row.limit_key!, attempt };
+  });
 }
 
 /**
