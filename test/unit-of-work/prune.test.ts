@@ -55,6 +55,51 @@ forEachDriver(driver => {
     expect(await inboxIds()).toEqual([]);
   });
 
+  test("with `consumers`, other consumers' receipts stay and still deduplicate", async () => {
+    const consumeAs = (consumer: string) => world.unitOfWork.consume(aMessage({ id: 'm' }), consumer, async () => {});
+    for (const consumer of ['billing', 'mail', 'Mail', "it's"]) await consumeAs(consumer);
+    await world.unitOfWork.consume(aMessage({ id: 'dead' }), 'mail', () => Promise.reject(new Error('no')));
+    world.time.advance(day);
+    await world.unitOfWork.consume(aMessage({ id: 'new' }), 'mail', async () => {});
+    world.time.advance(day);
+
+    expect(await world.unitOfWork.prune({ olderThan: '1d', consumers: ['mail', "it's"] })).toBe(2);
+
+    expect(await inboxIds()).toEqual(['dead', 'm', 'm', 'new']);
+    expect(await consumeAs('billing')).toMatchObject({ outcome: 'already_processed' });
+    expect(await consumeAs('Mail')).toMatchObject({ outcome: 'already_processed' });
+  });
+
+  test('with `consumers`, it continues past batches without any of their receipts, and past equal times', async () => {
+    await fill(
+      4500,
+      n => (n < 10 || n >= 2500 ? 'mail' : 'billing'),
+      n => Math.floor(n / 700),
+    );
+
+    expect(await world.unitOfWork.prune({ olderThan: '1d', consumers: ['mail'] })).toBe(2010);
+    expect(await inboxIds()).toHaveLength(2490);
+  });
+
+  test.each([
+    [undefined],
+    [null],
+    ['mail'],
+    [[]],
+    [['']],
+    [[1]],
+    [['a\0']],
+    [Array.from({ length: 1001 }, () => 'mail')],
+  ])('invalid `consumers` delete nothing (%#)', async consumers => {
+    await fill(1);
+
+    await expect(world.unitOfWork.prune({ olderThan: 0, consumers } as never)).rejects.toMatchObject({
+      code: 'INVALID_OPTION',
+      option: 'consumers',
+    });
+    expect(await inboxIds()).toHaveLength(1);
+  });
+
   test('is rejected inside a transaction or a unit of work', async () => {
     const prune = () => world.unitOfWork.prune({ olderThan: '1d' });
     const refused = { code: 'AMBIENT_TRANSACTION' };
@@ -73,10 +118,10 @@ forEachDriver(driver => {
     );
   }
 
-  async function fill(count: number): Promise<void> {
+  async function fill(count: number, consumerOf = (_: number) => 'billing', timeOf = (n: number) => n): Promise<void> {
     const now = inMs(world.time, -2 * day);
     const rows = Array.from({ length: count }, (_, n) => {
-      return `('m-${n}', 'billing', 'order.paid', '1', '', 'processed', 0, ${now}, ${now + n})`;
+      return `('m-${n}', '${consumerOf(n)}', 'order.paid', '1', '', 'processed', 0, ${now}, ${now + timeOf(n)})`;
     });
     await world.orm.em.fork().execute(
       `insert into durable_inbox_message
