@@ -13,6 +13,9 @@ import { expectType, type SameType } from './same-type.ts';
 
 const input: PayloadInput<typeof sendInvoice> = { invoiceId: 'x', due: '2026-01-01' };
 
+export const withOneTypeArgument: JobDefinition<{ id: string }> = defineJob<{ id: string }>()({ name: 'one' });
+expectType<{ id: string }>()(withOneTypeArgument.parse('{}'));
+
 export function payloadTypes(output: Payload<typeof sendInvoice>): void {
   expectType<{ invoiceId: string; due: Date; copies: number }>()(output);
   expectType<typeof output>()(sendInvoice.parse('{}'));

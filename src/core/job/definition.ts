@@ -7,7 +7,7 @@ declare const types: unique symbol;
 declare const resultTypes: unique symbol;
 
 /** A job type: its name, version and payload type, and the defaults for its submissions. */
-export interface JobDefinition<Input, Output, Name extends string = string> {
+export interface JobDefinition<Input, Output = Input, Name extends string = string> {
   /** Stored with every job, so it must not change when you rename code. */
   readonly name: Name;
   /** Each version is a separate definition with its own handler. */

@@ -168,7 +168,7 @@ export function checkAgainstSchema(text: string, schema: StandardSchema | undefi
 }
 
 /** Parses a stored payload, and returns the schema's output for the handler. @throws PayloadInvalidError */
-export function parsePayload(text: string, schema: StandardSchema | undefined): unknown {
+export function parsePayload(text: string, schema: StandardSchema | undefined, advice = ''): unknown {
   let result;
   try {
     if (schema === undefined) {
@@ -184,7 +184,9 @@ export function parsePayload(text: string, schema: StandardSchema | undefined): 
     throw new PayloadInvalidError('The schema of the definition is asynchronous.');
   }
   if (result.issues !== undefined) {
-    throw new PayloadInvalidError(`The stored payload does not fit the schema: ${describeIssues(result.issues)}`);
+    throw new PayloadInvalidError(
+      `The stored payload does not fit the schema: ${describeIssues(result.issues)}${advice}`,
+    );
   }
 
   return result.value;
