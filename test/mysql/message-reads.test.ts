@@ -37,6 +37,7 @@ const calls: ReadonlyArray<readonly [name: string, rows: number, call: Call]> = 
   ],
   ['finding due messages', 10, send((t, d) => d.dueMessageIds(t, now, 10))],
   ['finding the first of each key', 10, send((t, d) => d.firstOfKeys(t, '', 10, now))],
+  ['finding the next of given keys', 2, send((t, d) => d.nextOfKeys(t, ['a-hot', 'a-new', 'k900'], now))],
   ['finding the newest of a key', 1, (s, d) => d.newestOfKeys(s, ['a-hot', 'a-new'])],
   ['polling', 1, send(t => lists.anyDue(t, now))],
   ['polling in vain', 1, send(t => lists.anyDue(t, 0))],

@@ -4,7 +4,7 @@ import { outboxStates, type FrozenMessage, type OutboxState, type StopCode } fro
 import { atOrAfter, oneOf } from './conditions.ts';
 import type { NewReceiptRow, Receipt } from './inbox.ts';
 import type { Session } from './session.ts';
-import { Columns, list, Raw, sql, type Command, type Selected, type Statement } from './statement.ts';
+import { Columns, list, Raw, sql, values, type Command, type Selected, type Statement } from './statement.ts';
 import { sqlNull, type Assignments } from './syntax.ts';
 import { columnsOf, namesOf, type Flag, type Numeric, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -42,6 +42,8 @@ export interface MessageStatements {
    * order of the keys.
    */
   firstOfKeys(tables: Tables, after: string, limit: number, now: Micros): Command<FirstMessageRow>;
+  /** The oldest unfinished message of each of these ordering keys, if it is due. `keys` must not be empty. */
+  nextOfKeys(tables: Tables, keys: readonly string[], now: Micros): Statement<NextMessageRow>;
   /**
    * Groups the unsent messages that became due between `since` and `now` by ordering key. If the counts add up to
    * `maxDueMessages`, there may be more. Only PostgreSQL has it, where an old snapshot makes `firstOfKeys` visit every
@@ -66,6 +68,9 @@ export type MessageIdRow = Selected<typeof messageIdColumn>;
 export type NewestMessageRow = { readonly key: string; readonly createdAt: Numeric };
 
 export type FirstMessageRow = { readonly key: string; readonly id: string; readonly isDue: Flag };
+
+/** `id` is null for a key that has nothing to send now. */
+export type NextMessageRow = { readonly id: string | null };
 
 /** A time for each state in which a message can be due. */
 export type DueSince = Readonly<Record<'pending' | 'sending', Micros>>;
@@ -251,6 +256,24 @@ export function firstOfKeys({ outbox }: Tables, after: string, limit: number, no
     cross join ${outbox} first
     where first.id = firsts.id
     order by firsts.ordinal
+  `;
+}
+
+/**
+ * The oldest unfinished outbox message of each of these ordering keys, if it is due, at one index lookup per key. Keys
+ * are compared as a range: with `=`, PostgreSQL may expect few messages and read them all.
+ */
+export function nextOfKeys({ outbox }: Tables, keys: readonly string[], now: Micros) {
+  return sql<NextMessageRow>`
+    with keys(ordering_key) as (${values(keys.map(key => [key]))})
+    select (
+      select case when m.state <> 'review' and m.next_send_at <= ${now} then m.id end
+      from ${outbox} m
+      where m.finished_at is null and m.ordering_key >= keys.ordering_key and m.ordering_key <= keys.ordering_key
+      order by m.ordering_key, m.created_at
+      limit 1
+    ) as id
+    from keys
   `;
 }
 

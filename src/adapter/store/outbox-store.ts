@@ -33,6 +33,15 @@ import { countOf, DueFloor } from './due-floor.ts';
 const cursorTtl: Micros = 1_000_000;
 /** How long claims assume a backlog after `dueKeys` has found one, and don't repeat that statement. */
 const backlogTtl: Micros = 1_000_000;
+/** How many ordering keys a scan reads with one statement, unless the batch is larger. */
+const keyPageSize = 500;
+/** The pause after a scan of the keys, as a multiple of its duration: busy keys keep three quarters of the time. */
+const pauseFactor = 3;
+/**
+ * Bounds that pause, for each waiting key that the scan has passed. Without waiting keys there is none, and a scan that
+ * was slow for another reason, such as a wait for a connection, doesn't hold back other keys.
+ */
+const maxPausePerKey: Micros = 1000;
 
 interface OutboxDeps {
   readonly session: Session;
@@ -56,8 +65,11 @@ export class MikroOrmOutboxStore implements OutboxStore {
   #cursorSince: Micros = 0;
   readonly #floor = new DueFloor();
   #backlogFoundAt: Micros = -Infinity;
-  /** Where `#claimFirstOfKeys` resumes: the last ordering key (whose messages are sent in order) that it read. */
+  /** Where `#scanKeys` resumes: the last ordering key (whose messages are sent in order) that it read. */
   #lastKey = '';
+  #scanPause: { readonly since: Micros; readonly length: Micros } = { since: 0, length: 0 };
+  /** The keys of the last `#claimFirstOfKeys`. */
+  #busyKeys: readonly string[] = [];
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
   constructor(deps: OutboxDeps) {
@@ -209,25 +221,70 @@ export class MikroOrmOutboxStore implements OutboxStore {
   }
 
   /**
-   * Claims the oldest unfinished message of each ordering key, if it is due. Reads the keys in sort order, resuming
-   * after the last scan, until it claims a message or has seen every key.
+   * Claims the oldest unfinished message of each ordering key, if it is due. A claim takes one message of a key, so a
+   * scan for each claim would make every message of a busy key pay for all waiting keys. After a scan, claims therefore
+   * stay with the keys that it found, until the pause ends or those keys have nothing to send.
    */
   async #claimFirstOfKeys(claim: Claim): Promise<ClaimedMessageRow[]> {
-    const { mark, limit, skipped } = claim;
-    const { tables, read } = this.#deps.session;
+    const isPaused = Math.abs(claim.mark.now - this.#scanPause.since) < this.#scanPause.length;
+    const ofBusyKeys = isPaused ? await this.#claimOfBusyKeys(claim) : [];
+    const rows = ofBusyKeys.length > 0 ? ofBusyKeys : await this.#claimByScan(claim);
+    this.#busyKeys = rows.map(({ key }) => key!);
+
+    return rows;
+  }
+
+  async #claimOfBusyKeys(claim: Claim): Promise<ClaimedMessageRow[]> {
+    const { session, dialect } = this.#deps;
+    const keys = this.#busyKeys.slice(0, claim.limit);
+    const next = keys.length === 0 ? [] : await session.read(dialect.nextOfKeys(session.tables, keys, claim.mark.now));
+    const due = next.flatMap(({ id }) => (id === null ? [] : [{ id }]));
+
+    return this.#claimById(without(due, claim.skipped), claim);
+  }
+
+  /** Scans until it claims a message or has seen every key. */
+  async #claimByScan(claim: Claim): Promise<ClaimedMessageRow[]> {
     let hasBegunAnew = this.#lastKey === '';
 
     for (;;) {
-      const keys = await read(this.#deps.dialect.firstOfKeys(tables, this.#lastKey, limit, mark.now));
-      const due = keys.filter(({ isDue }) => Boolean(isDue));
-      const isLast = keys.length < limit;
-      this.#lastKey = isLast ? '' : keys.at(-1)!.key;
-
-      const rows = await this.#claimById(without(due, skipped), claim);
+      const rows = await this.#claimById(await this.#scanKeys(claim), claim);
+      const isLast = this.#lastKey === '';
       if (rows.length > 0 || (isLast && hasBegunAnew)) {
         return rows;
       }
       hasBegunAnew ||= isLast;
+      await nextTurn();
+    }
+  }
+
+  /**
+   * Reads the keys in sort order, from `#lastKey` to the last one or until it has a full batch, so that busy keys which
+   * lie far apart share their claims. Returns the due messages, and starts the pause.
+   */
+  async #scanKeys({ mark, limit, skipped }: Claim): Promise<Identified[]> {
+    const { session, dialect, clock } = this.#deps;
+    const startedAt = clock.now();
+    const due: Identified[] = [];
+    let waiting = 0;
+
+    for (;;) {
+      // Pages grow with the waiting keys, so that a small batch doesn't take thousands of statements to pass them.
+      const size = Math.min(limit - due.length + waiting, Math.max(limit, keyPageSize));
+      const keys = await session.read(dialect.firstOfKeys(session.tables, this.#lastKey, size, mark.now));
+      const found = keys.filter(({ id, isDue }) => Boolean(isDue) && !skipped.has(id));
+      const taken = found.slice(0, limit - due.length);
+      due.push(...taken);
+      waiting += keys.length - found.length;
+      this.#lastKey = taken.length < found.length ? taken.at(-1)!.key : (keys[size - 1]?.key ?? '');
+
+      const now = clock.now();
+      // The lease is already running, and must leave time to send.
+      const isLate = due.length > 0 && now - mark.now > (mark.leaseUntil - mark.now) / 4;
+      if (due.length === limit || this.#lastKey === '' || isLate) {
+        this.#scanPause = { since: now, length: Math.min(pauseFactor * (now - startedAt), waiting * maxPausePerKey) };
+        return due;
+      }
       await nextTurn();
     }
   }

@@ -12,6 +12,7 @@ import {
   type MessageOutcomeRow,
   type MessageStatements,
   type NewestMessageRow,
+  type NextMessageRow,
 } from '../outbox.ts';
 import { list, sql, type Raw, type Run, type Statement } from '../statement.ts';
 import { readLatest } from '../read-latest.ts';
@@ -32,6 +33,7 @@ export const mysqlMessages: MessageStatements = {
   `,
   newestOfKeys: ({ write, tables }, keys) => write(readLatest(lock => newestOfKeys(tables, keys, lock))),
   firstOfKeys: (tables, after, limit, now) => run => firstOfKeys(run, tables, after, limit, now),
+  nextOfKeys,
   dueMessageIds: (tables, now, limit) => dueMessageIds(tables, { from: 0, now, limit }, sql``),
   claimMessages: ({ write, tables }, claim) => write(run => claimMessages(run, tables, claim)),
   settleMessages: ({ write, tables }, token, rows) => write(run => settleMessages(run, tables, token, rows)),
@@ -75,6 +77,16 @@ async function firstOfKeys(
   }
 
   return firsts.slice(0, limit);
+}
+
+function nextOfKeys({ outbox }: Tables, keys: readonly string[], now: Micros): Statement<NextMessageRow> {
+  const nextOf = (key: string) => sql<NextMessageRow>`(
+    select case when state <> 'review' and next_send_at <= ${now} then id end as id
+    from ${outbox} force index (durable_outbox_message_key)
+    where finished_at is null and ordering_key = ${key} order by created_at limit 1
+  )`;
+
+  return joined(keys.map(nextOf), ' union all ');
 }
 
 /** With a column that is always null in the `order by`, the server would sort the whole range. */
