@@ -6,13 +6,14 @@ import {
   type OnModuleDestroy,
   type OnModuleInit,
 } from '@nestjs/common';
-import { ModulesContainer } from '@nestjs/core';
+import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { Jobs } from '../jobs.ts';
 import { getJobsToken } from './decorators.ts';
 import { JobsHealth } from './jobs-health.ts';
 import { JobsRunner, runnerToken } from './jobs-runner.ts';
 import type { JobsModuleAsyncOptions, JobsModuleOptions } from './module-options.ts';
+import { startAfterListen, wrapListen, type Services } from './start-after-listen.ts';
 
 /**
  * A global module that provides `Jobs` and runs the `@HandleJob` methods, from application bootstrap until shutdown
@@ -41,8 +42,15 @@ class JobsStopModule {}
  * Starts the runners (the background services of each ORM's `Jobs`) after the rest of the application has started, and
  * stops them before anything else stops.
  */
-class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
+class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
   readonly #runners: JobsRunner[] = [];
+  readonly #http: HttpAdapterHost;
+  #started: Promise<void> | null = null;
+  #isClosed = false;
+
+  constructor(http: HttpAdapterHost) {
+    this.#http = http;
+  }
 
   /** @throws InvalidOptionError for a second runner on the same ORM, which would run everything twice */
   add(runner: JobsRunner): JobsRunner {
@@ -58,20 +66,45 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
 
   /** Runs before anything starts, so that configuration errors surface first. */
   onModuleInit(): void {
-    this.#runners.forEach(runner => runner.prepare());
+    // Nest repeats the hooks for an application that is created from an initialized testing module.
+    if (this.#started === null) {
+      this.#runners.forEach(runner => runner.prepare());
+    }
   }
 
   async onApplicationBootstrap(): Promise<void> {
+    this.#isClosed = false;
+    await startAfterListen(this.#http.httpAdapter, this);
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    this.#isClosed = true;
+    this.#started = null;
+    await this.#stop();
+  }
+
+  async start(): Promise<void> {
+    if (!this.#isClosed) {
+      await (this.#started ??= this.#start());
+    }
+  }
+
+  async suspend(): Promise<void> {
+    this.#started = null;
+    await Promise.all(this.#runners.map(runner => runner.suspend()));
+  }
+
+  async #start(): Promise<void> {
     try {
       await Promise.all(this.#runners.map(runner => runner.start()));
     } catch (error) {
       // Nest doesn't call shutdown hooks if the application fails to start.
-      await this.onModuleDestroy();
+      await this.#stop();
       throw error;
     }
   }
 
-  async onModuleDestroy(): Promise<void> {
+  async #stop(): Promise<void> {
     await Promise.all(this.#runners.map(runner => runner.stop()));
   }
 }
@@ -113,11 +146,12 @@ Module({
   providers: [
     {
       provide: Lifecycle,
-      useFactory: (modules: ModulesContainer) => {
+      useFactory: (modules: ModulesContainer, http: HttpAdapterHost) => {
         setDistance(modules, JobsStartModule, -1);
-        return new Lifecycle();
+        wrapListen();
+        return new Lifecycle(http);
       },
-      inject: [ModulesContainer],
+      inject: [ModulesContainer, HttpAdapterHost],
     },
   ],
   exports: [Lifecycle],

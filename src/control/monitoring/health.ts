@@ -4,6 +4,7 @@ import { errorText, withCauses } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import { MessagingProblems } from '../../core/events/problems.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
 import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
 import type { Problem } from './problems.ts';
@@ -34,7 +35,7 @@ export interface Health {
     readonly schema: HealthCheck;
     /**
      * `degraded` for an expired lease, a problem that an executor reports, orphaned jobs (running under an executor
-     * that is no longer active) or an overdue recurring job.
+     * that is no longer active), an overdue recurring job, or an executor of this NestJS application that can't start.
      */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
     /**
@@ -91,13 +92,10 @@ export async function healthOf(stores: ControlStores, clock: Clock, options: Hea
   const now = clock.now();
 
   try {
-    return rendered(
-      await withTimeout(timeoutMs, `The database did not respond within ${timeoutMs} ms.`, late =>
-        assess(stores, limits, clock, late),
-      ),
-      limits,
-      now,
+    const assessment = await withTimeout(timeoutMs, `The database did not respond within ${timeoutMs} ms.`, late =>
+      assess(stores, limits, clock, late),
     );
+    return withUnstartedExecutors(rendered(assessment, limits, now), stores);
   } catch (error) {
     // A driver's error begins with the whole statement; the reason is in its cause.
     return error instanceof SchemaMissingError
@@ -127,6 +125,23 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
       messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
     },
     ...codes,
+  };
+}
+
+/** The assessment has no `Problem` for these, because `executor_unhealthy` describes a registered executor. */
+function withUnstartedExecutors(health: Health, { messagingProblems }: ControlStores): Health {
+  const count = messagingProblems instanceof MessagingProblems ? messagingProblems.unstartedExecutors : 0;
+  if (count === 0 || health.status === 'down') {
+    return health;
+  }
+
+  const { checks, problems = [] } = health;
+  const problem = [`executors that have not started: ${count}`, checks.executors.problem].filter(Boolean).join('; ');
+
+  return {
+    status: 'degraded',
+    checks: { ...checks, executors: { ...checks.executors, status: 'degraded', problem } },
+    problems: [...new Set(['executor_unhealthy' as const, ...problems])],
   };
 }
 

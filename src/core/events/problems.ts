@@ -93,10 +93,11 @@ export interface ProblemReporter extends Pick<Problems, 'report' | 'clear'> {
   close(): void;
 }
 
-/** The current problems of the consumers and relays of one `Jobs`. */
+/** The current problems of the consumers and relays of one `Jobs`, and the number of its executors that can't start. */
 export class MessagingProblems {
   readonly #sources = new Set<Problems>();
   readonly #listeners = new Set<() => void>();
+  #unstartedExecutors = 0;
 
   get current(): ExecutorProblem[] {
     return [...this.#sources].flatMap(({ current }) => current);
@@ -105,6 +106,17 @@ export class MessagingProblems {
   /** Whether a consumer or relay is started. */
   get isActive(): boolean {
     return this.#sources.size > 0;
+  }
+
+  /** They have no row in the database in which to store a problem. */
+  get unstartedExecutors(): number {
+    return this.#unstartedExecutors;
+  }
+
+  /** @returns a function to call once, when the executor has started or is no longer meant to */
+  reportUnstartedExecutor(): () => void {
+    this.#unstartedExecutors++;
+    return () => void this.#unstartedExecutors--;
   }
 
   /** Each consumer and relay has its own reporter, so that it can't clear another one's problem. */
