@@ -5,7 +5,15 @@ import { Inject, Injectable, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { z } from 'zod';
-import { defineMessage, Jobs, PermanentError, type JobOf, type Message } from '../../src/index.ts';
+import {
+  defineJob,
+  defineMessage,
+  Jobs,
+  PermanentError,
+  SnoozeError,
+  type JobOf,
+  type Message,
+} from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, handlersOf, JobsModule, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { kafka } from '../../src/transports/kafka/index.ts';
@@ -193,6 +201,26 @@ test("the tenant test of docs/nestjs.md passes with the guide's `TenantOrders`, 
   await expect(runWith(Orders)).rejects.toThrow('The tenant is missing.');
 });
 
+test('the HTTP 429 recipe of docs/rate-limiting.md resumes its key under the tenant middleware', async () => {
+  const { tenants } = await tenantSample();
+  const jobs = (await shop.compile({})).get(Jobs);
+  const kit = testJobs(jobs);
+  const { resumeHandler, backOff } = await runSample<{
+    resumeHandler: ReturnType<Jobs['handler']>;
+    backOff: (job: object, key: string, delayMs: number) => Promise<never>;
+  }>(sampleWith('docs/rate-limiting.md', 'backOff'), { defineJob, SnoozeError, jobs }, '{ resumeHandler, backOff }');
+  const syncShop = defineJob()({ name: 'shop.sync', limit: { key: () => 'shopify:42', concurrency: 1 } });
+  let calls = 0;
+  const sync = jobs.handler(syncShop, job => (calls++ === 0 ? backOff(job, 'shopify:42', 30_000) : undefined));
+  const drain = () => kit.drain({ handlers: [sync, resumeHandler], middleware: tenants.middleware });
+  await jobs.submit(syncShop.create({}, { scope: 'acme' }));
+  await drain();
+
+  kit.clock.advance('30s');
+
+  expect(await drain()).toEqual({ succeeded: 2, failed: 0 });
+});
+
 test('the test setup of docs/nestjs.md redeclares no variable of CommonJS', () => {
   expect(sampleWith(page, 'overrideProvider')).not.toMatch(/^(let|const) (module|exports|require)\b/m);
 });
@@ -228,7 +256,11 @@ async function tenantSample() {
     tenantOf: ({ content }: Message) => content,
   };
   const sample = sampleWith(page, 'class Tenants');
-  const Tenants = await runSample<Type<{ storage: AsyncLocalStorage<unknown> }>>(sample, scope, 'Tenants');
+  const Tenants = await runSample<Type<{ storage: AsyncLocalStorage<unknown>; middleware: [] }>>(
+    sample,
+    scope,
+    'Tenants',
+  );
   const tenants = new Tenants();
   const seen: unknown[] = [];
   const record = () => seen.push([tenants.storage.getStore(), shop.orm.em.getFilterParams('tenant')]);
