@@ -52,6 +52,7 @@ export function senderOf(jobs: Jobs, platform: TaskClient, queue = 'default'): E
 function handlersOf(jobs: Jobs, platform: TaskClient) {
   return [
     jobs.handler(submitTask, async job => {
+      // Operation ids must be unique across tenants. If yours aren't, add `job.scope` to this key.
       const task = await platform.submit(`outbox-task-${job.id}`, job.payloadText, job.signal);
 
       // The task id, the job that polls for the result and this job's completion commit atomically.

@@ -112,7 +112,7 @@ forEachDatabase(world => {
     "a message handler's transaction": (hotel: Awaited<ReturnType<typeof bookingsOf>>) => hotel.withdraw('b-1'),
     '`cancelWorkflow()`': () => world.jobs.cancelWorkflow('b-1'),
   });
-  const nothingLeft = { charged: [], refunds: ['b-1'], rooms: {} };
+  const nothingLeft = { charged: [], refunds: [':b-1'], rooms: {} };
 
   test('the booking of docs/sagas.md keeps its charge and its rooms, and a withdrawal that is too late is dead-lettered', async () => {
     const hotel = await bookingsOf(world);
@@ -122,12 +122,12 @@ forEachDatabase(world => {
     await until(async () => (await world.stateOf('b-1')) === 'succeeded');
     expect(await hotel.withdraw('b-1')).toMatchObject({ outcome: 'dead_lettered' });
 
-    expect(hotel.state()).toEqual({ charged: ['b-1'], refunds: [], rooms: { 101: 'b-1', 102: 'b-1' } });
-    expect([await world.notes(), (await world.jobs.admin.counts()).total]).toEqual([['b-1'], 3]);
+    expect(hotel.state()).toEqual({ charged: [':b-1'], refunds: [], rooms: { 101: ':b-1', 102: ':b-1' } });
+    expect([await world.notes(), (await world.jobs.admin.counts()).total]).toEqual([[':b-1'], 3]);
   });
 
   test.each(cancels)('cancelled by %s, it refunds a charge that the bank completes late', async (_, cancel) => {
-    const hotel = await bookingsOf(world, request => request === 'charge b-1');
+    const hotel = await bookingsOf(world, request => request === 'charge :b-1');
     await hotel.book('b-1', ['101']);
     await hotel.start();
     await until(() => hotel.late.length === 1);
@@ -171,7 +171,7 @@ forEachDatabase(world => {
   });
 
   test('a customer who books the same room again keeps it', async () => {
-    const hotel = await bookingsOf(world, request => request === '102 b-1');
+    const hotel = await bookingsOf(world, request => request === '102 :b-1');
     await hotel.book('b-1', ['101', '102']);
     await hotel.start();
     await until(() => hotel.late.length === 1 && '101' in hotel.state().rooms);
@@ -183,7 +183,7 @@ forEachDatabase(world => {
     hotel.completeLate();
     await hotel.undoneTwice();
 
-    expect(hotel.state()).toEqual({ charged: ['b-2'], refunds: ['b-1'], rooms: { 101: 'b-2' } });
+    expect(hotel.state()).toEqual({ charged: [':b-2'], refunds: [':b-1'], rooms: { 101: ':b-2' } });
   });
 
   test("a booking that is sold out is undone too, and can't be retried", async () => {
@@ -200,7 +200,7 @@ forEachDatabase(world => {
 
   test("a retry of an undone booking's failed member reserves no room", async () => {
     const hotel = await bookingsOf(world);
-    hotel.refused.add('102 b-1');
+    hotel.refused.add('102 :b-1');
     await hotel.book('b-1', ['101', '102']);
     await hotel.start();
     await hotel.undoneOnce();
@@ -215,7 +215,7 @@ forEachDatabase(world => {
 
   test("a failed booking is undone by its withdrawal, also if that is repeated, and can't be retried", async () => {
     const hotel = await bookingsOf(world);
-    hotel.refused.add('charge b-1');
+    hotel.refused.add('charge :b-1');
     await hotel.book('b-1', ['101']);
     await hotel.start();
     await until(async () => (await world.stateOf('b-1')) === 'failed');
@@ -232,7 +232,7 @@ forEachDatabase(world => {
 
   test("a failure job that resurrects and cancels the booking undoes it, and it can't be retried", async () => {
     const hotel = await bookingsOf(world, undefined, true);
-    hotel.refused.add('charge b-1');
+    hotel.refused.add('charge :b-1');
     await hotel.book('b-1', ['101']);
     await hotel.start();
 

@@ -87,7 +87,7 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * over. If `work` throws, the key is released and the error is rethrown.
    *
    * If the process dies after the effect but before the result is stored, the effect is repeated. So also pass the key
-   * to the external system, if it accepts one.
+   * to the external system, if it accepts one, and add the scope there: `${job.scope}:${key}`.
    *
    * @throws KeyInProgressError if another attempt is running `work`; if you don't catch it, the job runs again later
    *   without counting a failure

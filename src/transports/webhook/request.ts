@@ -14,8 +14,9 @@ export interface Webhook {
    */
   readonly secret: string | readonly string[];
   /**
-   * An id that is the same for every retry, such as the job's id. Receivers deduplicate by it. Unless it consists of 1
-   * to 255 visible ASCII characters, it is sent as `msg_` followed by its SHA-256.
+   * An id that is the same for every retry and unique across scopes, such as `${job.scope}:${job.id}`. Receivers
+   * deduplicate by it. Unless it consists of 1 to 255 visible ASCII characters, it is sent as `msg_` followed by its
+   * SHA-256.
    */
   readonly id: string;
   readonly body: string;
