@@ -5,7 +5,8 @@ import { firstLineOf, sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { patternAfter } from '../core/input/dashboard-reads.ts';
-import { errorPattern } from '../core/input/error-pattern.ts';
+import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
+import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
@@ -24,7 +25,10 @@ export interface DeadLetterGroup {
   readonly version: string;
   readonly state: DeadState;
   readonly reason: FailureReason | null;
-  /** The first line of the error, with `…` in place of ids and numbers other than HTTP status codes; null if there is no error. */
+  /**
+   * The first line of the error and of its innermost cause, or a schema's first issue, with `…` in place of ids and
+   * numbers other than HTTP status codes. Not masked; null if there is no error.
+   */
   readonly pattern: string | null;
   /** How many of the examined jobs belong to the group. */
   readonly count: number;
@@ -73,18 +77,23 @@ type IdFields = readonly [
 ];
 
 /** Groups the `newest` most recently finished jobs that match the filter. */
-export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
+export async function groupsOf(
+  store: JobLister,
+  filter: JobFilter,
+  newest: number,
+  grouping: Grouping = 'cause',
+): Promise<DeadLetterGroups> {
   const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
   const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);
 
-  return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
+  return Object.freeze({ groups: grouped(jobs, grouping), searchedTo: end === null ? null : dateOf(end) });
 }
 
 /** @param jobs most recently finished first */
-function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
+function grouped(jobs: readonly BriefJob[], grouping: Grouping): readonly DeadLetterGroup[] {
   const byTraits = new Map<string, BriefJob[]>();
-  const patternOf = memoized(errorPattern);
+  const patternOf = memoized(patternBy[grouping]);
   for (const job of jobs) {
     const traits = JSON.stringify(traitsOf(job, patternOf));
     const known = byTraits.get(traits);
@@ -99,10 +108,10 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
     const [state, name, version, reason, pattern] = JSON.parse(text) as Traits;
     const last = members[0]!.finishedAt!;
     const fields: IdFields = [state, name, version, reason, hashOf(pattern), last.getTime()];
-    const message = messageOf(members[0]!);
+    const error = errorOf(members[0]!);
 
     const group = {
-      id: Buffer.from(JSON.stringify(fields), 'utf8').toString('base64url'),
+      id: encodeGroupId(grouping, fields),
       name,
       version,
       state,
@@ -112,7 +121,7 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
       last,
       examples: Object.freeze(members.slice(0, maxExamples).map(({ scope, id }) => Object.freeze({ scope, id }))),
     };
-    const value = (mask: (message: string) => string) => message && errorPattern(mask(message));
+    const value = (mask: (text: string) => string) => error && groupPattern(mask(error), mask);
 
     return Object.freeze(Object.defineProperty(group, patternAfter, { value }));
   });
@@ -126,22 +135,25 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
  */
 interface GroupedJobs {
   readonly filter: JobFilter;
-  /** Null until `in` has found a job of the group, because the id has only the pattern's hash. */
+  /**
+   * The pattern of the error's first line, for the audit log, where no payload can mask what a cause quotes. Null until
+   * `in` has found a job of the group, because the id has only a hash.
+   */
   readonly pattern: () => string | null;
   readonly in: (store: JobLister) => JobLister;
 }
 
 /** @throws InvalidOptionError if `id` isn't a valid group id */
 export function jobsOfGroup(id: string): GroupedJobs {
-  const [state, name, version, reason, patternHash, last] = parsed(id);
+  const [grouping, state, name, version, reason, patternHash, last] = parsed(id);
   let pattern: string | null = null;
   const isMember = (job: JobSnapshot) => {
-    const [, , , , own] = traitsOf(job);
-    if (hashOf(own) !== patternHash) {
+    const error = errorOf(job);
+    if (hashOf(error && patternBy[grouping](error)) !== patternHash) {
       return false;
     }
 
-    pattern = own;
+    pattern = error && patternBy.firstLine(error);
     return job.state === state && job.name === name && job.version === version && job.failureReason === reason;
   };
 
@@ -206,15 +218,20 @@ async function pageOfMembers(
   return { jobs: members, next, searchedTo: next === null || members.length >= limit ? null : (searchedTo ?? next.at) };
 }
 
-function traitsOf(job: BriefJob, patternOf = errorPattern): Traits {
-  const { state, name, version, failureReason } = job;
-  const message = messageOf(job);
+const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
+  cause: groupPattern,
+  firstLine: error => errorPattern(firstLineOf(error)!),
+};
 
-  return [state as DeadState, name, version, failureReason, message === null ? null : patternOf(message)];
+function traitsOf(job: BriefJob, patternOf: (error: string) => string): Traits {
+  const { state, name, version, failureReason } = job;
+  const error = errorOf(job);
+
+  return [state as DeadState, name, version, failureReason, error && patternOf(error)];
 }
 
-function messageOf({ lastErrorMessage, lastError = null }: BriefJob & { readonly lastError?: string | null }) {
-  return lastErrorMessage ?? firstLineOf(lastError);
+function errorOf({ lastErrorMessage, lastError }: BriefJob & { readonly lastError?: string | null }): string | null {
+  return lastError ?? lastErrorMessage ?? null;
 }
 
 export function hashOf(pattern: string | null): string | null {
@@ -232,9 +249,9 @@ export function memoized<T>(compute: (message: string) => T): (message: string) 
   };
 }
 
-function parsed(id: string): IdFields {
+function parsed(id: string): readonly [Grouping, ...IdFields] {
   try {
-    const decoded = JSON.parse(Buffer.from(id, 'base64url').toString('utf8')) as unknown[];
+    const { grouping, fields: decoded } = decodeGroupId(id);
     const hasPattern = decoded.length === 2;
     // An id from version 1.2 or earlier is a pair: the JSON of the traits, with the pattern itself, and the time.
     const fields = hasPattern ? [...(JSON.parse(decoded[0] as string) as unknown[]), decoded[1]] : decoded;
@@ -250,7 +267,7 @@ function parsed(id: string): IdFields {
       (error === null || isText(error)) &&
       fields.length === 6
     ) {
-      return [state, name, version, reason, hasPattern ? hashOf(error) : error, last] as IdFields;
+      return [grouping, ...([state, name, version, reason, hasPattern ? hashOf(error) : error, last] as IdFields)];
     }
   } catch {
     // Falls through to the error below.

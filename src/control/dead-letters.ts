@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
+import { byFirstLine } from '../core/input/dashboard-reads.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
@@ -69,8 +70,8 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
   /** Counts dead letters by failure reason. */
   count(filter?: Omit<Filter, 'group'>): Promise<Readonly<Partial<Record<FailureReason, number>>>>;
   /**
-   * Groups the most recent dead letters by definition, failure reason, and error without its numbers and ids. To act on
-   * a whole group, pass its `id` as `group` to another method.
+   * Groups the most recent dead letters by definition, failure reason, and error, including its innermost cause,
+   * without numbers and ids. To act on a whole group, pass its `id` as `group` to another method.
    *
    * @param filter.newest how many of the most recently finished jobs to examine: 1 to 10,000.
    * @default 1000
@@ -128,7 +129,12 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     },
     groups: ({ newest = defaultNewest, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
       return on('groups', filter, async (found, { lister }) => {
-        return groupsOf(lister, found, checkedInteger('newest', newest, 1, maxNewest));
+        return groupsOf(
+          lister,
+          found,
+          checkedInteger('newest', newest, 1, maxNewest),
+          byFirstLine in filter ? 'firstLine' : 'cause',
+        );
       });
     },
     retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {

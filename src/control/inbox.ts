@@ -27,6 +27,7 @@ import { searchMessages, type MessageQuery } from '../core/input/message-search.
 import { findOvertaken, holdsBack } from '../core/input/replay-order.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
+import { byFirstLine } from '../core/input/dashboard-reads.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
@@ -90,8 +91,8 @@ export interface KeptDeadLetters {
 /** The method of `jobs.inbox` that groups dead letters. */
 export interface InboxGrouping {
   /**
-   * Groups the most recent dead letters by consumer, name, and error without its numbers and ids. To act on a whole
-   * group, pass its `id` as `group` to another method.
+   * Groups the most recent dead letters by consumer, name, and error, including its innermost cause, without numbers
+   * and ids. To act on a whole group, pass its `id` as `group` to another method.
    *
    * @param filter.newest how many of the most recent dead letters to examine: 1 to 10,000.
    * @default 1000
@@ -129,7 +130,8 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
     groups: (options: InboxFilter & { readonly newest?: number } = {}) => {
       return withInbox('inbox.groups()', ({ inbox }) => {
         const { newest = 1000, ...filter } = checkKnown(options, [...conditions.filter(x => x !== 'group'), 'newest']);
-        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
+        const grouping = byFirstLine in options ? 'firstLine' : 'cause';
+        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped), grouping);
       });
     },
     [summarizeInbox]: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),

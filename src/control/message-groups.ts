@@ -1,6 +1,6 @@
 import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { isStorable } from '../core/basics/text.ts';
+import { firstLineOf, isStorable } from '../core/basics/text.ts';
 import type {
   BriefDeadLetter,
   InboxFilter,
@@ -8,7 +8,9 @@ import type {
   InboxScope,
   MessagePosition,
 } from '../core/contracts/messages.ts';
-import { errorPattern } from '../core/input/error-pattern.ts';
+import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
+import { comparedLength } from '../core/input/error-summary.ts';
+import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
 import { maxGrouped } from '../core/input/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
 
@@ -21,7 +23,10 @@ export interface InboxGroup {
   readonly id: string;
   readonly consumer: string;
   readonly name: string;
-  /** The first line of the error, with `…` in place of ids and numbers other than HTTP status codes. Not masked. */
+  /**
+   * The first line of the error and of its innermost cause, or a schema's first issue, with `…` in place of ids and
+   * numbers other than HTTP status codes. Not masked.
+   */
   readonly pattern: string | null;
   /** How many of the examined dead letters belong to the group. */
   readonly count: number;
@@ -51,30 +56,41 @@ type IdFields = readonly [consumer: string, name: string, patternHash: string | 
 
 const maxExamples = 5;
 
+const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
+  cause: groupPattern,
+  // Version 1.5 cuts before it splits, so its ids count a carriage return that the cut separates from its line feed.
+  firstLine: error => errorPattern(firstLineOf(error.slice(0, comparedLength))!),
+};
+
 /** Groups the `newest` most recent dead letters that match the filter. */
-export async function inboxGroupsOf(inbox: InboxQueries, filter: InboxFilter, newest: number): Promise<InboxGroups> {
+export async function inboxGroupsOf(
+  inbox: InboxQueries,
+  filter: InboxFilter,
+  newest: number,
+  grouping: Grouping,
+): Promise<InboxGroups> {
   const letters = await inbox.listBriefly(filter, null, newest + 1);
-  const patternOf = memoized(errorPattern);
+  const patternOf = memoized(patternBy[grouping]);
   const byTraits = new Map<string, BriefDeadLetter[]>();
   for (const letter of letters.slice(0, newest)) {
     const traits = `${letter.consumer}\0${letter.name}\0${letter.error && patternOf(letter.error)}`;
     if (byTraits.get(traits)?.push(letter) === undefined) byTraits.set(traits, [letter]);
   }
 
-  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(members => groupOf(members, patternOf));
+  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(members => groupOf(members, grouping));
   const searchedTo = letters.length > newest ? dateOf(letters[newest - 1]!.at) : null;
   return Object.freeze({ groups: Object.freeze(groups), searchedTo });
 }
 
 /** @param members the most recent first */
-function groupOf(members: readonly BriefDeadLetter[], patternOf: (error: string) => string): InboxGroup {
+function groupOf(members: readonly BriefDeadLetter[], grouping: Grouping): InboxGroup {
   const { consumer, name, error, at } = members[0]!;
-  const pattern = error && patternOf(error);
+  const pattern = error && patternBy[grouping](error);
   const last = dateOf(at);
   const fields: IdFields = [consumer, name, hashOf(pattern), last.getTime()];
 
   return Object.freeze({
-    id: Buffer.from(JSON.stringify(fields), 'utf8').toString('base64url'),
+    id: encodeGroupId(grouping, fields),
     consumer,
     name,
     pattern,
@@ -91,7 +107,7 @@ export function scopeOfGroup(
   { group, ...filter }: InboxFilter & { readonly group: string },
   withLater: boolean,
 ): InboxScope {
-  const [consumer, name, patternHash, lastMs] = parsed(group);
+  const [grouping, consumer, name, patternHash, lastMs] = parsed(group);
   const only = (value: string, given: readonly string[] = [value]) => (given.includes(value) ? [value] : []);
   const isPattern = memoized(pattern => hashOf(pattern) === patternHash);
 
@@ -102,23 +118,19 @@ export function scopeOfGroup(
     // The bound is exclusive, and `last` is truncated to milliseconds.
     ...(!withLater && { before: new Date(Math.min(lastMs + 1, filter.before?.getTime() ?? Infinity)) }),
     isMember: ({ error }) =>
-      error === undefined || (error === null ? patternHash === null : isPattern(errorPattern(error))),
+      error === undefined || (error === null ? patternHash === null : isPattern(patternBy[grouping](error))),
   };
 }
 
 const maxInstantMs = Math.floor(Number.MAX_SAFE_INTEGER / 1000) - 1;
 
-function parsed(id: string): IdFields {
-  try {
-    const fields = JSON.parse(Buffer.from(id, 'base64url').toString('utf8')) as IdFields;
-    const [consumer, name, hash, last] = fields;
-    const isText = (value: unknown) => typeof value === 'string' && isStorable(value);
-    const isTime = Number.isInteger(last) && last >= 0 && last < maxInstantMs;
-    if (typeof id === 'string' && fields.length === 4 && [consumer, name, hash ?? ''].every(isText) && isTime) {
-      return fields;
-    }
-  } catch {
-    // Falls through to the error below.
+function parsed(id: string): readonly [Grouping, ...IdFields] {
+  const { grouping, fields } = decodeGroupId(id);
+  const [consumer, name, hash, last] = fields as IdFields;
+  const isText = (value: unknown) => typeof value === 'string' && isStorable(value);
+  const isTime = Number.isInteger(last) && last >= 0 && last < maxInstantMs;
+  if (typeof id === 'string' && fields.length === 4 && [consumer, name, hash ?? ''].every(isText) && isTime) {
+    return [grouping, consumer, name, hash, last];
   }
 
   throw new InvalidOptionError('group', 'be the `id` of a group that `inbox.groups()` returned', id);

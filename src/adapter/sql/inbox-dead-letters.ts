@@ -1,6 +1,7 @@
 import { instantOf, type Micros } from '../../core/basics/clock.ts';
 import type { BriefDeadLetter, DeadLetterBatch, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
 import { atOrAfter, oneOf } from './conditions.ts';
+import { groupedError } from './grouped-error.ts';
 import {
   contentKey,
   failedReplayToken,
@@ -55,11 +56,11 @@ function newestOf(t: Tables, columns: Statement, filter: InboxFilter, after: Mes
 }
 
 /** As much of the error of the receipt `r` as its pattern compares. */
-export const errorHead: Statement = sql`substr(r.last_error, 1, 300)`;
+export const errorHead: Statement = groupedError('r.last_error');
 
 const briefColumns = columnsOf('inbox', ['message_id', 'consumer', 'name', 'state', 'received_at', 'finished_at']);
 
-/** Like `listDeadLettered`, without the stack traces and with the state of the content. */
+/** Like `listDeadLettered`, with only `errorHead` of the error, and with the state of the content. */
 export function listBriefly(
   t: Tables,
   filter: InboxFilter,

@@ -1,4 +1,3 @@
-import { firstLineOf } from '../../core/basics/text.ts';
 import type { BriefDeadLetter, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { listBriefly } from '../sql/inbox-dead-letters.ts';
@@ -26,7 +25,7 @@ export async function briefDeadLetters(
     id: row.message_id,
     consumer: row.consumer,
     name: row.name,
-    error: row.state === 'dead_lettered' ? firstLineOf(row.error) : discardedError,
+    error: row.state === 'dead_lettered' ? row.error : discardedError,
     at: Number(row.finished_at),
     receivedAt: Number(row.received_at),
     storage: row.storage,

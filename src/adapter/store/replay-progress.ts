@@ -1,5 +1,4 @@
 import { dateOf, type Micros } from '../../core/basics/clock.ts';
-import { firstLineOf } from '../../core/basics/text.ts';
 import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { InboxScope } from '../../core/contracts/messages.ts';
 import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/input/inbox-summary.ts';
@@ -111,7 +110,7 @@ export async function startedReplaysOf(
 
 function mayBeMember({ message_id: id, consumer, error }: StartedRow, { isMember }: InboxScope): boolean {
   // A message at its delivery limit was listed with another error than its own.
-  const errors = error === null ? [undefined] : [firstLineOf(error), discardedError];
+  const errors = error === null ? [undefined] : [error, discardedError];
   return errors.some(each => isMember?.({ id, consumer, error: each }) !== false);
 }
 

@@ -19,12 +19,14 @@ import { explainExactNames } from '../options/job-filter.ts';
 import type { Options } from '../options/option.ts';
 import { periodOf } from '../options/period.ts';
 import { databaseLabel, formatCount, formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import { listMasking } from '../output/masking.ts';
 import type { Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { clearProgress, printProgress, runUntilStopped, type BulkRun } from './bulk-progress.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { confirm } from './confirm.ts';
-import { messageGroupKey, messageGroupOption, selectedGroup } from './message-group.ts';
+import { groupKey } from './failure-group.ts';
+import { messageGroupOption, selectedGroup } from './message-group.ts';
 import { printDeadLetters } from './message-tables.ts';
 
 export const consumerOption: Options = {
@@ -248,11 +250,10 @@ async function printPreview(
 ): Promise<void> {
   const { jobs, values, stderr, terminal } = invocation;
   const output = previewOutputOf(invocation);
-  const masking = { redact: 'secrets' } as const;
 
   output.line(databaseLabel(invocation), `: ${matched === 0 ? 'no matching dead letters' : outcome}.`);
   output.line(`Selected: ${describeFilter(typed, terminal.now())}.`);
-  printDeadLetters(output, maskedForList(await withKeys(jobs, sample, masking), masking), terminal.now());
+  printDeadLetters(output, maskedForList(await withKeys(jobs, sample, listMasking), listMasking), terminal.now());
   const others = matched - started.ids.length - sample.length;
   if (others > 0) output.line(`… and ${formatNumber(others)} more`);
   if (typed.keys !== undefined) stderr.line(`${await keyFilterNote(jobs.inbox, typed)} Select others by ID.`);
@@ -283,7 +284,7 @@ function describeFilter({ consumers, group, ids, names, keys, since, before }: I
 
   return [
     consumers && `consumer ${listOf(consumers)}`,
-    group && `group ${messageGroupKey({ id: group })}`,
+    group && `group ${groupKey({ id: group })}`,
     ids && formatCount(new Set(ids).size, 'ID'),
     names && `name ${listOf(names)}`,
     keys && `key ${listOf(keys)}`,
@@ -375,8 +376,7 @@ async function warnOfOrder({ jobs, stderr }: Invocation, letter: DeadLetteredMes
   const older = await countOvertaken(jobs.inbox, letter);
   if (older === 0) return false;
 
-  const masking = { redact: 'secrets' } as const;
-  const { key } = maskedForList(await withKeys(jobs, [letter], masking), masking)[0]!;
+  const { key } = maskedForList(await withKeys(jobs, [letter], listMasking), listMasking)[0]!;
   // A masked key would select nothing.
   const ofKey = key && key === letter.stored?.key ? ` --key ${shellQuote(key)}` : '';
   stderr.line(

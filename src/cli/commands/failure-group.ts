@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { byFirstLine } from '../../core/input/dashboard-reads.ts';
 import type {
   DeadLetterFilter,
   DeadLetterGroup,
@@ -23,12 +24,21 @@ export const groupOption: Options = {
   group: { value: 'KEY', summary: 'Only the jobs of a failure group, by the key that `status` prints.' },
 };
 
-/** A short name for a group. Its `id` is too long to type, and changes whenever another of its jobs fails. */
-export function groupKey({ state, name, version, reason, pattern }: DeadLetterGroup): string {
-  return createHash('sha256')
-    .update(JSON.stringify([state, name, version, reason, pattern]))
-    .digest('hex')
-    .slice(0, 8);
+/**
+ * A short name for a group of jobs or messages. Its `id` is too long to type, and ends with the time of its latest
+ * failure. Its `pattern` can't serve, because that may be masked.
+ */
+export function groupKey({ id }: { readonly id: string }): string {
+  return keyOf((JSON.parse(Buffer.from(id, 'base64url').toString()) as unknown[]).slice(0, -1));
+}
+
+/** The key that version 1.5 prints for a group of jobs. */
+function firstLineKey({ state, name, version, reason, pattern }: DeadLetterGroup): string {
+  return keyOf([state, name, version, reason, pattern]);
+}
+
+function keyOf(traits: readonly unknown[]): string {
+  return createHash('sha256').update(JSON.stringify(traits)).digest('hex').slice(0, 8);
 }
 
 /**
@@ -58,9 +68,14 @@ export async function withGroup({ jobs, values }: Invocation, filter: JobFilter)
   }
 
   const states = deadLetterStates.filter(state => filter.states?.includes(state) ?? true);
-  const { groups } =
-    states.length === 0 ? { groups: [] } : await jobs.deadLetters.groups({ ...filter, states, newest: 10_000 });
-  const group = groups.find(each => groupKey(each) === key);
+  const groupsBy = async (grouping: object) => {
+    return states.length === 0
+      ? []
+      : (await jobs.deadLetters.groups({ ...filter, ...grouping, states, newest: 10_000 })).groups;
+  };
+  const group =
+    (await groupsBy({})).find(each => groupKey(each) === key) ??
+    (await groupsBy({ [byFirstLine]: true })).find(each => firstLineKey(each) === key);
   if (group === undefined) {
     const message = `No matching job is in the failure group "${key}". Use the filters that \`status\` prints with it.`;
     throw new CliError('NOT_FOUND', exitCodes.problemFound, message);

@@ -1,3 +1,5 @@
+import { byFirstLine } from '../../core/input/dashboard-reads.ts';
+import { isFirstLineGroup } from '../../core/input/group-id.ts';
 import type { InboxSummary, ReplayProgress } from '../../core/input/inbox-summary.ts';
 import { countInbox, displayedGroups, isUnclaimed } from '../../dashboard/queries/incident.ts';
 import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
@@ -5,7 +7,8 @@ import type { BoundedCount, InboxFilter, InboxGroup } from '../../index.ts';
 import { formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
 import type { Invocation } from './command.ts';
-import { groupSelector, messageGroupKey } from './message-group.ts';
+import { groupKey } from './failure-group.ts';
+import { groupSelector } from './message-group.ts';
 
 /** The state of received messages, as `status` and `messages` print it. The counts ignore the filter. */
 export interface InboxReport extends InboxSummary {
@@ -31,8 +34,11 @@ export async function inboxReport(
   if (hasTimedOut) stderr.line(styled('yellow', '! '), timedOutWarning);
   if (summary === null) return { inbox: null, hasTimedOut };
 
-  const only = (each: InboxGroup) => group === undefined || messageGroupKey(each) === messageGroupKey({ id: group });
-  const found = await nullIfTooSlow(displayedGroups(jobs, filter, { redact: 'secrets' }, { limit, only }));
+  const only = (each: InboxGroup) => group === undefined || groupKey(each) === groupKey({ id: group });
+  const grouping = isFirstLineGroup(group) && { [byFirstLine]: true };
+  const found = await nullIfTooSlow(
+    displayedGroups(jobs, { ...filter, ...grouping }, { redact: 'secrets' }, { limit, only }),
+  );
   const now = new Date(terminal.now());
 
   const inbox = {
@@ -40,7 +46,7 @@ export async function inboxReport(
     replays: summary.replays
       .filter(({ consumer }) => filter.consumers?.includes(consumer) ?? true)
       .map(progress => ({ ...progress, isUnclaimed: isUnclaimed(progress, now) })),
-    groups: found?.groups.map(each => ({ key: messageGroupKey(each), ...each })) ?? [],
+    groups: found?.groups.map(({ firstLine: _, ...each }) => ({ key: groupKey(each), ...each })) ?? [],
     groupCount: found?.total.groups ?? 0,
     failedAgain: found?.total.failedAgain ?? 0,
     searchedTo: found?.searchedTo ?? null,

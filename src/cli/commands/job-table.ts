@@ -2,7 +2,7 @@ import type { JobSnapshot, JobState } from '../../index.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
 import { formatTime } from '../output/format.ts';
-import { maskedJob } from '../output/masking.ts';
+import { errorLine } from '../output/masking.ts';
 
 export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,
@@ -10,8 +10,8 @@ export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'Q
 
 /** A job's table row. The scope cell is empty for a job without a scope. */
 export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
-  const { id, scope, name, version, queue, lastErrorMessage, lastError } = maskedJob(job);
-  const error = lastErrorMessage ?? lastError?.split('\n')[0] ?? '';
+  const { id, scope, name, version, queue, lastError } = job;
+  const error = errorLine(lastError);
 
   return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, formatTime(whenOf(job), now), error];
 }

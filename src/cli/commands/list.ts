@@ -11,7 +11,7 @@ import {
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
-import { maskedJob } from '../output/masking.ts';
+import { listMasking, maskedJob } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
 import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
@@ -127,7 +127,7 @@ export const find: Command = {
     const bySubject = await foundBySubject(invocation.jobs, text);
     const found = byText.jobs.length > 0 ? byText : (bySubject ?? byText);
     const query = { by: 'text', text: text.trim(), depth: depthOf(invocation.values), limit: defaultLimit } as const;
-    const messages = await findMessages(invocation.jobs, query, { redact: 'secrets' });
+    const messages = await findMessages(invocation.jobs, query, listMasking);
 
     printJobs(
       invocation,

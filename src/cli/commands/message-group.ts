@@ -1,28 +1,19 @@
-import { createHash } from 'node:crypto';
+import { byFirstLine } from '../../core/input/dashboard-reads.ts';
 import { maxGrouped } from '../../core/input/inbox-summary.ts';
 import type { InboxFilter, InboxGroup } from '../../index.ts';
 import { CliError, exitCodes } from '../cli-error.ts';
 import type { Options } from '../options/option.ts';
 import { shellQuote } from '../output/format.ts';
 import type { Invocation } from './command.ts';
-import { typedGroupKey } from './failure-group.ts';
+import { groupKey, typedGroupKey } from './failure-group.ts';
 
 export const messageGroupOption: Options = {
   group: { value: 'KEY', summary: 'Only the dead letters of a group, by the key that `status` and `messages` print.' },
 };
 
-/**
- * A short name for a group. Its `id` is too long to type, and ends with the time of its latest failure. Its `pattern`
- * can't serve, because that may be masked.
- */
-export function messageGroupKey({ id }: Pick<InboxGroup, 'id'>): string {
-  const traits = (JSON.parse(Buffer.from(id, 'base64url').toString()) as unknown[]).slice(0, -1);
-  return createHash('sha256').update(JSON.stringify(traits)).digest('hex').slice(0, 8);
-}
-
 /** The options that select a group. */
 export function groupSelector(group: InboxGroup): string {
-  return `--consumer ${shellQuote(group.consumer)} --group ${messageGroupKey(group)}`;
+  return `--consumer ${shellQuote(group.consumer)} --group ${groupKey(group)}`;
 }
 
 /**
@@ -39,8 +30,11 @@ export async function selectedGroup(
     return undefined;
   }
 
-  const { groups } = await jobs.inbox.groups({ ...filter, newest: maxGrouped });
-  const group = groups.find(each => messageGroupKey(each) === key);
+  const findBy = async (grouping: object) => {
+    const { groups } = await jobs.inbox.groups({ ...filter, ...grouping, newest: maxGrouped });
+    return groups.find(each => groupKey(each) === key);
+  };
+  const group = (await findBy({})) ?? (await findBy({ [byFirstLine]: true }));
   if (group === undefined) {
     const message = `No matching dead letter is in the group "${key}". A message leaves its group when its replay starts. \`messages\` shows the groups and the replays.`;
     throw new CliError('NOT_FOUND', exitCodes.problemFound, message);

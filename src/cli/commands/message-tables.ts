@@ -7,11 +7,11 @@ import {
   type FoundMessages,
 } from '../../dashboard/queries/messages.ts';
 import { kindOf } from '../../dashboard/queries/replay-selection.ts';
-import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import type { OutboxMessageSnapshot } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { formatTime } from '../output/format.ts';
+import { errorLine } from '../output/masking.ts';
 import type { Cell, Printer } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import type { Invocation } from './command.ts';
@@ -68,7 +68,7 @@ export function printMessages(
       const [status, next] = waitsForDelivery(receipt)
         ? ['waiting', 'on delivery']
         : [state, formatTime(nextAttemptAt, now)];
-      const error = `${state === 'processed' && lastError ? 'earlier error: ' : ''}${errorOf(lastError)}`;
+      const error = `${state === 'processed' && lastError ? 'earlier error: ' : ''}${errorLine(lastError)}`;
       return [id, name, key ?? '', consumer, status, stored, String(failureCount), next, error];
     }),
   );
@@ -85,7 +85,7 @@ export function printDeadLetters(output: Printer, letters: readonly DeadLetter[]
     letters.map(letter => {
       const { id, name, key, consumer, deadLetteredAt, lastError } = letter;
       const stored = isAnyStored ? storedTextOf(letter) : '';
-      return [id, name, key ?? '', consumer, stored, formatTime(deadLetteredAt, now), errorOf(lastError)];
+      return [id, name, key ?? '', consumer, stored, formatTime(deadLetteredAt, now), errorLine(lastError)];
     }),
   );
 }
@@ -110,10 +110,6 @@ export function outgoingRow(message: OutboxMessageSnapshot, now: number): readon
     state,
     stopCode ?? '',
     formatTime(createdAt, now),
-    errorOf(lastError),
+    errorLine(lastError),
   ];
-}
-
-export function errorOf(error: string | null): string {
-  return withoutSecrets(error?.split('\n')[0] ?? '', { redact: 'secrets' });
 }

@@ -2,6 +2,7 @@ import { findMessages, type FoundMessages } from '../../dashboard/queries/messag
 import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
 import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
+import { listMasking } from '../output/masking.ts';
 
 export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since' | 'before' | 'group'>;
 
@@ -59,7 +60,7 @@ export async function listFailing(
 ): Promise<Listed<FoundMessages | null>> {
   const isFiltered = [consumers, keys, since, before].some(condition => condition !== undefined);
   const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
-  const found = await findMessages(jobs, query, { redact: 'secrets' });
+  const found = await findMessages(jobs, query, listMasking);
   if (found === null || !isFiltered) {
     return { list: found, hasUnknownKeys: false };
   }

@@ -10,6 +10,7 @@ import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../dashboa
 import type { StepRedactor } from '../../dashboard/redaction/values.ts';
 import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import { errorLine } from '../output/masking.ts';
 import { styled, truncateTo } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
@@ -47,7 +48,7 @@ export function printSteps(
         `ERROR OF STEP ${redactor.name(name)}${state === 'done' ? ' (stored: only --redo runs it again)' : ''}`,
       ),
     );
-    stdout.text(redactor.text(error!).split('\n', 1)[0]!, '  ');
+    stdout.text(errorLine(redactor.text(error!)), '  ');
   }
   const caught = steps.findLast(({ status, state }) => status === 'failed' && state === 'done');
   if (caught && owner.state === 'failed') {

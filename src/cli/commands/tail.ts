@@ -2,7 +2,7 @@ import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../inde
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';
 import { databaseLabel, formatTime } from '../output/format.ts';
-import { maskedAuditEntry, maskedJob } from '../output/masking.ts';
+import { maskedAuditEntry, errorLine, maskedJob } from '../output/masking.ts';
 import { styled, type Span } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
@@ -157,7 +157,7 @@ function formatEvent(tailEvent: TailEvent): readonly Span[] {
 
   const { event, job } = tailEvent;
   const scope = job.scope === '' ? '' : ` (${job.scope})`;
-  const error = job.state === 'succeeded' || event === 'created' ? '' : `  ${job.lastErrorMessage ?? ''}`;
+  const error = job.state === 'succeeded' || event === 'created' ? '' : `  ${errorLine(job.lastError)}`;
   return [event === 'created' ? 'new' : stateOf(job.state), `  ${nameOf(job)}  ${job.id}${scope}${error}`];
 }
 

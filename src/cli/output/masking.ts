@@ -1,3 +1,4 @@
+import { errorSummary } from '../../core/input/error-summary.ts';
 import { withMasks } from '../../dashboard/redaction/quoted-values.ts';
 import { createRedactor } from '../../dashboard/redaction/secrets.ts';
 import { urlPasswords } from '../../dashboard/redaction/url-passwords.ts';
@@ -19,6 +20,14 @@ export function maskedJob<J extends JobSnapshot>(job: J, hidden?: readonly strin
     progressMessage: progressMessage && mask(progressMessage),
   };
 }
+
+/** An error and its cause on one masked line. */
+export function errorLine(error: string | null): string {
+  return errorSummary(error ?? '', createRedactor({ redact: 'secrets' }));
+}
+
+/** How lists of messages are masked. Whoever can run the CLI can read whole errors. */
+export const listMasking = { redact: 'secrets', showsCauses: true } as const;
 
 /** Masks the errors in a page of outbox or inbox messages. */
 export function maskedMessages<Page extends { readonly messages: ReadonlyArray<{ lastError: string | null }> }>(

@@ -1,5 +1,20 @@
-/** Only this many leading characters of an error message count for grouping. */
-const comparedLength = 300;
+import { comparedLength, errorSummary } from './error-summary.ts';
+
+/**
+ * What the dead letters of a group have in common: the summary of a stored error, without its numbers and ids.
+ *
+ * @param mask runs first, because removing the numbers can remove what marks a secret
+ */
+export function groupPattern(error: string, mask: (line: string) => string = line => line): string {
+  return errorSummary(error, line => errorPattern(withFirstIssue(mask(line).slice(0, comparedLength))));
+}
+
+/** The library's errors for an invalid payload list several issues: see `describeIssues()`. */
+function withFirstIssue(line: string): string {
+  return line
+    .replace(/(does not fit the schema: .*?); .*/, '$1')
+    .replace(/(match the schema of its definition \(.*?); .*/, '$1).');
+}
 
 const uuid = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
 

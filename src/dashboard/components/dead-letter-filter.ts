@@ -1,4 +1,4 @@
-import { errorPattern } from '../../core/input/error-pattern.ts';
+import { groupPattern } from '../../core/input/error-pattern.ts';
 import type { DeadLetteredMessage } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
@@ -53,7 +53,7 @@ export function deadLetterFilterForm(context: Context, view: 'received' | 'group
 
 /** A group's id has only a hash of its error, so the text comes from a member. */
 export function groupText([member]: readonly Listed[]): string {
-  return member?.lastError ? errorPattern(member.lastError) : 'of one group';
+  return member?.lastError ? groupPattern(member.lastError) : 'of one group';
 }
 
 export const selectionVerbs = { 'replay-all-dead-letters': 'Replay', 'discard-all-dead-letters': 'Discard' } as const;

@@ -3,7 +3,8 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { activeFilters } from '../queries/dead-letters.ts';
-import type { DisplayedGroups } from '../queries/incident.ts';
+import type { DisplayedGroup, DisplayedGroups } from '../queries/incident.ts';
+import { mask } from '../redaction/quoted-values.ts';
 import { selectionLinks } from './dead-letter-filter.ts';
 import { badge, numberText, table } from './elements.ts';
 import { age, time } from './time.ts';
@@ -19,7 +20,7 @@ export function groupTable(context: Context, { groups, searchedTo, total }: Disp
     caption: 'Groups of dead letters, largest first',
     rows: groups,
     columns: [
-      { label: 'Error', kind: 'main', cell: group => html`<a class="cut message" href="${linkTo({ page: 'messages', view: 'received', ...filtersOf(group) })}">${patternText(group)}</a>
+      { label: 'Error', kind: 'main', cell: group => html`<a class="cut message" href="${linkTo({ page: 'messages', view: 'received', ...filtersOf(group) })}">${patternText(group, context)}</a>
         <span class="sub">${untrustedText(group.name)} · for ${untrustedText(group.consumer)}</span>` },
       { label: 'Messages', kind: 'number', cell: ({ count }) => numberText(count, searchedTo !== null) },
       { label: 'Last failure', kind: 'small', cell: group => html`${age(group.last, context.now)} ${replayBadges(group)}` },
@@ -37,8 +38,10 @@ export function groupFilters({ id, consumer, name }: InboxGroup) {
   return { consumer: exact(consumer), name: exact(name), group: id };
 }
 
-export function patternText({ pattern }: InboxGroup): Content {
-  return pattern ? untrustedText(pattern) : 'No error message';
+/** The mask tells a user without `mayReadMessages` why two groups can have the same text. */
+export function patternText({ pattern, firstLine }: DisplayedGroup, { access }: Pick<Context, 'access'>): Content {
+  const shown = access.mayReadMessages || pattern === firstLine ? pattern : `${firstLine} ${mask}`;
+  return shown ? untrustedText(shown) : 'No error message';
 }
 
 function replayBadges({ replaying, failedAgain }: InboxGroup): Content {

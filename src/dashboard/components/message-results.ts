@@ -2,7 +2,7 @@ import { html, type Content } from '../html.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
-import { defaultDepth, findMessages, reachText } from '../queries/messages.ts';
+import { defaultDepth, findMessages, maskingFor, reachText } from '../queries/messages.ts';
 import { outgoingTable, receiptTable } from './message-tables.ts';
 import { time } from './time.ts';
 
@@ -19,14 +19,14 @@ export async function messageResults(
   text: string | null,
   limit = maxResults,
 ): Promise<{ readonly tables: Content; readonly reach: Content; readonly hasTimedOut: boolean } | null> {
-  const { query, authorized, options } = context;
+  const { query, authorized } = context;
   const depth = Number(query.get('depth') ?? defaultDepth);
   if (!depths.includes(depth)) {
     throw invalidValue('depth', query.get('depth')!, `Use one of: ${depths.join(', ')}.`);
   }
 
   const sought = text === null ? ({ by: 'failure' } as const) : ({ by: 'text', text } as const);
-  const found = await findMessages(authorized.allScopes(), { ...sought, depth, limit }, options);
+  const found = await findMessages(authorized.allScopes(), { ...sought, depth, limit }, maskingFor(context));
   if (found === null) {
     return null;
   }

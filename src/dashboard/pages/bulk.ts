@@ -1,5 +1,6 @@
 import { countsOf, maxBatchSize, planForList, type BulkCounts, type BulkPlan, type BulkTarget } from '../bulk-plan.ts';
 import { html, type Content, type Html } from '../html.ts';
+import { withErrorLines } from '../queries/job-errors.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
 import { jobsText, notice, stateBadge, table } from '../components/elements.ts';
@@ -93,7 +94,7 @@ async function sampleTable(context: Context, targets: readonly BulkTarget[]): Pr
 
   return table({
     caption: 'Sample of the affected jobs',
-    rows: pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize),
+    rows: await withErrorLines(context, pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize)),
     columns: [
       { label: 'Sample jobs', kind: 'main', cell: job => jobName(job) },
       { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },

@@ -11,6 +11,7 @@ import { reasonText } from '../components/job/job-summary.ts';
 import { scopeTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
 import { findJobs } from '../search/find-jobs.ts';
+import { withMaskedCauses } from '../queries/job-errors.ts';
 import type { Context, Page } from './page.ts';
 
 /** Lists dead letters (failed and interrupted jobs), with one row per kind of error. */
@@ -40,7 +41,7 @@ export const failedPage: Page = {
       body: html`${scopeTabs(context, scope)} ${periodTabs(context)}
         ${subject !== null && html`<div class="row filters">${chip(context.query, 'subject')}</div>`}
         <div data-live="groups">
-          ${groups.length > 0 ? tableOf(context, scope, groups, searchedTo !== null) : !isPartial && emptyState}
+          ${groups.length > 0 ? tableOf(context, scope, await withMaskedCauses(context, groups), searchedTo !== null) : !isPartial && emptyState}
           ${isPartial && pager(context, groups.length, searchedTo, finishedBefore)}
         </div>`, // prettier-ignore
     };

@@ -9,6 +9,7 @@ import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-letters.ts';
 import { displayedGroups, startedReceipts } from '../queries/incident.ts';
+import { maskingFor } from '../queries/messages.ts';
 import type { Context, View } from './page.ts';
 
 /** What a tab of the Messages page shows below the tabs. */
@@ -71,7 +72,7 @@ export async function replayView(context: Context, summary: InboxSummary | null)
   const started = await startedReceipts(
     authorized.allScopes(),
     { consumers: replays.map(each => each.consumer) },
-    options,
+    maskingFor(context),
     1000,
   );
   const failed = await displayedGroups(authorized.allScopes(), {}, options, { only: group => group.failedAgain > 0 });

@@ -21,6 +21,7 @@ import { hasReceivedMessages, keySearchNote } from '../queries/messages.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, duration, time } from '../components/time.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
+import { withErrorLines } from '../queries/job-errors.ts';
 import { withRowFacts, type RowFacts } from '../queries/job-rows.ts';
 import { findJobs, type FoundJob, type FoundPage } from '../search/find-jobs.ts';
 import type { Excerpt } from '../search/excerpts.ts';
@@ -50,7 +51,7 @@ async function listView(context: Context): Promise<View> {
   const { query } = context;
   const list = jobListOf(context);
   const page = await pageOf(context, list);
-  const jobs = await withRowFacts(context, page?.jobs ?? []);
+  const jobs = await withRowFacts(context, await withErrorLines(context, page?.jobs ?? []));
   const counts = page && (await countsOf(context, list));
   const messages = await messagesOf(context, list);
   const tools = page && [

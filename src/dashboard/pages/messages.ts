@@ -9,7 +9,7 @@ import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-letters.ts';
 import { inboxSummary } from '../queries/incident.ts';
-import { keySearchNote, maskedForList } from '../queries/messages.ts';
+import { keySearchNote, maskedOutgoing, maskingFor } from '../queries/messages.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
 import type { Context, Page } from './page.ts';
 
@@ -80,9 +80,10 @@ function isOutgoing(view: string): view is keyof typeof outgoing {
 }
 
 async function outgoingView(context: Context, view: keyof typeof outgoing): Promise<TabContent> {
-  const { query, authorized, options } = context;
+  const { query, authorized } = context;
   const { messages, next } = await authorized.allScopes().outbox.list(outgoing[view], pageIn(query));
-  const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, options));
+  const rows =
+    messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedOutgoing(messages, maskingFor(context)));
 
   return { body: html`<div data-live="messages">${rows}</div> ${messagePager(query, next)}` }; // prettier-ignore
 }

@@ -12,6 +12,7 @@ import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { countInbox, displayedGroups, type DisplayedGroups } from '../queries/incident.ts';
+import { withMaskedCauses } from '../queries/job-errors.ts';
 import { nullIfTooSlow, sharedQuery } from '../queries/shared-query.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
@@ -44,7 +45,7 @@ export const overviewPage: Page = {
   show: async context => {
     const { overview, rows, counts, inbox, letters, statistics } = await read(context);
     const alerts = [
-      ...alertsFor(overview, letters, context.options, context.now),
+      ...(await alertsFor(context, overview, letters)),
       ...(inbox?.hasTimedOut ? [uncountedAlert] : inbox?.summary ? replayAlerts(inbox.summary) : []),
     ];
 
@@ -125,17 +126,32 @@ const maxGroupsShown = 3;
 const maxNamesShown = 5;
 
 /** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
-function alertsFor(
+async function alertsFor(
+  context: Context,
   { problems, executors }: Overview,
   letters: DisplayedGroups | null,
-  options: CheckedOptions,
-  now: Date,
-): Alert[] {
-  return problems.flatMap(problem => {
-    return problem.code === 'messages_dead_lettered' && letters?.groups.length
-      ? messageGroupsAlert(letters)
-      : alertsForProblem(problem, executors, options, now);
-  });
+): Promise<Alert[]> {
+  const alerts = [];
+  for (const problem of problems) {
+    if (problem.code === 'messages_dead_lettered' && letters?.groups.length) {
+      alerts.push(messageGroupsAlert(context, letters));
+    } else {
+      alerts.push(
+        ...alertsForProblem(await withShownGroupsMasked(context, problem), executors, context.options, context.now),
+      );
+    }
+  }
+
+  return alerts;
+}
+
+async function withShownGroupsMasked(context: Context, problem: Problem): Promise<Problem> {
+  if (problem.code !== 'jobs_failed') {
+    return problem;
+  }
+
+  const shown = await withMaskedCauses(context, problem.groups.slice(0, maxGroupsShown + 1));
+  return { ...problem, groups: [...shown, ...problem.groups.slice(shown.length)] };
 }
 
 const uncountedAlert = alert(
@@ -160,12 +176,12 @@ function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
 }
 
 /** The problem itself counts only to 100. */
-function messageGroupsAlert({ groups, searchedTo, total }: DisplayedGroups): Alert {
+function messageGroupsAlert(context: Context, { groups, searchedTo, total }: DisplayedGroups): Alert {
   const isMore = searchedTo !== null;
   const others = total.groups - groups.length;
   const text = html`${numberText(total.count, isMore)} received ${total.count === 1 ? 'message' : 'messages'} failed permanently in the last 24 hours.
     ${groups.map(group => html`<span class="sub">${numberText(group.count, isMore)} ${untrustedText(group.name)} for ${untrustedText(group.consumer)}:
-      <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group)}</a></span>`)}
+      <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group, context)}</a></span>`)}
     ${others > 0 && html`<span class="sub">and ${numberText(others)} more ${others === 1 ? 'group' : 'groups'}</span>`}`; // prettier-ignore
 
   return alert('bad', text, linkTo({ page: 'messages', view: 'groups' }));

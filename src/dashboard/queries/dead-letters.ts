@@ -1,3 +1,4 @@
+import { isFirstLineGroup } from '../../core/input/group-id.ts';
 import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/input/inbox-summary.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
@@ -5,7 +6,7 @@ import type { Query } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { typedTime } from '../typed-times.ts';
 import { startedReceipts } from './incident.ts';
-import { maskedForList, withKeys, type DeadLetter } from './messages.ts';
+import { maskedForList, maskingFor, withKeys, type DeadLetter } from './messages.ts';
 import type { Waiting } from './replay-selection.ts';
 
 export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before', 'group'] as const;
@@ -96,10 +97,12 @@ async function isVisibleKey(context: Context, key: string): Promise<boolean> {
 }
 
 export async function displayedDeadLetters(
-  { authorized, options }: Context,
+  context: Context,
   messages: readonly DeadLetteredMessage[],
 ): Promise<DeadLetter[]> {
-  return maskedForList(await withKeys(authorized.allScopes(), messages, options), options);
+  // A group is named after its first member, and a cause would suggest that a group by first line selects only that one.
+  const masking = isFirstLineGroup(activeFilters(context.query).group) ? context.options : maskingFor(context);
+  return maskedForList(await withKeys(context.authorized.allScopes(), messages, masking), masking);
 }
 
 /** What the earlier steps of a replay have reset. Those messages have left the list, so the URL remembers them. */

@@ -1,4 +1,6 @@
-import { errorPattern } from '../../core/input/error-pattern.ts';
+import { byFirstLine } from '../../core/input/dashboard-reads.ts';
+import { errorPattern, groupPattern } from '../../core/input/error-pattern.ts';
+import { firstLine } from '../../core/input/error-summary.ts';
 import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
 import {
   findStartedReplays,
@@ -8,14 +10,19 @@ import {
   type InboxSummary,
   type ReplayProgress,
 } from '../../core/input/inbox-summary.ts';
-import type { BoundedCount, InboxControl, InboxFilter, InboxGroup, InboxGroups } from '../../index.ts';
+import type {
+  BoundedCount,
+  DeadLetteredMessage,
+  InboxControl,
+  InboxFilter,
+  InboxGroup,
+  InboxGroups,
+} from '../../index.ts';
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
-import type { CheckedOptions } from '../options.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { findMessages, maskedForList, withKeys } from './messages.ts';
+import { createRedactor } from '../redaction/secrets.ts';
+import { findMessages, withKeys, type Masking } from './messages.ts';
 import { nullIfTooSlow } from './shared-query.ts';
-
-type Masking = Pick<CheckedOptions, 'redact'>;
 
 /** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
 export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {
@@ -80,7 +87,13 @@ export async function startedReceipts(
   });
 }
 
+export interface DisplayedGroup extends InboxGroup {
+  /** The pattern for a user who may read only the first line of an error. */
+  readonly firstLine: string | null;
+}
+
 export interface DisplayedGroups extends InboxGroups {
+  readonly groups: readonly DisplayedGroup[];
   /** The totals of all groups, including the smaller ones that `groups` leaves out. */
   readonly total: Pick<InboxGroup, 'count' | 'failedAgain'> & { readonly groups: number };
 }
@@ -104,7 +117,7 @@ export async function displayedGroups(
   const sumOf = (field: 'count' | 'failedAgain') => all.reduce((sum, group) => sum + group[field], 0);
 
   return {
-    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options),
+    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options, byFirstLine in filter),
     searchedTo: found.searchedTo,
     total: { groups: all.length, count: sumOf('count'), failedAgain: sumOf('failedAgain') },
   };
@@ -114,10 +127,20 @@ export async function displayedGroups(
  * An error can quote a secret of its content, so the pattern is made from the masked error of an example. If a replay has
  * just taken all examples, nothing can tell what is secret.
  */
-async function withMaskedPatterns(jobs: DashboardJobs, groups: readonly InboxGroup[], options: Masking) {
-  if (groups.length === 0 || options.redact === 'none') {
-    return groups;
-  }
+async function withMaskedPatterns(
+  jobs: DashboardJobs,
+  groups: readonly InboxGroup[],
+  options: Masking,
+  isByFirstLine: boolean,
+): Promise<DisplayedGroup[]> {
+  const comparedPart = (error: string) => (isByFirstLine ? firstLine(error) : error);
+  const isExampleOf = (group: InboxGroup, { id, lastError }: DeadLetteredMessage) => {
+    const error = lastError ?? '';
+    return (
+      group.examples.includes(id) &&
+      (isByFirstLine ? errorPattern(firstLine(error)) : groupPattern(error)) === group.pattern
+    );
+  };
 
   const examples = [];
   for (const consumer of new Set(groups.map(group => group.consumer))) {
@@ -126,14 +149,22 @@ async function withMaskedPatterns(jobs: DashboardJobs, groups: readonly InboxGro
     const { messages } = await jobs.inbox.list({ consumers: [consumer], ids }, { limit: 200 });
     examples.push(...own.flatMap(group => messages.find(letter => isExampleOf(group, letter)) ?? []));
   }
-  const masked = maskedForList(await withKeys(jobs, examples, options), options);
+  const masked = examples.length === 0 ? [] : await withKeys(jobs, examples, options);
+  const maskLabels = createRedactor(options);
 
   return groups.map(group => {
-    const example = masked.find(({ id, consumer }) => consumer === group.consumer && group.examples.includes(id));
-    return { ...group, pattern: group.pattern && (example?.lastError ? errorPattern(example.lastError) : mask) };
-  });
-}
+    const error = masked.find(
+      ({ id, consumer }) => consumer === group.consumer && group.examples.includes(id),
+    )?.lastError;
+    if (!error) {
+      const hidden = group.pattern && mask;
+      return { ...group, pattern: options.redact === 'none' ? group.pattern : hidden, firstLine: hidden };
+    }
 
-function isExampleOf(group: InboxGroup, { id, lastError }: { id: string; lastError: string | null }): boolean {
-  return group.examples.includes(id) && errorPattern(lastError?.split(/\r?\n/, 1)[0] ?? '') === group.pattern;
+    return {
+      ...group,
+      pattern: groupPattern(comparedPart(error), maskLabels),
+      firstLine: groupPattern(firstLine(error), maskLabels),
+    };
+  });
 }

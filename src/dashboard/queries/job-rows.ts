@@ -6,6 +6,8 @@ import type { DisplayedJob } from '../redaction/displayed-job.ts';
 export interface RowFacts {
   /** The signal that the job waits for. */
   readonly signal?: string;
+  /** See `withErrorLines()`. */
+  readonly errorLine?: string;
 }
 
 export async function withRowFacts<Job extends JobSnapshot>(
@@ -31,17 +33,17 @@ export async function displayedSubject(
     return job.subject;
   }
 
-  return cached(subjectOwner(context), 'subject', job, async () => (await load())?.subject);
+  return cached(payloadOwner(context), cacheKey('subject', job), async () => (await load())?.subject);
 }
 
 /** Whether `displayedSubject()` would load the job. */
 export function subjectNeedsPayload(context: Context, job: JobSnapshot): boolean {
-  const isCached = caches.get(subjectOwner(context))?.has(cacheKey('subject', job));
+  const isCached = caches.get(payloadOwner(context))?.has(cacheKey('subject', job));
   return job.subject !== undefined && context.options.redact !== 'none' && !isCached;
 }
 
 /** A `redact` function may depend on the current user, so its answers aren't shared between requests. */
-function subjectOwner(context: Context): object {
+export function payloadOwner(context: Context): object {
   return typeof context.options.redact === 'function' ? context : context.options;
 }
 
@@ -52,7 +54,7 @@ async function awaitedSignal({ authorized, options, now }: Context, job: JobSnap
     return undefined;
   }
 
-  return cached(options, 'signal', job, async () => {
+  return cached(options, cacheKey('signal', job), async () => {
     const why = await authorized.in(job.scope).whyWaiting(job.id);
     return why.reason === 'due_later' && why.step?.kind === 'signal' ? why.step.name.split(':')[0] : undefined;
   });
@@ -61,16 +63,14 @@ async function awaitedSignal({ authorized, options, now }: Context, job: JobSnap
 const maxCached = 2000;
 const caches = new WeakMap<object, Map<string, string | undefined>>();
 
-/** Reads a fact once per revision of a job, because an open list refreshes every few seconds. */
-async function cached(
+/** Reads a fact once per key, such as a revision of a job, because an open list refreshes every few seconds. */
+export async function cached(
   owner: object,
-  fact: string,
-  job: JobSnapshot,
+  key: string,
   read: () => Promise<string | undefined>,
 ): Promise<string | undefined> {
   const cache = caches.get(owner) ?? new Map<string, string | undefined>();
   caches.set(owner, cache);
-  const key = cacheKey(fact, job);
   const value = cache.has(key) ? cache.get(key) : await read();
 
   cache.set(key, value);
@@ -80,6 +80,6 @@ async function cached(
   return value;
 }
 
-function cacheKey(fact: string, { scope, id, createdAt, revision }: JobSnapshot): string {
+export function cacheKey(fact: string, { scope, id, createdAt, revision }: JobSnapshot): string {
   return JSON.stringify([fact, scope, id, createdAt, revision]);
 }

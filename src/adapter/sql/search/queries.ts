@@ -7,6 +7,7 @@ import type { JobDetails } from '../../../core/job/snapshot.ts';
 import { scopeHash } from '../../../core/job/option-checks.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
 import type { LaneKey, SqlDialect } from '../dialect.ts';
+import { groupedError } from '../grouped-error.ts';
 import { numberOrNull, snapshotColumns, toSnapshot, type RowKey, type SnapshotRow } from '../job-row.ts';
 import { list, Raw, sql, type Selected, type Statement } from '../statement.ts';
 import { isStepOf } from '../steps.ts';
@@ -95,20 +96,19 @@ export function readExecutors(t: Tables, options: Parameters<JobQueries['executo
   `;
 }
 
-/**
- * The primary key, the sort columns, and the fields by which dead letters (failed jobs) are grouped. The error is
- * truncated to the 300 characters that the grouping compares, plus one for a line break.
- */
-const columns = columnsOf('job', ['scope_hash', 'scope', 'id', 'name', 'version', 'state', 'failure_reason'])
-  .and<TableRow<'job', 'last_error'>>('substr(last_error, 1, 301) as last_error')
-  .and(columnsOf('job', ['metadata', 'created_at', 'next_run_at', 'finished_at']));
+/** The primary key, the sort columns, and the fields other than the error by which dead letters are grouped. */
+const briefColumns = columnsOf('job', ['scope_hash', 'scope', 'id', 'name', 'version', 'state', 'failure_reason']).and(
+  columnsOf('job', ['metadata', 'created_at', 'next_run_at', 'finished_at']),
+);
 
-export type BriefRow = Selected<typeof columns>;
+const columns = sql`${briefColumns}, ${groupedError('last_error')} as last_error`;
+
+export type BriefRow = Selected<typeof briefColumns> & TableRow<'job', 'last_error'>;
 
 /** Wraps the search queries to return only a few columns per job: an error alone may have thousands of characters. */
 export function briefSearch(search: SearchStatements): SearchStatements<BriefRow> {
   const briefly = (found: Statement, order: JobOrder) => {
-    return sql`select ${columns} from (${found}) as found order by ${orders[order]}`;
+    return sql<BriefRow>`select ${columns} from (${found}) as found order by ${orders[order]}`;
   };
 
   return {
@@ -117,7 +117,7 @@ export function briefSearch(search: SearchStatements): SearchStatements<BriefRow
     ended: (...asked) => briefly(search.ended(...asked), 'ended'),
     due: async (...asked) => briefly(await search.due(...asked), 'due'),
     readSmallSet: (t, set, order, part) =>
-      sql`select ${columns} from (${search.readSmallSet(t, set, order, part)}) as found order by ${order}`,
+      sql<BriefRow>`select ${columns} from (${search.readSmallSet(t, set, order, part)}) as found order by ${order}`,
   };
 }
 

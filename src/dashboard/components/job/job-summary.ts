@@ -3,14 +3,14 @@ import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
+import type { RowFacts } from '../../queries/job-rows.ts';
 import { withoutSecrets } from '../../redaction/secrets.ts';
 import { age } from '../time.ts';
 
 /** The details cell of a job in a list: its error, its progress, or what it is waiting for. */
-export function jobSummary(job: JobSnapshot, { now, options }: Pick<Context, 'now' | 'options'>): Content {
-  const error =
-    job.lastErrorMessage &&
-    html`<span class="cut">${untrustedText(withoutSecrets(job.lastErrorMessage, options))}</span>`;
+export function jobSummary(job: JobSnapshot & RowFacts, { now, options }: Pick<Context, 'now' | 'options'>): Content {
+  const line = job.errorLine ?? job.lastErrorMessage;
+  const error = line && html`<span class="cut">${untrustedText(withoutSecrets(line, options))}</span>`;
 
   switch (job.state) {
     case 'running':
