@@ -14,6 +14,7 @@ const payloads = {
   capitals: 'MAẞ HAŸ',
   greek: 'ΟΔΟΣ 𐐀',
   symbols: "Ä a*b?c[d]^e$(f|g){1}+.\\h%_'-",
+  dotted: 'İZMİR',
   long: 'Ж'.repeat(1000),
 };
 
@@ -23,6 +24,7 @@ const searches = {
   'http 503': 'plain',
   GROẞE: 'umlaut',
   strasse: '',
+  izmir: '',
   'maß haÿ': 'capitals',
   'оШИБКА ОПЛАТЫ': 'cyrillic',
   'οδος 𐐨': 'greek',

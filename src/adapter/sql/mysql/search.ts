@@ -79,8 +79,22 @@ export const mysqlSearch: SearchStatements = {
   dependencyGraph: (t, key, limit) => run => dependencyGraph(run, t, key, limit),
 };
 
-/** Folds only the letters of the text. Each server has its own `lower()`, and MySQL limits the steps of a `regexp`. */
+/** Each server has its own `lower()` for Unicode, and MySQL limits the steps of a `regexp`. */
 function containsText(column: Raw, text: string): Statement {
+  return /^\p{ASCII}*$/u.test(text) ? containsAscii(column, text) : containsFolded(column, text);
+}
+
+/**
+ * Takes one pass instead of one per letter. Reading the bytes as latin1 keeps `lower()` from turning another character,
+ * such as `İ`, into an ASCII letter.
+ */
+function containsAscii(column: Raw, text: string): Statement {
+  const lowered = sql`lower(convert(cast(${column} as binary) using latin1))`;
+  return sql`instr(cast(${lowered} as binary), cast(${text.toLowerCase()} as binary)) > 0`;
+}
+
+/** Folds only the letters of the text. */
+function containsFolded(column: Raw, text: string): Statement {
   const variants = new Map(
     caseVariants(text).flatMap(([first, ...others]) =>
       (/^[a-z]$/.test(first!) ? [first!.toUpperCase()] : others).map(other => [other, first!] as const),
