@@ -147,7 +147,7 @@ Module({
     {
       provide: Lifecycle,
       useFactory: (modules: ModulesContainer, http: HttpAdapterHost) => {
-        setDistance(modules, JobsStartModule, -1);
+        setOrder(modules, JobsStartModule, { distance: -1 });
         wrapListen();
         return new Lifecycle(http);
       },
@@ -163,7 +163,9 @@ Module({
     {
       provide: 'JobsStopFirst',
       useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnModuleDestroy => {
-        setDistance(modules, JobsStopModule, Infinity);
+        // Nest 12.8 sorts by `hooksPriority` first. It raises that of `JobsStartModule`, from which a global module
+        // injects, and so destroys it after the application's modules. The lowest priority is destroyed first.
+        setOrder(modules, JobsStopModule, { distance: Infinity, hooksPriority: -1 });
         return { onModuleDestroy: () => lifecycle.onModuleDestroy() };
       },
       inject: [ModulesContainer, Lifecycle],
@@ -171,10 +173,10 @@ Module({
   ],
 })(JobsStopModule);
 
-function setDistance(modules: ModulesContainer, type: object, distance: number): void {
+function setOrder(modules: ModulesContainer, type: object, order: { distance: number; hooksPriority?: number }): void {
   for (const module of modules.values()) {
     if (module.metatype === type) {
-      module.distance = distance;
+      Object.assign(module, order);
     }
   }
 }
