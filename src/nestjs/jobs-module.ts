@@ -38,6 +38,9 @@ class JobsStartModule {}
 
 class JobsStopModule {}
 
+/** How long a process whose `listen()` has failed gets to exit before it runs jobs anyway. */
+const resumeAfterMs = 5000;
+
 /**
  * Starts the runners (the background services of each ORM's `Jobs`) after the rest of the application has started, and
  * stops them before anything else stops.
@@ -47,6 +50,8 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
   readonly #http: HttpAdapterHost;
   #started: Promise<void> | null = null;
   #isClosed = false;
+  /** Set by the first failed `listen()`. */
+  #resumption: NodeJS.Timeout | undefined;
 
   constructor(http: HttpAdapterHost) {
     this.#http = http;
@@ -79,6 +84,7 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
 
   async onModuleDestroy(): Promise<void> {
     this.#isClosed = true;
+    clearTimeout(this.#resumption);
     this.#started = null;
     await this.#stop();
   }
@@ -89,9 +95,17 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     }
   }
 
+  /** A process that outlives the failure has caught it, and works on without a port, also while it tries again. */
   async suspend(): Promise<void> {
+    if (this.#resumption !== undefined) return;
+
     this.#started = null;
-    await Promise.all(this.#runners.map(runner => runner.suspend()));
+    const running = this.#runners.filter(runner => runner.isEnabled);
+    await Promise.all(running.map(runner => runner.suspend(resumeAfterMs)));
+    if (running.length > 0 && !this.#isClosed) {
+      const resume = () => void this.start().catch((error: unknown) => running[0]!.logFailedStart(error));
+      this.#resumption = setTimeout(resume, resumeAfterMs);
+    }
   }
 
   async #start(): Promise<void> {

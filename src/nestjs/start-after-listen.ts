@@ -5,7 +5,7 @@ import { settlesWithin } from '../core/loops/waiting.ts';
 export interface Services {
   /** A second call settles together with the first. */
   start(): Promise<void>;
-  /** Stops them gracefully, until the next `start()`. Never rejects. */
+  /** Stops them gracefully, for long enough that a failed process can exit. Never rejects. */
   suspend(): Promise<void>;
 }
 

@@ -151,6 +151,20 @@ test.each([
   await reaches('succeeded');
 });
 
+test('an application that outlives a failed `listen()` runs jobs, also while it tries again', async () => {
+  const { app, broker, states, server } = await create();
+  // Nest leaves a listener behind for each try.
+  server.setMaxListeners(0);
+
+  await eventually(async () => {
+    await expect(app.listen(takenPort, host)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+    return (await states()).succeeded === 1;
+  });
+  await expect(app.listen(takenPort, host)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+
+  expect(broker.log).toEqual(['consuming']);
+});
+
 test('a repeated `listen()` fails without stopping anything', async () => {
   const { app, executors } = await create();
   await app.listen(0, host);
