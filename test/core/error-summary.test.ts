@@ -38,7 +38,7 @@ test.each([
   [3, zod3 as unknown as typeof zod4, 'Required'],
   [4, zod4, 'Invalid input: expected string, received undefined'],
 ])('an error of zod %d is summarized by its first issue', (_, z, required) => {
-  const order = z.object({ items: z.array(z.object({ sku: z.string() })), total: z.number() });
+  const order = z.object({ items: z.array(z.object({ sku: z.string() })), total: z.number({ message: 'No total' }) });
   const failure = (count: number) => order.safeParse({ items: Array.from({ length: count }, () => ({})) }).error!;
   const issue = `items.0.sku: ${required}`;
   const summaryOf = (error: unknown) => errorSummary(errorText(error));

@@ -1,12 +1,17 @@
 const trace = '\n    at async handler (/app/src/rates.ts:12:5)'.repeat(20);
 const fetchFailed = `TypeError: fetch failed${trace}`;
 const invalid = (field: string) => {
-  const issue = { expected: 'number', code: 'invalid_type', path: [field], message: 'Invalid input' };
+  const issue = {
+    code: 'invalid_value',
+    values: [...'abcdefghijklmnopqrstuvwxyz'],
+    path: [field],
+    message: 'Invalid input',
+  };
   return `ZodError: ${JSON.stringify([issue], null, 2)}${trace}`;
 };
 const unfit = 'PayloadInvalidError: The stored payload does not fit the schema:';
 
-/** Stored errors by the id of their job or message, oldest first. Each cause begins far beyond the compared prefix. */
+/** Stored errors by the id of their job or message, oldest first. Each cause and issue lies beyond the compared prefix. */
 export const storedErrors = {
   refused1: `${fetchFailed}\ncaused by: Error: connect ECONNREFUSED 10.0.0.7:80${trace}`,
   refused2: `${fetchFailed}\ncaused by: Error: connect ECONNREFUSED 10.0.0.8:443${trace}`,
