@@ -1,16 +1,17 @@
 /*
  * Do latency, tables, indexes and the heap level off under a steady load, with autovacuum and retention on?
+ * 1 % of the jobs fail, and are kept.
  *
  *   npm run bench -- steady [--minutes 30] [--rate 50]
  *
- * Exits with 1 if an effect is missing or repeated, or if a size or count keeps growing.
+ * Exits with 1 if an effect is missing or repeated, or if a size or count grows by more than the failed jobs explain.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { inFreshDatabase } from './database/databases.mjs';
 import { startServer } from './database/server.mjs';
 import { environmentOf } from './measure/environment.mjs';
-import { startApplication } from './steady/application.mjs';
+import { failEvery, startApplication } from './steady/application.mjs';
 import { minutesTable, verdictOf } from './steady/report.mjs';
 import { startSampler } from './steady/sampler.mjs';
 
@@ -48,14 +49,16 @@ async function measure(url) {
     deliverAll(application, total, startedAt),
   ]);
   await sampler.stop();
-  const { booked, sent } = await application.finish();
+  const { booked, failed, sent } = await application.finish();
 
   const verdict = verdictOf(samples);
   console.log(`\n${verdict.text}\n`);
   console.log(
-    `Of ${total} messages, ${booked} had their job's effect once, and ${sent} their outbox message sent once.`,
+    `Of ${total} messages, ${booked} had their job's effect once, ${failed} a failed job, and ${sent} their outbox message sent once.`,
   );
-  process.exitCode = !verdict.isGrowing && booked === total && sent === total ? 0 : 1;
+  const declined = Math.floor(total / failEvery);
+  const isComplete = booked === total - declined && failed === declined && sent === total;
+  process.exitCode = isComplete && !verdict.isGrowing ? 0 : 1;
 }
 
 async function sampleEachMinute(application, sampler, startedAt) {
@@ -64,7 +67,7 @@ async function sampleEachMinute(application, sampler, startedAt) {
 
   for (let minute = 1; minute <= minutes; minute++) {
     const counts = await sampler.sampleUntil(startedAt + minute * 60_000, perMinute);
-    samples.push({ minute, ...counts, ...application.takeLatencies() });
+    samples.push({ minute, failed: application.failedSoFar(), ...counts, ...application.takeLatencies() });
     console.log(minutesTable(samples).split('\n').at(-1));
   }
 

@@ -5,6 +5,8 @@ import { quantile } from '../measure/numbers.mjs';
 
 const pruneEveryMs = 30_000;
 const drainMs = 120_000;
+/** One job in this many fails permanently. Failed jobs are kept by default, and each keeps index pages from being freed. */
+export const failEvery = 100;
 
 const Payment = new EntitySchema({
   name: 'Payment',
@@ -13,17 +15,23 @@ const Payment = new EntitySchema({
 
 /** Starts a consumer, an executor and a relay on one ORM, with default options except for retention. */
 export async function startApplication(url, { total, retention }) {
-  const { defineJob, jobEntities, Jobs } = await importWithFrequentPruning();
+  const { defineJob, Job, jobEntities, Jobs, PermanentError } = await importWithFrequentPruning();
   const orm = await MikroORM.init({ clientUrl: url, entities: [Payment, ...jobEntities] });
   await orm.schema.create();
-  const jobs = new Jobs({ orm });
+  const jobs = new Jobs({ orm, logger: { info() {}, warn: logUnexpected, error: logUnexpected } });
   const bookPayment = defineJob()({ name: 'payment.book' });
 
   const latencies = { consume: [], effect: [] };
   // Allocated at the start, so that the bookkeeping doesn't grow the heap.
   const sends = new Uint8Array(total);
+  let declined = 0;
 
   const handler = jobs.handler(bookPayment, async job => {
+    if ((job.payload.number + 1) % failEvery === 0) {
+      declined++;
+      throw new PermanentError('declined');
+    }
+
     await job.transactional(async em => void (await em.findOneOrFail(Payment, job.payload.number + 1)).bookings++);
     latencies.effect.push(performance.now() - job.payload.dueAt);
   });
@@ -42,7 +50,8 @@ export async function startApplication(url, { total, retention }) {
 
     const { outcome, error } = await jobs.unitOfWork.consume(message, 'billing', async unit => {
       unit.em.create(Payment, { id: number + 1, bookings: 0 });
-      await unit.stage(bookPayment.create(payload, { id: `${id}:book` }));
+      // The default id ascends, so a failed job outlives its neighbours in the primary keys.
+      await unit.stage(bookPayment.create(payload));
       unit.outbox.add({ ...message, id: `${id}:paid`, name: 'payment.received' });
     });
     if (outcome !== 'processed') throw new Error(`Message ${number} ended as ${outcome}.`, { cause: error });
@@ -55,21 +64,27 @@ export async function startApplication(url, { total, retention }) {
     return { consume: percentiles(latencies.consume.splice(0)), effect: percentiles(latencies.effect.splice(0)) };
   }
 
-  /** Waits for the remaining work, stops, and counts the effects that happened exactly once. */
+  /** Waits for the remaining work, stops, and counts the effects that happened exactly once, and the failed jobs. */
   async function finish() {
-    const paymentsWith = bookings => orm.em.fork().count(Payment, { bookings });
     const deadline = performance.now() + drainMs;
-    while ((sends.includes(0) || (await paymentsWith(0)) > 0) && performance.now() < deadline) await sleep(100);
+    const jobsIn = state => orm.em.fork().count(Job, { state });
+    while ((sends.includes(0) || (await jobsIn(['queued', 'running'])) > 0) && performance.now() < deadline) {
+      await sleep(100);
+    }
 
     clearInterval(timer);
     await Promise.all([executor.stop(), relay.stop(), pruning]);
-    const booked = await paymentsWith(1);
+    const [booked, failed] = [await orm.em.fork().count(Payment, { bookings: 1 }), await jobsIn(['failed'])];
     await orm.close();
 
-    return { booked, sent: sends.filter(count => count === 1).length };
+    return { booked, failed, sent: sends.filter(count => count === 1).length };
   }
 
-  return { deliver, takeLatencies, finish };
+  return { deliver, takeLatencies, failedSoFar: () => declined, finish };
+}
+
+function logUnexpected(entry, message) {
+  if (entry.failureReason !== 'permanent_error') console.error(message, entry);
 }
 
 /**

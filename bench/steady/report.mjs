@@ -8,19 +8,34 @@ const defaultLimit = 1.2;
 /** Below this size, a few pages would decide the verdict. */
 const leastBytes = 250_000;
 
+/** A failed job keeps one page in each of these indexes, whose keys ascend: PostgreSQL frees only an empty page. */
+const pinnedIndexes = ['durable_job_pkey', 'durable_job_attempt_pkey', 'durable_job_listing'];
+const pageMb = 8192 / 1e6;
+/** The rows of a failed job and its attempt, with the error's stack trace. */
+const failedRowsMb = 2500 / 1e6;
+const mbPerFailure = {
+  durable_job: failedRowsMb,
+  durable_job_attempt: failedRowsMb,
+  ...Object.fromEntries(pinnedIndexes.map(name => [name, pageMb])),
+};
+
 const whole = value => Math.round(value).toLocaleString('en');
 const megabytes = relations => sum(relations, ({ bytes }) => bytes) / 1e6;
 
-/** A `limit` of null leaves a figure unjudged, because it depends on the machine's load or on the moment of the sample. */
+/**
+ * A `limit` of null leaves a figure unjudged, because it depends on the machine's load or on the moment of the sample.
+ * `perFailure` is how much each kept failed job may add beyond the limit.
+ */
 const figures = [
   { name: 'Consume p50, ms', of: ({ consume }) => consume.p50, limit: null },
   { name: 'Consume p99, ms', of: ({ consume }) => consume.p99, limit: null },
   { name: 'Effect p50, ms', of: ({ effect }) => effect.p50, limit: null },
   { name: 'Effect p99, ms', of: ({ effect }) => effect.p99, limit: null },
-  { name: 'Live rows', of: ({ tables }) => sum(tables, ({ live }) => live), print: whole },
+  { name: 'Failed jobs', of: ({ failed }) => failed, print: whole, limit: null },
+  { name: 'Live rows', of: ({ tables }) => sum(tables, ({ live }) => live), print: whole, perFailure: 2 },
   { name: 'Dead rows', of: ({ tables }) => sum(tables, ({ dead }) => dead), print: whole, limit: null },
-  { name: 'Tables, MB', of: ({ tables }) => megabytes(tables) },
-  { name: 'Indexes, MB', of: ({ indexes }) => megabytes(indexes) },
+  { name: 'Tables, MB', of: ({ tables }) => megabytes(tables), perFailure: failedRowsMb },
+  { name: 'Indexes, MB', of: ({ indexes }) => megabytes(indexes), perFailure: pinnedIndexes.length * pageMb },
   { name: 'Buffers per message', of: ({ buffers }) => buffers },
   { name: 'Most open connections', of: ({ connections }) => connections.open, print: whole, limit: null },
   { name: 'Most busy connections', of: ({ connections }) => connections.busy, print: whole, limit: null },
@@ -41,19 +56,27 @@ export function verdictOf(samples) {
 
   const third = Math.floor(samples.length / 3);
   const periods = [samples.slice(-2 * third, -third), samples.slice(-third)];
-  const rows = [...figures, ...sizeFigures(samples.at(-1))].map(
-    ({ name, of, print = format, limit = defaultLimit }) => {
-      const [before, after] = periods.map(period => median(period.map(of)));
-      const verdict = limit === null ? 'not judged' : after <= before * limit ? 'level' : 'growing';
-      return [name, verdict, print(before), print(after), format(after / before)];
-    },
-  );
+  const mediansOf = of => periods.map(period => median(period.map(of)));
+  const [failedBefore, failedAfter] = mediansOf(({ failed }) => failed);
+  const rows = [...figures, ...sizeFigures(samples.at(-1))].map(figure => {
+    const { name, of, print = format } = figure;
+    const [before, after] = mediansOf(of);
+    const verdict = verdictFor(figure, before, after, failedAfter - failedBefore);
+    return [name, verdict, print(before), print(after), format(after / before)];
+  });
   const titles = periods.map(period => `Minutes ${period[0].minute}–${period.at(-1).minute}`);
 
   return {
     text: table(['Figure', 'Verdict', ...titles, 'Ratio'], rows, 2),
     isGrowing: rows.some(([, verdict]) => verdict === 'growing'),
   };
+}
+
+function verdictFor({ limit = defaultLimit, perFailure = 0 }, before, after, newFailures) {
+  if (limit === null) return 'not judged';
+  if (after <= before * limit) return 'level';
+
+  return after <= before * limit + newFailures * perFailure ? 'grows with failed jobs' : 'growing';
 }
 
 /** A figure for each table and index, because the totals would hide a small one that grows. */
@@ -65,5 +88,6 @@ function sizeFigures(last) {
     .map(({ name }) => ({
       name: `\`${name}\`, MB`,
       of: sample => megabytes(relationsOf(sample).filter(relation => relation.name === name)),
+      perFailure: mbPerFailure[name],
     }));
 }
