@@ -1,7 +1,7 @@
 /*
  * The relay by itself, and relay and consumer through real brokers.
  *
- *   npm run bench:relay -- [--only relay|brokers|heap] [--scale 1] [--repeats 3] [--against <commit>]
+ *   npm run bench:relay -- [--only relay|busy-keys|brokers|heap] [--scale 1] [--repeats 3] [--against <commit>]
  *
  * `--against` interleaves the rates with those of an earlier commit. `heap` takes a million messages through NATS, and
  * runs only when it is named.
@@ -36,6 +36,7 @@ countStatements();
 const server = await startServer();
 try {
   if ((options.only ?? 'relay') === 'relay') await measureRelay();
+  if ((options.only ?? 'busy-keys') === 'busy-keys') await measureBusyKeys();
   if ((options.only ?? 'brokers') === 'brokers') await withBrokers(measureBrokers);
   if (options.only === 'heap') await withBrokers(measureHeap);
   console.log(`Node ${process.version}, load average (1 min) at the end: ${os.loadavg()[0].toFixed(1)}`);
@@ -67,6 +68,30 @@ async function measureRelay() {
       (must < 0 ? value <= -must : value >= must) ? 'reached' : 'missed',
     ]),
   );
+}
+
+/** Keys with a backlog, alone and spread over the sort order of 20,000 keys that wait for a retry. */
+async function measureBusyKeys() {
+  const waiting = { count: scaled(20_000), key: `'k' || lpad((n % 100)::text, 2, '0') || '-' || n`, isWaiting: true };
+  const rows = [];
+  for (const keys of [1, 10]) {
+    const busy = { count: keys * scaled(2000), key: `'k' || (n % ${keys}) || '5-busy'` };
+    const variants = Object.entries({ alone: [busy], beside: [busy, waiting] });
+    const runs = [];
+    for (let repeat = 0; repeat < Number(options.repeats); repeat++) {
+      const run = {};
+      for (const [name, crowds] of repeat % 2 === 0 ? variants : variants.toReversed()) {
+        run[name] = await withOutbox(server, current, crowds, jobs => relayRate(jobs, busy.count));
+      }
+      console.error(`busy keys: ${keys}, alone ${format(run.alone)}/s, beside waiting keys ${format(run.beside)}/s`);
+      runs.push(run);
+    }
+
+    const percent = median(runs.map(run => run.beside / run.alone)) * 100;
+    const rates = variants.map(([name]) => format(median(runs.map(run => run[name]))));
+    rows.push([String(keys), ...rates, format(percent), '≥ 50', percent >= 50 ? 'reached' : 'missed']);
+  }
+  print(['busy keys', 'alone, messages/s', 'beside 20,000 waiting keys', '%', 'must', ''], rows);
 }
 
 async function measureBrokers(brokers) {

@@ -9,11 +9,17 @@ export async function withOutbox(server, { Jobs, jobEntities }, crowds, work) {
   return inFreshDatabase(server.url, 'relay', async url => {
     const orm = await MikroORM.init({ clientUrl: url, entities: jobEntities });
     await orm.schema.create();
-    for (const [index, { isHeld, ...crowd }] of crowds.entries()) {
+    for (const [index, { isHeld, isWaiting, ...crowd }] of crowds.entries()) {
       await insertMessages(orm.em, { prefix: `${index}-`, ...crowd });
       if (isHeld) {
         await orm.em.execute(
           `update durable_outbox_message set state = 'review', stop_code = 'refused' where id = '${index}-1'`,
+        );
+      }
+      if (isWaiting) {
+        await orm.em.execute(
+          `update durable_outbox_message set failure_count = 8, send_count = 8, next_send_at = ? where id like '${index}-%'`,
+          [(Date.now() + 3_600_000) * 1000],
         );
       }
     }
