@@ -296,6 +296,12 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await stopped;
   },
 
+  async 'a relay that stays with its busy keys'({ orm }) {
+    const { session, dialect } = adapterOf(orm.em, { now: () => Date.now() * 1000 });
+
+    await session.read(dialect.nextOfKeys(session.tables, ['drained', 'key-1', 'key-4'], Date.now() * 1000));
+  },
+
   // Small batches: for a batch of a hundredth of the table, a scan really is the cheapest plan.
   async 'pruning, when all history has expired'({ orm }) {
     const now = (Date.now() + 2 * 86_400_000) * 1000;
