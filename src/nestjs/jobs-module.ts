@@ -32,7 +32,7 @@ export class JobsModule {
 /**
  * Nest calls startup hooks in order of each module's `distance` (its import depth from the root module), largest first.
  * Nest 10 uses the same order at shutdown, while Nest 11 and 12 reverse it. So there is one module at each end of the
- * order, and whichever is destroyed first stops the runners.
+ * order. Whichever starts last starts the runners, and whichever is destroyed first stops them.
  */
 class JobsStartModule {}
 
@@ -48,6 +48,7 @@ const resumeAfterMs = 5000;
 class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
   readonly #runners: JobsRunner[] = [];
   readonly #http: HttpAdapterHost;
+  readonly #bootstrapped = new Set<object>();
   #started: Promise<void> | null = null;
   #isClosed = false;
   /** Set by the first failed `listen()`. */
@@ -78,6 +79,13 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
   }
 
   async onApplicationBootstrap(): Promise<void> {
+    await this.onBootstrapOf(JobsStartModule);
+  }
+
+  async onBootstrapOf(module: object): Promise<void> {
+    if (this.#bootstrapped.add(module).size < 2) return;
+
+    this.#bootstrapped.clear();
     this.#isClosed = false;
     await startAfterListen(this.#http.httpAdapter, this);
   }
@@ -176,11 +184,14 @@ Module({
   providers: [
     {
       provide: 'JobsStopFirst',
-      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnModuleDestroy => {
+      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnApplicationBootstrap & OnModuleDestroy => {
         // Nest 12.8 sorts by `hooksPriority` first. It raises that of `JobsStartModule`, from which a global module
-        // injects, and so destroys it after the application's modules. The lowest priority is destroyed first.
+        // injects, so the two modules change ends. The lowest priority starts last, and is destroyed first.
         setOrder(modules, JobsStopModule, { distance: Infinity, hooksPriority: -1 });
-        return { onModuleDestroy: () => lifecycle.onModuleDestroy() };
+        return {
+          onApplicationBootstrap: () => lifecycle.onBootstrapOf(JobsStopModule),
+          onModuleDestroy: () => lifecycle.onModuleDestroy(),
+        };
       },
       inject: [ModulesContainer, Lifecycle],
     },

@@ -14,7 +14,7 @@ interface Server {
   close(): unknown;
 }
 
-/** How long the start waits for the port. A later bootstrap hook or a Fastify plugin may be waiting for a job. */
+/** How long the start waits for the port. Something in between, such as a Fastify plugin, may be waiting for a job. */
 const maxWaitMs = 5000;
 
 /** Both maps are keyed by the HTTP adapter, which an application and its providers can both reach. */

@@ -123,7 +123,7 @@ test('`listen()` resolves if a later bootstrap hook waits for a job', async () =
   class Seeder {}
   const seeder = { module: Seeder, providers: [{ provide: 'seed', useValue: { onApplicationBootstrap } }] };
   const module = await shop.compile({ imports: [seeder], providers: [Billing] }, { start: true });
-  // Gives the order of Nest 12.8, which runs the hooks of global modules and their dependencies first.
+  // Stands in for anything that waits between the module's hook and the port, such as a Fastify plugin.
   [...module.get(ModulesContainer).values()].find(({ metatype }) => metatype === Seeder)!.distance = -2;
   const app = module.createNestApplication({ logger: false });
 
