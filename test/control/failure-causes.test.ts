@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { DashboardAccess } from '../../src/dashboard/index.ts';
-import { defineJob } from '../../src/index.ts';
+import { defineJob, PermanentError } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { failJob } from '../dashboard/support/failed-job.ts';
 import { everything, textOf, Visitor } from '../dashboard/support/visitor.ts';
@@ -167,6 +167,18 @@ forEachDriver(driver => {
         expect(text).not.toMatch(secrets);
       }
       expect(await read({}, mayNotRead)).not.toContain('refused by');
+    });
+
+    test('without stored content, a cause is shown without its values', async () => {
+      const fail = () =>
+        Promise.reject(new PermanentError('no login', { cause: new Error('login with hunter2x refused') }));
+      const message = { id: 'own', name: 'login', version: '1', content: '{"password":"hunter2x"}' };
+      await on.jobs.unitOfWork.consume(message, 'own', fail).catch(() => {});
+
+      for (const text of [await read({}), await read(views[0]!), await read(views[1]!), await printed('messages')]) {
+        expect(text).toContain('caused by: Error: login with ‹hidden›');
+        expect(text).not.toContain('hunter');
+      }
     });
 
     test("the outbox's lists show the cause, in the dashboard without its values", async () => {

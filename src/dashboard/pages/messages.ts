@@ -9,7 +9,7 @@ import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-letters.ts';
 import { inboxSummary } from '../queries/incident.ts';
-import { keySearchNote, maskedOutgoing, maskingFor } from '../queries/messages.ts';
+import { keySearchNote, maskedForList, maskingFor } from '../queries/messages.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
 import type { Context, Page } from './page.ts';
 
@@ -83,7 +83,7 @@ async function outgoingView(context: Context, view: keyof typeof outgoing): Prom
   const { query, authorized } = context;
   const { messages, next } = await authorized.allScopes().outbox.list(outgoing[view], pageIn(query));
   const rows =
-    messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedOutgoing(messages, maskingFor(context)));
+    messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, maskingFor(context)));
 
   return { body: html`<div data-live="messages">${rows}</div> ${messagePager(query, next)}` }; // prettier-ignore
 }

@@ -21,7 +21,7 @@ import type {
 import type { DashboardJobs } from '../access/authorized-jobs.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { createRedactor } from '../redaction/secrets.ts';
-import { findMessages, withKeys, type Masking } from './messages.ts';
+import { errorLineMask, findMessages, withKeys, type Masking } from './messages.ts';
 import { nullIfTooSlow } from './shared-query.ts';
 
 /** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
@@ -153,9 +153,8 @@ async function withMaskedPatterns(
   const maskLabels = createRedactor(options);
 
   return groups.map(group => {
-    const error = masked.find(
-      ({ id, consumer }) => consumer === group.consumer && group.examples.includes(id),
-    )?.lastError;
+    const example = masked.find(({ id, consumer }) => consumer === group.consumer && group.examples.includes(id));
+    const error = example?.lastError;
     if (!error) {
       const hidden = group.pattern && mask;
       return { ...group, pattern: options.redact === 'none' ? group.pattern : hidden, firstLine: hidden };
@@ -163,7 +162,7 @@ async function withMaskedPatterns(
 
     return {
       ...group,
-      pattern: groupPattern(comparedPart(error), maskLabels),
+      pattern: groupPattern(comparedPart(error), errorLineMask(example, options)),
       firstLine: groupPattern(firstLine(error), maskLabels),
     };
   });
