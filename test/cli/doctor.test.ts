@@ -71,7 +71,9 @@ forEachDriver(driver => {
       const { code, out } = await operator.types('doctor');
       await on.jobs.unitOfWork.prune({ olderThan: '30d' });
 
-      expect(out).toMatch(/i The oldest processed inbox receipt is 400 d old\..*\n.*jobs\.unitOfWork\.prune\(/);
+      expect(out).toMatch(
+        /i The oldest processed inbox receipt is 400 d old\..*\n.*jobs\.unitOfWork\.prune\(.*consumers: \["billing"\]/,
+      );
       expect(code).toBe(0);
       expect((await operator.types('doctor')).out).not.toContain('receipt');
     });

@@ -100,7 +100,7 @@ export const unprunedReceipts: Check = {
       .find(
         InboxMessage,
         { state: 'processed', finishedAt: { $lt: (now - maxReceiptAgeMs) * 1000 } },
-        { fields: ['finishedAt'], orderBy: { finishedAt: 'asc' }, limit: 1, filters: false },
+        { fields: ['finishedAt', 'consumer'], orderBy: { finishedAt: 'asc' }, limit: 1, filters: false },
       );
 
     return oldest === undefined
@@ -110,7 +110,7 @@ export const unprunedReceipts: Check = {
             level: 'advice',
             problem: `The oldest processed inbox receipt is ${formatDuration(now - oldest.finishedAt! / 1000)} old. The inbox grows with every message unless you prune it.`,
             remedy: [
-              "Prune regularly, for example in a cron job: jobs.unitOfWork.prune({ olderThan: '30d' })",
+              `Prune regularly, in the service that has this consumer: jobs.unitOfWork.prune({ olderThan: '30d', consumers: [${JSON.stringify(oldest.consumer)}] })`,
               'Keep receipts for as long as a message can be redelivered or resent. Without its receipt, it is handled again.',
             ],
           },

@@ -42,7 +42,7 @@ function warnOfIgnoredKeep(logger: Logger, { scope, id, template }: GivenSchedul
     { event: 'keep_overridden', name, scope, id },
     `${name} has \`keep: '${keep}'\`, but the jobs of recurring job ${describeKey({ scope, id })} are kept with their ` +
       'payloads and attempts until their retention ends. To poll without leaving rows, let each job stage the next one. ' +
-      "Otherwise give the schedule's job `keep: 'everything'`.",
+      "Otherwise remove `keep`, or pass `keep: 'everything'` when you create the schedule's job.",
   );
 }
 
