@@ -137,6 +137,21 @@ forEachDriver(driver => {
     expect(await send()).toEqual(['new']);
   });
 
+  test('a backlog without keys gets the pause, and a new key is sent as soon as it has drained', async () => {
+    await addWaitingKeys();
+    await world.add(ids(6, 'free'));
+    await send({ limit: 2 });
+    await world.add([{ id: 'new' }], { key: 'z' });
+    pages = 0;
+    const batches = [];
+
+    for (const isOrdered of [false, true, false]) batches.push(await send({ isOrdered, limit: 2 }));
+
+    expect(batches.flat()).toEqual(['free-1', 'free-2', 'free-3', 'free-4', 'free-5', 'free-6']);
+    expect(pages).toBe(0);
+    expect(await send({ limit: 2 })).toEqual(['new']);
+  });
+
   test('without waiting keys, every claim scans', async () => {
     await addBusyKeys(1, 2);
     await send();

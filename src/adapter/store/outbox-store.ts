@@ -70,6 +70,8 @@ export class MikroOrmOutboxStore implements OutboxStore {
   #scanPause: { readonly since: Micros; readonly length: Micros } = { since: 0, length: 0 };
   /** The keys of the last `#claimFirstOfKeys`. */
   #busyKeys: readonly string[] = [];
+  /** Whether the last claim of messages without a key filled its batch. */
+  #hasUnorderedBacklog = false;
   readonly #refused = { claim: new RefusedRows(), settle: new RefusedRows(), prune: new RefusedRows() };
 
   constructor(deps: OutboxDeps) {
@@ -99,6 +101,7 @@ export class MikroOrmOutboxStore implements OutboxStore {
     const claim = { mark, limit, skipped: new Set([...except, ...this.#refused.claim.ids]), onRefused };
     // The lease runs from here until `settle()`, including the waits for a connection.
     const rows = await withPriority(() => (isOrdered ? this.#claimOrdered(claim) : this.#claimUnordered(claim)));
+    if (!isOrdered) this.#hasUnorderedBacklog = rows.length === limit;
 
     // RETURNING follows the rows' physical order, which changes when the database reuses the space of deleted rows.
     const messages = rows.map(toStored).sort((a, b) => a.createdAt - b.createdAt);
@@ -223,13 +226,15 @@ export class MikroOrmOutboxStore implements OutboxStore {
   /**
    * Claims the oldest unfinished message of each ordering key, if it is due. A claim takes one message of a key, so a
    * scan for each claim would make every message of a busy key pay for all waiting keys. After a scan, claims therefore
-   * stay with the keys that it found, until the pause ends or those keys have nothing to send.
+   * stay with the keys that it found, until the pause ends or those keys have nothing to send. A backlog of messages
+   * without a key then gets their turns, or each of its batches would pay for a scan.
    */
   async #claimFirstOfKeys(claim: Claim): Promise<ClaimedMessageRow[]> {
     const isPaused = Math.abs(claim.mark.now - this.#scanPause.since) < this.#scanPause.length;
-    const ofBusyKeys = isPaused ? await this.#claimOfBusyKeys(claim) : [];
-    const rows = ofBusyKeys.length > 0 ? ofBusyKeys : await this.#claimByScan(claim);
-    this.#busyKeys = rows.map(({ key }) => key!);
+    let rows = isPaused ? await this.#claimOfBusyKeys(claim) : [];
+    if (rows.length === 0 && isPaused && this.#hasUnorderedBacklog) rows = await this.#claimUnordered(claim);
+    if (rows.length === 0) rows = await this.#claimByScan(claim);
+    this.#busyKeys = rows.flatMap(({ key }) => key ?? []);
 
     return rows;
   }
