@@ -131,7 +131,9 @@ export class MemoryRecurringStore implements RecurringStore {
     return { due: due.map(stored => this.#answer(stored)), nextFireAt: soonest[due.length]?.nextFireAt ?? null };
   }
 
-  async fire({ key, expected, next, occurrences, schedule }: Firing): Promise<FireAnswer> {
+  async fire(firing: Firing): Promise<FireAnswer> {
+    const { key, expected, next, occurrences, schedule } = firing;
+
     return this.#database.atomically(() => {
       const job = this.#get(key);
       if (job === undefined || job.isPaused || job.nextFireAt !== expected || !hasSchedule(job, schedule ?? job)) {
