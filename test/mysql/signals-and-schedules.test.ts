@@ -272,14 +272,15 @@ function defineTests(world: StepWorld): void {
     });
 
     test.each([
-      ['0 9 * * *', 0],
-      ['0 10 * * *', 49],
-    ])('is updated to %s, which moves its next occurrence by %i hours', async (cron, hours) => {
+      ['0 9 * * *', 48, 0],
+      ['0 10 * * *', 0, 1],
+      ['0 10 * * *', 48, 0],
+    ])('is updated to %s after %i hours, which moves its next occurrence by %i hours', async (cron, passed, hours) => {
       const next = async () => (await world.jobs.recurring.get('r'))!.nextFireAt!.getTime();
       let before = 0;
 
       await after(
-        async () => (await create(), (before = await next()), world.clock.advance(48 * hour)),
+        async () => (await create(), (before = await next()), world.clock.advance(passed * hour)),
         em => world.jobs.in(em).recurring.upsert('r', { ...daily, cron }),
       );
 
