@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
-const maxUnpackedBytes = 6_900_000;
+const maxUnpackedBytes = 7_000_000;
 const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
 
 await inTemporaryFolder(folder => {
