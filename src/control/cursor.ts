@@ -3,15 +3,16 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import { isObject } from '../core/basics/known-options.ts';
 import { isStorable, sha256 } from '../core/basics/text.ts';
 import type { JobFilter, JobOrder, ListPosition, SearchPosition } from '../core/contracts/job-queries.ts';
+import { decodeArray, encodeArray } from '../core/input/encoded-array.ts';
 
 /** Encodes the position at which a page ended as an opaque, URL-safe cursor. */
 export function cursorOf({ createdAt, scope, id }: ListPosition): string {
-  return encoded([createdAt, scope, id]);
+  return encodeArray([createdAt, scope, id]);
 }
 
 /** @throws InvalidOptionError for an invalid cursor */
 export function positionOf(cursor: string): ListPosition {
-  const [createdAt, scope, id, ...rest] = decoded(cursor);
+  const [createdAt, scope, id, ...rest] = decodeArray(cursor);
   if (isInstant(createdAt) && isText(scope) && isText(id) && rest.length === 0) {
     return { createdAt, scope, id };
   }
@@ -21,12 +22,12 @@ export function positionOf(cursor: string): ListPosition {
 
 /** Like `cursorOf`, for lists whose position is only a scope and an id, such as `admin.recurring()`. */
 export function keyCursorOf({ scope, id }: JobKey): string {
-  return encoded([scope, id]);
+  return encodeArray([scope, id]);
 }
 
 /** @throws InvalidOptionError for an invalid cursor */
 export function keyOfCursor(cursor: string): JobKey {
-  const [scope, id, ...rest] = decoded(cursor);
+  const [scope, id, ...rest] = decodeArray(cursor);
   if (isText(scope) && isText(id) && rest.length === 0) {
     return { scope, id };
   }
@@ -43,12 +44,12 @@ export function searchCursorOf(
   order: JobOrder,
   filter: JobFilter,
 ): string {
-  return encoded([searchHash(order, filter), at, createdAt, scopeHash, id]);
+  return encodeArray([searchHash(order, filter), at, createdAt, scopeHash, id]);
 }
 
 /** @throws InvalidOptionError for an invalid cursor, or one from a different search */
 export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFilter): SearchPosition {
-  const [name, at, createdAt, scopeHash, id, ...rest] = decoded(cursor);
+  const [name, at, createdAt, scopeHash, id, ...rest] = decodeArray(cursor);
   if (isInstant(at) && isInstant(createdAt) && isText(scopeHash) && isText(id) && rest.length === 0) {
     if (name === searchHash(order, filter)) {
       return { at, createdAt, scopeHash, id };
@@ -73,19 +74,6 @@ function searchHash(order: JobOrder, filter: JobFilter): string {
 /** Normalizes an array or a metadata object, so that the order of its entries doesn't affect the hash. */
 function sorted(value: object): string[] {
   return (Array.isArray(value) ? value : Object.entries(value)).map(item => JSON.stringify(item)).sort();
-}
-
-function encoded(parts: readonly unknown[]): string {
-  return Buffer.from(JSON.stringify(parts), 'utf8').toString('base64url');
-}
-
-function decoded(cursor: string): readonly unknown[] {
-  try {
-    const parts: unknown = JSON.parse(Buffer.from(cursor, 'base64url').toString('utf8'));
-    return Array.isArray(parts) ? parts : [];
-  } catch {
-    return [];
-  }
 }
 
 function refused(cursor: string): InvalidOptionError {

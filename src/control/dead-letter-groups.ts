@@ -1,11 +1,12 @@
 import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { firstLineOf, sha256 } from '../core/basics/text.ts';
+import { sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { patternAfter } from '../core/input/dashboard-reads.ts';
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
+import { firstLine } from '../core/input/error-summary.ts';
 import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
@@ -220,7 +221,7 @@ async function pageOfMembers(
 
 const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
   cause: groupPattern,
-  firstLine: error => errorPattern(firstLineOf(error)!),
+  firstLine: error => errorPattern(firstLine(error)),
 };
 
 function traitsOf(job: BriefJob, patternOf: (error: string) => string): Traits {

@@ -1,6 +1,6 @@
 import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { firstLineOf, isStorable } from '../core/basics/text.ts';
+import { isStorable } from '../core/basics/text.ts';
 import type {
   BriefDeadLetter,
   InboxFilter,
@@ -9,7 +9,7 @@ import type {
   MessagePosition,
 } from '../core/contracts/messages.ts';
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
-import { comparedLength } from '../core/input/error-summary.ts';
+import { comparedLength, firstLine } from '../core/input/error-summary.ts';
 import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
 import { maxGrouped } from '../core/input/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
@@ -59,7 +59,7 @@ const maxExamples = 5;
 const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
   cause: groupPattern,
   // Version 1.5 cuts before it splits, so its ids count a carriage return that the cut separates from its line feed.
-  firstLine: error => errorPattern(firstLineOf(error.slice(0, comparedLength))!),
+  firstLine: error => errorPattern(firstLine(error.slice(0, comparedLength))),
 };
 
 /** Groups the `newest` most recent dead letters that match the filter. */

@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { isStorable } from '../core/basics/text.ts';
 import type { MessagePosition } from '../core/contracts/messages.ts';
+import { decodeArray, encodeArray } from '../core/input/encoded-array.ts';
 import { listAdvice } from '../core/input/list-advice.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import type { PageOptions } from './jobs/job-lists.ts';
@@ -49,19 +50,15 @@ export function checkedList(field: string, values: readonly string[] | undefined
 }
 
 function cursorOf({ at, id, consumer }: MessagePosition): string {
-  return Buffer.from(JSON.stringify([at, id, consumer]), 'utf8').toString('base64url');
+  return encodeArray([at, id, consumer]);
 }
 
 /** @throws InvalidOptionError for an invalid cursor */
 function positionOf(cursor: string): MessagePosition {
-  try {
-    const [at, id, consumer, ...rest] = JSON.parse(Buffer.from(cursor, 'base64url').toString('utf8')) as unknown[];
-    const isText = (value: unknown): value is string => typeof value === 'string' && isStorable(value);
-    if (Number.isSafeInteger(at) && isText(id) && isText(consumer) && rest.length === 0) {
-      return { at: at as Micros, id, consumer };
-    }
-  } catch {
-    // Falls through to the error below.
+  const [at, id, consumer, ...rest] = decodeArray(cursor);
+  const isText = (value: unknown): value is string => typeof value === 'string' && isStorable(value);
+  if (Number.isSafeInteger(at) && isText(id) && isText(consumer) && rest.length === 0) {
+    return { at: at as Micros, id, consumer };
   }
 
   throw new InvalidOptionError('cursor', 'be the `next` of a previous page', cursor);

@@ -1,6 +1,7 @@
 import { errorText, withCauses } from '../core/basics/error-text.ts';
 import { isJobsError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
+import { firstLineOf } from '../core/basics/text.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
 
 /** An executor (worker), outbox relay or message consumer. Its start may fail while its database or broker is down. */
@@ -95,5 +96,5 @@ function isPermanentError(error: unknown): boolean {
 
 /** The innermost cause, because a driver's error quotes the statement, whose ids and times differ in each try. */
 function reasonOf(error: Error): string {
-  return errorText(withCauses(error).at(-1)).split('\n', 1)[0]!;
+  return firstLineOf(errorText(withCauses(error).at(-1)))!;
 }

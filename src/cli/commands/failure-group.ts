@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { byFirstLine } from '../../core/input/dashboard-reads.ts';
+import { decodeArray } from '../../core/input/encoded-array.ts';
 import type {
   DeadLetterFilter,
   DeadLetterGroup,
@@ -29,7 +30,7 @@ export const groupOption: Options = {
  * failure. Its `pattern` can't serve, because that may be masked.
  */
 export function groupKey({ id }: { readonly id: string }): string {
-  return keyOf((JSON.parse(Buffer.from(id, 'base64url').toString()) as unknown[]).slice(0, -1));
+  return keyOf(decodeArray(id).slice(0, -1));
 }
 
 /** The key that version 1.5 prints for a group of jobs. */

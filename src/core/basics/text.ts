@@ -1,4 +1,5 @@
 import crypto from 'node:crypto';
+import { firstLine } from '../input/error-summary.ts';
 
 const nul = '\u0000';
 
@@ -42,7 +43,7 @@ export function cutToBytes(text: string, maxBytes: number): string {
 }
 
 export function firstLineOf(text: string | null): string | null {
-  return text === null ? null : text.split(/\r?\n/, 1)[0]!;
+  return text === null ? null : firstLine(text);
 }
 
 /** Shortens a string to `maxLength` by removing its middle, because a database error states its cause at the end. */

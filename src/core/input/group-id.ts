@@ -1,3 +1,5 @@
+import { decodeArray, encodeArray } from './encoded-array.ts';
+
 /**
  * What the pattern of a group of dead letters is made from. An id up to version 1.5 has the hash of a first line, and
  * selects the dead letters with that line, whatever their causes are.
@@ -8,23 +10,13 @@ export type Grouping = 'cause' | 'firstLine';
 const causeTag = 2;
 
 export function encodeGroupId(grouping: Grouping, fields: readonly unknown[]): string {
-  return Buffer.from(JSON.stringify(grouping === 'cause' ? [causeTag, ...fields] : fields)).toString('base64url');
+  return encodeArray(grouping === 'cause' ? [causeTag, ...fields] : fields);
 }
 
 /** The fields are unchecked, and empty if `id` isn't an encoded array. */
 export function decodeGroupId(id: string): { readonly grouping: Grouping; readonly fields: readonly unknown[] } {
-  const all = arrayIn(id);
+  const all = decodeArray(id);
   return all[0] === causeTag ? { grouping: 'cause', fields: all.slice(1) } : { grouping: 'firstLine', fields: all };
-}
-
-function arrayIn(id: string): readonly unknown[] {
-  try {
-    const value: unknown = JSON.parse(Buffer.from(id, 'base64url').toString('utf8'));
-    return Array.isArray(value) ? value : [];
-  } catch {
-    // The callers reject an id without fields.
-    return [];
-  }
 }
 
 export function isFirstLineGroup(id: string | undefined): boolean {

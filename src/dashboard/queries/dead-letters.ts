@@ -1,3 +1,4 @@
+import { decodeArray, encodeArray } from '../../core/input/encoded-array.ts';
 import { isFirstLineGroup } from '../../core/input/group-id.ts';
 import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/input/inbox-summary.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
@@ -61,7 +62,7 @@ function assertGroups({ authorized }: Context): void {
 
 /** The value of a row's checkbox. Encoded, because a form normalizes line breaks. */
 export function encodeReceipt({ id, consumer }: ReceiptName): string {
-  return Buffer.from(JSON.stringify([id, consumer]), 'utf8').toString('base64url');
+  return encodeArray([id, consumer]);
 }
 
 /** The filter for the values of checkboxes. @throws HttpError */
@@ -75,12 +76,8 @@ export function selectedRowsFilter(context: Context, values: readonly string[]):
 }
 
 function decodeReceipt(value: string): ReceiptName {
-  try {
-    const [id, consumer] = JSON.parse(Buffer.from(value, 'base64url').toString('utf8')) as unknown[];
-    if (typeof id === 'string' && typeof consumer === 'string') return { id, consumer };
-  } catch {
-    // Falls through to the error below.
-  }
+  const [id, consumer] = decodeArray(value);
+  if (typeof id === 'string' && typeof consumer === 'string') return { id, consumer };
 
   throw new BadRequestError('Invalid message selection.');
 }
