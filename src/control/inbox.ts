@@ -22,12 +22,12 @@ import {
   summarizeInbox,
   withLaterMembers,
   type ReceiptName,
-} from '../core/input/inbox-summary.ts';
-import { searchMessages, type MessageQuery } from '../core/input/message-search.ts';
-import { findOvertaken, holdsBack } from '../core/input/replay-order.ts';
+} from '../core/internal-api/inbox-summary.ts';
+import { searchMessages, type MessageQuery } from '../core/internal-api/message-search.ts';
+import { findOvertaken, holdsBack } from '../core/internal-api/replay-order.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
-import { byFirstLine } from '../core/input/dashboard-reads.ts';
+import { byFirstLine } from '../core/internal-api/dashboard-reads.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';

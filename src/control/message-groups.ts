@@ -11,7 +11,7 @@ import type {
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
 import { comparedLength, firstLine } from '../core/input/error-summary.ts';
 import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
-import { maxGrouped } from '../core/input/inbox-summary.ts';
+import { maxGrouped } from '../core/internal-api/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
 
 /** Dead-lettered messages with the same consumer and name, whose errors differ only in numbers and ids. */

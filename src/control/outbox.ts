@@ -3,7 +3,7 @@ import type { Logger } from '../core/basics/logger.ts';
 import type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot, OutboxQueries } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
-import { byFinishTime } from '../core/input/message-search.ts';
+import { byFinishTime } from '../core/internal-api/message-search.ts';
 import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';

@@ -1,4 +1,4 @@
-import { timeLimited } from '../core/input/time-limited.ts';
+import { timeLimited } from '../core/internal-api/time-limited.ts';
 import {
   activeStates,
   finishedStates,

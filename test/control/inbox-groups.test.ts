@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { onlyReceipts } from '../../src/core/input/inbox-summary.ts';
+import { onlyReceipts } from '../../src/core/internal-api/inbox-summary.ts';
 import { Jobs, type InboxFilter, type LogFields } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

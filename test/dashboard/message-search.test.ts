@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
-import { messageMatcher } from '../../src/core/input/message-search.ts';
+import { messageMatcher } from '../../src/core/input/message-matcher.ts';
 import type { DashboardOptions } from '../../src/dashboard/index.ts';
 import { defineJob, defineMessage, Jobs, PermanentError, type Message, type OutboxOptions } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';

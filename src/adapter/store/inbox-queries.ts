@@ -10,7 +10,7 @@ import type {
   StoredDeadLetter,
   StuckCriteria,
 } from '../../core/contracts/messages.ts';
-import type { MessageQuery } from '../../core/input/message-search.ts';
+import type { MessageQuery } from '../../core/internal-api/message-search.ts';
 import { contentOf } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { listDeadLettered, overdueConsumers, overdueReplays, type ReceiptKey } from '../sql/inbox-dead-letters.ts';

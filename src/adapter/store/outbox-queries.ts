@@ -8,7 +8,7 @@ import type {
   OutboxMessageSnapshot,
   OutboxQueries,
 } from '../../core/contracts/messages.ts';
-import { byFinishTime } from '../../core/input/message-search.ts';
+import { byFinishTime } from '../../core/internal-api/message-search.ts';
 import { contentOf, type Message } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import type { Hints } from '../../core/stores/notification-channel.ts';

@@ -1,7 +1,7 @@
 import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { InboxScope } from '../../core/contracts/messages.ts';
-import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/internal-api/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';

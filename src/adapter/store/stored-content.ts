@@ -1,5 +1,5 @@
 import type { StoredDeadLetter } from '../../core/contracts/messages.ts';
-import type { ContentHead } from '../../core/input/message-search.ts';
+import type { ContentHead } from '../../core/internal-api/message-search.ts';
 import type { DeadLetterDocument } from '../../core/messages/dead-letter-document.ts';
 import type { ReceiptKey } from '../sql/inbox-dead-letters.ts';
 import type { Run } from '../sql/statement.ts';

@@ -1,6 +1,6 @@
-import { byFirstLine } from '../../core/input/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
 import { isFirstLineGroup } from '../../core/input/group-id.ts';
-import type { InboxSummary, ReplayProgress } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary, ReplayProgress } from '../../core/internal-api/inbox-summary.ts';
 import { countInbox, displayedGroups, isUnclaimed } from '../../dashboard/queries/incident.ts';
 import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
 import type { BoundedCount, InboxFilter, InboxGroup } from '../../index.ts';

@@ -1,5 +1,5 @@
-import { byFirstLine } from '../../core/input/dashboard-reads.ts';
-import { maxGrouped } from '../../core/input/inbox-summary.ts';
+import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
+import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
 import type { InboxFilter, InboxGroup } from '../../index.ts';
 import { CliError, exitCodes } from '../cli-error.ts';
 import type { Options } from '../options/option.ts';

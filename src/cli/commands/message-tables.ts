@@ -1,4 +1,4 @@
-import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
+import type { ReceiptSnapshot } from '../../core/internal-api/message-search.ts';
 import {
   defaultDepth,
   reachText,

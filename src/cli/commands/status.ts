@@ -1,4 +1,4 @@
-import { maxGrouped } from '../../core/input/inbox-summary.ts';
+import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
 import type { DeadLetterGroup, Jobs, Lane, Overview, Problem } from '../../index.ts';
 import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
 import { maskedPattern } from '../../dashboard/redaction/group-pattern.ts';

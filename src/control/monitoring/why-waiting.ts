@@ -3,7 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
-import { awaitedMembersNote } from '../../core/input/awaited-members.ts';
+import { awaitedMembersNote } from '../../core/internal-api/awaited-members.ts';
 import { awaitsKey } from '../../core/job/dedupe.ts';
 import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';

@@ -1,5 +1,5 @@
-import { detailsOfAll } from '../../core/input/dashboard-reads.ts';
-import { timeLimited } from '../../core/input/time-limited.ts';
+import { detailsOfAll } from '../../core/internal-api/dashboard-reads.ts';
+import { timeLimited } from '../../core/internal-api/time-limited.ts';
 import type {
   Admin,
   AuditAction,

@@ -1,5 +1,5 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { timeLimited } from '../../core/input/time-limited.ts';
+import { timeLimited } from '../../core/internal-api/time-limited.ts';
 import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';

@@ -1,4 +1,4 @@
-import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
+import type { ReceiptSnapshot } from '../../core/internal-api/message-search.ts';
 import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';

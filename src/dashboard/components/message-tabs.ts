@@ -1,4 +1,4 @@
-import type { InboxSummary } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';

@@ -1,4 +1,4 @@
-import type { InboxSummary, ReplayProgress } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary, ReplayProgress } from '../../core/internal-api/inbox-summary.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { isUnclaimed } from '../queries/incident.ts';

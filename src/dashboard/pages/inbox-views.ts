@@ -1,4 +1,4 @@
-import type { InboxSummary } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { InboxFilter } from '../../index.ts';
 import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
 import { empty, notice, numberText } from '../components/elements.ts';

@@ -1,5 +1,5 @@
-import type { InboxSummary } from '../../core/input/inbox-summary.ts';
-import { byFinishTime } from '../../core/input/message-search.ts';
+import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
+import { byFinishTime } from '../../core/internal-api/message-search.ts';
 import type { OutboxFilter } from '../../index.ts';
 import { empty } from '../components/elements.ts';
 import { messageResults } from '../components/message-results.ts';

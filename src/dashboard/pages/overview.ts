@@ -1,4 +1,4 @@
-import type { InboxSummary } from '../../core/input/inbox-summary.ts';
+import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount, DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText, numberText } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';

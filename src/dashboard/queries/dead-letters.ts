@@ -1,6 +1,6 @@
 import { decodeArray, encodeArray } from '../../core/input/encoded-array.ts';
 import { isFirstLineGroup } from '../../core/input/group-id.ts';
-import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/input/inbox-summary.ts';
+import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/internal-api/inbox-summary.ts';
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';

@@ -1,7 +1,7 @@
-import { byFirstLine } from '../../core/input/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
 import { errorPattern, groupPattern } from '../../core/input/error-pattern.ts';
 import { firstLine } from '../../core/input/error-summary.ts';
-import type { ReceiptSnapshot } from '../../core/input/message-search.ts';
+import type { ReceiptSnapshot } from '../../core/internal-api/message-search.ts';
 import {
   findStartedReplays,
   type StartedReplay,
@@ -9,7 +9,7 @@ import {
   summarizeInbox,
   type InboxSummary,
   type ReplayProgress,
-} from '../../core/input/inbox-summary.ts';
+} from '../../core/internal-api/inbox-summary.ts';
 import type {
   BoundedCount,
   DeadLetteredMessage,

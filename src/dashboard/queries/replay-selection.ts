@@ -4,8 +4,8 @@ import {
   isPreviewBound,
   type DeadLetterCounts,
   type StartedReplay,
-} from '../../core/input/inbox-summary.ts';
-import { findOvertaken, holdsBack } from '../../core/input/replay-order.ts';
+} from '../../core/internal-api/inbox-summary.ts';
+import { findOvertaken, holdsBack } from '../../core/internal-api/replay-order.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
 
 /** An application's own inbox may lack `replayAll()`. */

@@ -1,4 +1,5 @@
-import { jsonContains, textMatcher, type JsonCondition } from '../../core/input/search.ts';
+import { textMatcher } from '../../core/input/search.ts';
+import { jsonContains, type JsonCondition } from '../../core/internal-api/json-condition.ts';
 import type { CheckedOptions } from '../options.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import type { DisplayedJob } from '../redaction/displayed-job.ts';

@@ -10,7 +10,8 @@ import {
   type SearchPosition,
   type SearchRequest,
 } from '../../core/contracts/job-queries.ts';
-import { jsonContains, textMatcher, type JsonCondition } from '../../core/input/search.ts';
+import { textMatcher } from '../../core/input/search.ts';
+import { jsonContains, type JsonCondition } from '../../core/internal-api/json-condition.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobFamily } from '../../core/job/snapshot.ts';
 import type { JobTable } from '../tables/job-table.ts';

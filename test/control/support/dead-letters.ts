@@ -6,7 +6,7 @@ import {
   type MessageMatches,
   type MessageQuery,
   type MessageSelection,
-} from '../../../src/core/input/message-search.ts';
+} from '../../../src/core/internal-api/message-search.ts';
 import type { InboxContent, InboxMessage, Jobs } from '../../../src/index.ts';
 import type { TestJobs } from '../../support/builders.ts';
 

@@ -1,4 +1,4 @@
-import { awaitedMembersNote } from '../../../core/input/awaited-members.ts';
+import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.ts';
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
 import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../queries/job.ts';
