@@ -1,4 +1,5 @@
 export { createDashboard, type Dashboard } from './create-dashboard.ts';
 export type { DashboardAccess } from './access/access.ts';
-export type { DashboardLink, DashboardOptions, Redact } from './options.ts';
-export type { DashboardJobs } from './access/authorized-jobs.ts';
+export type { DashboardLink, DashboardOptions } from './options.ts';
+export type { Redact } from '../operator/redaction/options.ts';
+export type { DashboardJobs } from '../operator/dashboard-jobs.ts';

@@ -7,7 +7,8 @@ import {
   type JobDetails,
   type Logger,
 } from '../index.ts';
-import type { DashboardJobs } from './access/authorized-jobs.ts';
+import type { Redact } from '../operator/redaction/options.ts';
+import type { DashboardJobs } from '../operator/dashboard-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
@@ -59,13 +60,6 @@ export interface DashboardLink {
   readonly label: string;
   readonly href: string;
 }
-
-/**
- * Returns `true` to redact a value of a payload or a result.
- *
- * @param path a JSON pointer, such as `/lines/0/price`
- */
-export type Redact = (path: string, value: unknown, job: JobDetails) => boolean;
 
 export type CheckedOptions = Required<Omit<DashboardOptions, 'maxLag'>> & Pick<DashboardOptions, 'maxLag'>;
 

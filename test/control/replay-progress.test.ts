@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { inboxSummary, isUnclaimed } from '../../src/dashboard/queries/incident.ts';
+import { inboxSummary, isUnclaimed } from '../../src/operator/queries/incident.ts';
 import { PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { adapterOf } from '../support/adapter.ts';

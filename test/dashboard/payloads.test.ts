@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import { compacted, indented } from '../../src/dashboard/redaction/json-text.ts';
-import { redacted, restored } from '../../src/dashboard/redaction/secrets.ts';
+import { compacted, indented } from '../../src/operator/redaction/json-text.ts';
+import { redacted } from '../../src/operator/redaction/secrets.ts';
+import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -1,5 +1,5 @@
-import { asCompensated } from '../../dashboard/queries/compensated.ts';
-import { pendingMembers, stepsOf } from '../../dashboard/queries/job.ts';
+import { asCompensated } from '../../operator/queries/compensated.ts';
+import { pendingMembers, stepsOf } from '../../operator/queries/job.ts';
 import {
   activeStates,
   finishedStates,

@@ -1,5 +1,5 @@
-import { unstoredWarning } from '../../dashboard/queries/incident.ts';
-import { findMessages, maskedForList, withKeys } from '../../dashboard/queries/messages.ts';
+import { unstoredWarning } from '../../operator/queries/incident.ts';
+import { findMessages, maskedForList, withKeys } from '../../operator/queries/messages.ts';
 import {
   countHeldBack,
   countOvertaken,
@@ -12,7 +12,7 @@ import {
   replaySelection,
   type SelectionPreview,
   type SelectionReplay,
-} from '../../dashboard/queries/replay-selection.ts';
+} from '../../operator/replay-selection.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxFilter, ReplayAnswer } from '../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames } from '../options/job-filter.ts';

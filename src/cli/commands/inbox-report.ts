@@ -1,8 +1,8 @@
 import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
 import { isFirstLineGroup } from '../../core/input/group-id.ts';
 import type { InboxSummary, ReplayProgress } from '../../core/internal-api/inbox-summary.ts';
-import { countInbox, displayedGroups, isUnclaimed } from '../../dashboard/queries/incident.ts';
-import { nullIfTooSlow } from '../../dashboard/queries/shared-query.ts';
+import { countInbox, displayedGroups, isUnclaimed } from '../../operator/queries/incident.ts';
+import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
 import type { BoundedCount, InboxFilter, InboxGroup } from '../../index.ts';
 import { formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';

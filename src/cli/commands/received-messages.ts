@@ -1,6 +1,6 @@
-import { findMessages, type FoundMessages } from '../../dashboard/queries/messages.ts';
-import { deadLetterPages } from '../../dashboard/queries/replay-selection.ts';
-import { withoutSecrets } from '../../dashboard/redaction/secrets.ts';
+import { findMessages, type FoundMessages } from '../../operator/queries/messages.ts';
+import { deadLetterPages } from '../../operator/replay-selection.ts';
+import { withoutSecrets } from '../../operator/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
 import { listMasking } from '../output/masking.ts';
 

@@ -4,10 +4,10 @@ import {
   stepDurationMs,
   stepProgressText,
   stepStateText,
-} from '../../dashboard/components/job/step-labels.ts';
-import { duration } from '../../dashboard/components/time.ts';
-import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../dashboard/queries/job.ts';
-import type { StepRedactor } from '../../dashboard/redaction/values.ts';
+} from '../../operator/step-labels.ts';
+import { duration } from '../../operator/format.ts';
+import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../operator/queries/job.ts';
+import type { StepRedactor } from '../../operator/redaction/values.ts';
 import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { errorLine } from '../output/masking.ts';

@@ -6,39 +6,21 @@ import type {
   AuditEntry,
   BoundedCount,
   Control,
-  DeadLetters,
-  Health,
-  HealthOptions,
   InboxControl,
-  InboxGrouping,
   JobDetails,
   JobKey,
   JobPage,
   JobSnapshot,
   KeptDeadLetters,
   LimitControl,
-  OutboxControl,
   PageOptions,
-  QueueControl,
   StateCounts,
 } from '../../index.ts';
+import type { DashboardJobs } from '../../operator/dashboard-jobs.ts';
 import type { Access } from './access.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
-
-/** The subset of `Jobs` that the dashboard uses. */
-export interface DashboardJobs {
-  readonly admin: Admin;
-  readonly deadLetters: DeadLetters;
-  readonly inbox: InboxControl & Partial<KeptDeadLetters & InboxGrouping>;
-  /** Without it, the Limits page is unavailable. */
-  readonly limits?: LimitControl;
-  readonly outbox: OutboxControl;
-  readonly queues: QueueControl;
-  health(options?: HealthOptions): Promise<Health>;
-  scope(scope: string): Control;
-}
 
 /**
  * The jobs API, restricted to the scopes (such as tenants) that a user may see. Pages and actions access jobs only

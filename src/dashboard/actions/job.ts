@@ -1,6 +1,7 @@
 import type { Control, JobKey } from '../../index.ts';
-import { asCompensated } from '../queries/compensated.ts';
-import { jobKeyFromUrl, stepsOf } from '../queries/job.ts';
+import { asCompensated } from '../../operator/queries/compensated.ts';
+import { stepsOf } from '../../operator/queries/job.ts';
+import { jobKeyFromUrl } from '../queries/request.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';

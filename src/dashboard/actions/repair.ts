@@ -6,13 +6,14 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
-import { asCompensated } from '../queries/compensated.ts';
-import { definitionOf, jobKeyFromUrl } from '../queries/job.ts';
-import { compacted } from '../redaction/json-text.ts';
+import { asCompensated } from '../../operator/queries/compensated.ts';
+import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
+import { compacted } from '../../operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
 import type { Context } from '../pages/page.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
-import { redacted, restored, withoutSecrets } from '../redaction/secrets.ts';
+import { redacted, withoutSecrets } from '../../operator/redaction/secrets.ts';
+import { restored } from './restore-secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 import { compensatedNotice } from './job.ts';
 

@@ -5,9 +5,10 @@ import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context, View } from '../pages/page.ts';
-import { definitionOf, jobKeyFromUrl, stepsOf } from '../queries/job.ts';
-import { redacted } from '../redaction/secrets.ts';
-import { StepRedactor } from '../redaction/values.ts';
+import { stepsOf } from '../../operator/queries/job.ts';
+import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
+import { redacted } from '../../operator/redaction/secrets.ts';
+import { StepRedactor } from '../../operator/redaction/values.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');

@@ -1,3 +1,4 @@
+import { numberText } from '../../operator/format.ts';
 import type { AttemptState, JobState } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 
@@ -43,11 +44,6 @@ export interface Notice {
 /** A banner with an action's result or an error. */
 export function notice({ kind, text }: Notice): Html {
   return html`<div class="notice ${kind}" role="${kind === 'bad' ? 'alert' : 'status'}">${text}</div>`;
-}
-
-/** Formats a count: `1,204`, or `10,000+` if it is only a lower bound (`isMore`). */
-export function numberText(count: number, isMore = false): string {
-  return `${count.toLocaleString('en')}${isMore ? '+' : ''}`;
 }
 
 /** `1 job`, `1,204 jobs`. */

@@ -2,8 +2,9 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { isAtConcurrencyLimit, type QueueRow } from '../queries/queues.ts';
-import { badge, numberText, table, type Column } from './elements.ts';
-import { age, duration } from './time.ts';
+import { badge, table, type Column } from './elements.ts';
+import { age } from './time.ts';
+import { duration, numberText } from '../../operator/format.ts';
 
 /** The table of queues, with the numbers of due, running and scheduled jobs in each. */
 export function queueTable(

@@ -1,7 +1,8 @@
 import type { Statistics } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
-import { numberText, propertyList } from './elements.ts';
-import { clockTime, duration } from './time.ts';
+import { propertyList } from './elements.ts';
+import { clockTime } from './time.ts';
+import { duration, numberText } from '../../operator/format.ts';
 
 /** The throughput card for the last three hours: started attempts, failed jobs, wait time and run time. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {

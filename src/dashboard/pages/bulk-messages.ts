@@ -8,7 +8,8 @@ import {
   selectionVerbs,
   type SelectionAction,
 } from '../components/dead-letter-filter.ts';
-import { notice, numberText } from '../components/elements.ts';
+import { notice } from '../components/elements.ts';
+import { numberText } from '../../operator/format.ts';
 import { deadLetterSample } from '../components/message-tables.ts';
 import { time } from '../components/time.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
@@ -22,7 +23,7 @@ import {
   pageAfterBulk,
   waitingIn,
 } from '../queries/dead-letters.ts';
-import { unstoredWarning } from '../queries/incident.ts';
+import { unstoredWarning } from '../../operator/queries/incident.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
   countHeldBack,
@@ -34,7 +35,7 @@ import {
   type DeadLetterKind,
   type SelectionPreview,
   type Waiting,
-} from '../queries/replay-selection.ts';
+} from '../../operator/replay-selection.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a replay or a discard of all matching dead letters, before anything is changed. */

@@ -1,14 +1,14 @@
 import type { JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { definitionOf, jobKeyFromUrl } from '../queries/job.ts';
-import { compacted, indentedWithin } from '../redaction/json-text.ts';
+import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
+import { compacted, indentedWithin } from '../../operator/redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import { actionForm, field } from '../components/form.ts';
 import { notice } from '../components/elements.ts';
 import { age } from '../components/time.ts';
 import { maxFormBytes } from '../http/request.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
-import { redacted } from '../redaction/secrets.ts';
+import { redacted } from '../../operator/redaction/secrets.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** The form that edits a job's payload, queue and priority. */

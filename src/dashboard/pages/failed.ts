@@ -4,7 +4,8 @@ import { periodStart, periods, scopeFields, scopeIn, subjectFilter, timeIn } fro
 import type { ListFilter } from '../queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
-import { empty, numberText, table } from '../components/elements.ts';
+import { empty, table } from '../components/elements.ts';
+import { numberText } from '../../operator/format.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
 import { chip } from '../components/job/job-filter.ts';
 import { reasonText } from '../components/job/job-summary.ts';

@@ -1,15 +1,16 @@
 import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { InboxFilter } from '../../index.ts';
 import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
-import { empty, notice, numberText } from '../components/elements.ts';
+import { empty, notice } from '../components/elements.ts';
+import { numberText } from '../../operator/format.ts';
 import { groupTable } from '../components/message-groups.ts';
 import { deadLetterTable, messagePager, receiptTable } from '../components/message-tables.ts';
 import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-letters.ts';
-import { displayedGroups, startedReceipts } from '../queries/incident.ts';
-import { maskingFor } from '../queries/messages.ts';
+import { displayedGroups, startedReceipts } from '../../operator/queries/incident.ts';
+import { maskingFor } from '../queries/request.ts';
 import type { Context, View } from './page.ts';
 
 /** What a tab of the Messages page shows below the tabs. */

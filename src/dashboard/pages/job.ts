@@ -2,8 +2,9 @@ import type { JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { logCard } from '../components/job/log-card.ts';
 import { html, untrustedText, type Content } from '../html.ts';
-import { maskedLogOf } from '../queries/job-log.ts';
-import { areSlowToCount, heldMemberOf, jobKeyFromUrl, stepsOf, suspensionNote } from '../queries/job.ts';
+import { maskedLogOf } from '../../operator/queries/job-log.ts';
+import { areSlowToCount, heldMemberOf, stepsOf, suspensionNote } from '../../operator/queries/job.ts';
+import { jobKeyFromUrl } from '../queries/request.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
@@ -24,8 +25,8 @@ import { stepAdvice, stepListOf, stepsCard, stepValueCard } from '../components/
 import { age } from '../components/time.ts';
 import { heldMemberExplanation, stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import { NotFoundError } from '../http/http-errors.ts';
-import { redactedResult, StepRedactor } from '../redaction/values.ts';
-import { createRedactor, redacted } from '../redaction/secrets.ts';
+import { redactedResult, StepRedactor } from '../../operator/redaction/values.ts';
+import { createRedactor, redacted } from '../../operator/redaction/secrets.ts';
 import type { Context, Page } from './page.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */

@@ -8,8 +8,9 @@ import { messageTabs } from '../components/message-tabs.ts';
 import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-letters.ts';
-import { inboxSummary } from '../queries/incident.ts';
-import { keySearchNote, maskedForList, maskingFor } from '../queries/messages.ts';
+import { inboxSummary } from '../../operator/queries/incident.ts';
+import { keySearchNote, maskedForList } from '../../operator/queries/messages.ts';
+import { maskingFor } from '../queries/request.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
 import type { Context, Page } from './page.ts';
 

@@ -6,9 +6,10 @@ import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { typedTime } from '../typed-times.ts';
-import { startedReceipts } from './incident.ts';
-import { maskedForList, maskingFor, withKeys, type DeadLetter } from './messages.ts';
-import type { Waiting } from './replay-selection.ts';
+import { startedReceipts } from '../../operator/queries/incident.ts';
+import { maskedForList, withKeys, type DeadLetter } from '../../operator/queries/messages.ts';
+import { maskingFor } from './request.ts';
+import type { Waiting } from '../../operator/replay-selection.ts';
 
 export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before', 'group'] as const;
 export type DeadLetterField = (typeof deadLetterFields)[number];

@@ -1,5 +1,4 @@
-import { QueryTooSlowError } from '../../index.ts';
-import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import type { DashboardJobs } from '../../operator/dashboard-jobs.ts';
 import { openedAtIn } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 
@@ -68,16 +67,4 @@ export function cachedQuery<T>(
     cache.set(jobs, { at, result });
     return result;
   };
-}
-
-/** For a query that a page can do without. */
-export async function nullIfTooSlow<T>(result: Promise<T>): Promise<T | null> {
-  try {
-    return await result;
-  } catch (error) {
-    if (error instanceof QueryTooSlowError) {
-      return null;
-    }
-    throw error;
-  }
 }

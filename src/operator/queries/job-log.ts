@@ -1,5 +1,5 @@
 import type { AttemptSnapshot, Control, JobDetails, JobLogLine } from '../../index.ts';
-import type { CheckedOptions } from '../options.ts';
+import type { RedactOptions } from '../redaction/options.ts';
 import { createRedactor, redacted } from '../redaction/secrets.ts';
 
 /** The end of a job's log, with its secrets masked. */
@@ -16,7 +16,7 @@ const maxLines = 2000;
 export async function maskedLogOf(
   jobs: Pick<Control, 'logs'>,
   job: JobDetails,
-  redact: CheckedOptions['redact'],
+  redact: RedactOptions['redact'],
 ): Promise<MaskedLog> {
   const read = job.attemptCount === 0 ? [] : await jobs.logs(job.id, { lastAttempts: maxAttempts + 1 });
   if (read.length === 0 || redact === 'all') {

@@ -1,5 +1,5 @@
-import type { BatchCounts, TimelineEntry } from '../../../index.ts';
-import { numberText } from '../elements.ts';
+import type { BatchCounts, TimelineEntry } from '../index.ts';
+import { numberText } from './format.ts';
 
 /** A step's kind, named after the handler's call. */
 export function kindText({ kind, total }: TimelineEntry): string {

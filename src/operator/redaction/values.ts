@@ -1,5 +1,5 @@
 import type { JobDetails, StepSnapshot } from '../../index.ts';
-import type { CheckedOptions } from '../options.ts';
+import type { RedactOptions } from './options.ts';
 import { tokensOf } from './json-text.ts';
 import { mask } from './quoted-values.ts';
 import { createRedactor, isSecretKey, redacted, type Redacted } from './secrets.ts';
@@ -12,7 +12,7 @@ const maxPairs = 5_000_000;
  *
  * @param payload the job's redacted payload
  */
-export function redactedResult(job: JobDetails, payload: Redacted, redact: CheckedOptions['redact']): string | null {
+export function redactedResult(job: JobDetails, payload: Redacted, redact: RedactOptions['redact']): string | null {
   return job.result === undefined ? null : (createValueRedactor(job, payload, redact)(job.result) ?? wholeMask);
 }
 
@@ -28,7 +28,7 @@ const wholeMask = '"‹hidden result›"';
 function createValueRedactor(
   job: JobDetails,
   payload: Redacted,
-  redact: CheckedOptions['redact'],
+  redact: RedactOptions['redact'],
 ): (json: string) => string | null {
   const secrets = [...payload.hidden.values()];
   // A comma precedes each further value of a hidden array or object.
@@ -68,7 +68,7 @@ export class StepRedactor {
   readonly #masksByKey: boolean;
 
   /** @param payload the job's redacted payload */
-  constructor(job: JobDetails, payload: Redacted, redact: CheckedOptions['redact']) {
+  constructor(job: JobDetails, payload: Redacted, redact: RedactOptions['redact']) {
     this.#redactValue = createValueRedactor(job, payload, redact);
     this.#redactText = createRedactor({ redact }, payload.hidden.values());
     this.#masksByKey = redact === 'secrets';

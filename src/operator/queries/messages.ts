@@ -17,23 +17,17 @@ import {
   type JobSnapshot,
   type OutboxMessageSnapshot,
 } from '../../index.ts';
-import type { DashboardJobs } from '../access/authorized-jobs.ts';
-import type { CheckedOptions } from '../options.ts';
-import type { Context } from '../pages/page.ts';
+import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { RedactOptions } from '../redaction/options.ts';
 import { redactedBase64, redactedContent, redactedHead } from '../redaction/message-content.ts';
 import { withoutPossibleTokens, withoutPossibleValues } from '../redaction/possible-values.ts';
 import { createRedactor, withoutSecrets, type Redacted } from '../redaction/secrets.ts';
 
 export type FoundMessages = MessageMatches<OutboxMessageSnapshot>;
 
-export interface Masking extends Pick<CheckedOptions, 'redact'> {
+export interface Masking extends RedactOptions {
   /** Whether a list shows more of an error than its first line. @default false */
   readonly showsCauses?: boolean;
-}
-
-/** An error's later lines often quote the content, so they need the same permission. */
-export function maskingFor({ options, access }: Pick<Context, 'options' | 'access'>): Masking {
-  return { redact: options.redact, showsCauses: access.mayReadMessages };
 }
 
 export const defaultDepth = 10_000;

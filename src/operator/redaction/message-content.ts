@@ -1,5 +1,5 @@
 import type { JobDetails } from '../../index.ts';
-import type { CheckedOptions, Redact } from '../options.ts';
+import type { Redact, RedactOptions } from './options.ts';
 import { completed } from './json-text.ts';
 import { isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
 import { withoutCutUrl } from './url-passwords.ts';
@@ -7,7 +7,7 @@ import { withoutCutUrl } from './url-passwords.ts';
 const wholeMask = '‹hidden content›';
 
 /** Masks a message's content like a payload. Content that isn't JSON has no keys or paths, so a doubt hides all of it. */
-export function redactedContent(content: string, redact: CheckedOptions['redact']): Redacted {
+export function redactedContent(content: string, redact: RedactOptions['redact']): Redacted {
   if (isJson(content)) {
     return redacted(content, typeof redact === 'function' ? hidingOnError(redact) : redact, noJob());
   }
@@ -29,7 +29,7 @@ export function redactedContent(content: string, redact: CheckedOptions['redact'
 const cutMargin = 10_000;
 
 /** Like `redactedContent()`, for the beginning of a content. A function could decide by the rest, so it hides all. */
-export function redactedHead(head: string, redact: CheckedOptions['redact']): Redacted {
+export function redactedHead(head: string, redact: RedactOptions['redact']): Redacted {
   const json = /^\s*["[{]/.test(head) ? completed(head, redact === 'none' ? text => text : withoutCutUrl) : '';
   const isOfJson = isJson(json);
   const content = redactedContent(isOfJson ? json : head, redact);
@@ -45,7 +45,7 @@ export function redactedHead(head: string, redact: CheckedOptions['redact']): Re
 }
 
 /** No rule can find the secrets in a binary body, which may be compressed JSON, so any masking hides all of it. */
-export function redactedBase64(content: string, redact: CheckedOptions['redact']): Redacted {
+export function redactedBase64(content: string, redact: RedactOptions['redact']): Redacted {
   return { text: redact === 'none' ? content : '‹hidden binary content›', hidden: new Map() };
 }
 

@@ -1,4 +1,4 @@
-import type { CheckedOptions } from '../options.ts';
+import type { RedactOptions } from './options.ts';
 import { mask, minSecretLength, withMasks, type Span } from './quoted-values.ts';
 import { withoutColors } from './secrets.ts';
 
@@ -18,7 +18,7 @@ const plainWord =
  */
 export function withoutPossibleValues(
   error: string,
-  { redact }: Pick<CheckedOptions, 'redact'>,
+  { redact }: RedactOptions,
   maskKnown: (text: string) => string,
 ): string {
   if (redact !== 'secrets') {
@@ -35,7 +35,7 @@ export function withoutPossibleValues(
 const tokenLike = /(?<![\w-])(?=[\w-]*[a-z])(?=[\w-]*[A-Z])(?=[\w-]*\d)[\w-]{16,}/g;
 
 /** Like `withoutPossibleValues()`, for a key. It is mostly ids, and stays usable as a filter unless it looks like a token. */
-export function withoutPossibleTokens(key: string, { redact }: Pick<CheckedOptions, 'redact'>): string {
+export function withoutPossibleTokens(key: string, { redact }: RedactOptions): string {
   return redact === 'none' ? key : redact === 'secrets' ? key.replace(tokenLike, mask) : mask;
 }
 

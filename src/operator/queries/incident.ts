@@ -18,11 +18,11 @@ import type {
   InboxGroup,
   InboxGroups,
 } from '../../index.ts';
-import type { DashboardJobs } from '../access/authorized-jobs.ts';
+import type { DashboardJobs } from '../dashboard-jobs.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { createRedactor } from '../redaction/secrets.ts';
 import { errorLineMask, findMessages, withKeys, type Masking } from './messages.ts';
-import { nullIfTooSlow } from './shared-query.ts';
+import { nullIfTooSlow } from './too-slow.ts';
 
 /** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
 export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {

@@ -3,8 +3,7 @@ import type { JobDetails } from '../../index.ts';
 import { valuesIn, type JsonValue } from './json-text.ts';
 import { mask, minSecretLength, quotedValues, withMasks, type Span } from './quoted-values.ts';
 import { urlPasswordEnds, urlPasswords, urlPasswordsInLiteral } from './url-passwords.ts';
-import type { CheckedOptions, Redact } from '../options.ts';
-import { BadRequestError } from '../http/http-errors.ts';
+import type { Redact, RedactOptions } from './options.ts';
 
 /** The value of a key that contains one of these words is redacted. */
 const secretWords: ReadonlySet<string> = new Set(
@@ -23,7 +22,7 @@ export interface Redacted {
   readonly hidden: ReadonlyMap<string, string>;
 }
 
-export function redacted(text: string, redact: CheckedOptions['redact'], job: JobDetails): Redacted {
+export function redacted(text: string, redact: RedactOptions['redact'], job: JobDetails): Redacted {
   const hidden = new Map<string, string>();
   const parts: string[] = [];
   const repeats = new Map<string, number>();
@@ -41,76 +40,10 @@ export function redacted(text: string, redact: CheckedOptions['redact'], job: Jo
 }
 
 /**
- * Replaces the placeholders with the stored values. A value is restored only at its original path, because it might not
- * be redacted at another.
- *
- * @param edited valid JSON
- * @throws BadRequestError
- */
-export function restored(edited: string, hidden: Redacted['hidden']): string {
-  const parts: string[] = [];
-  let offset = 0;
-  for (const { path, start, end } of valuesIn(edited)) {
-    const text = edited.slice(start, end);
-    const placeholder = text.startsWith('"') ? (JSON.parse(text) as string) : '';
-    const stored = hidden.get(placeholder);
-    if (stored !== undefined && pathOf(placeholder) === path) {
-      parts.push(edited.slice(offset, start), stored);
-      offset = end;
-    } else if (isAltered(placeholder, hidden)) {
-      throw new BadRequestError(
-        `${placeholder} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
-      );
-    } else if (placeholder.includes('‹hidden password')) {
-      parts.push(edited.slice(offset, start), withUrlPasswords(text, path, hidden));
-      offset = end;
-    }
-  }
-  parts.push(edited.slice(offset));
-
-  const whole = parts.join('');
-  const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
-  const left = candidates.find(placeholder => whole.includes(escaped(placeholder)));
-  if (left !== undefined) {
-    throw new BadRequestError(`${left} can’t be moved. Return it to its original position, or enter a new value.`);
-  }
-
-  return whole;
-}
-
-/** Detects an edited placeholder, which would otherwise be stored as the value. */
-function isAltered(text: string, hidden: Redacted['hidden']): boolean {
-  return hidden.size > 0 && /(?:^|[:=])‹hidden /.test(text) && ![...hidden.keys()].some(known => text.includes(known));
-}
-
-/** Restores the URL passwords of a JSON string literal, unless its edit would leave one of them unmasked. */
-function withUrlPasswords(literal: string, path: string, hidden: Redacted['hidden']): string {
-  const placeholder = placeholderFor(passwordName(path), new Map());
-  const [head, ...tails] = literal.split(escaped(placeholder));
-  const inserted: Span[] = [];
-  let result = head!;
-  for (const tail of tails) {
-    const [suffix] = /^\d*/.exec(tail)!;
-    const password = hidden.get(placeholder + suffix)?.slice(1, -1);
-    if (password === undefined) return literal;
-
-    inserted.push({ start: result.length, end: result.length + password.length });
-    result += password + tail.slice(suffix.length);
-  }
-
-  const maskedEnds = new Map(urlPasswordsInLiteral(result).map(({ start, end }) => [start, end]));
-  return inserted.every(({ start, end }) => end <= (maskedEnds.get(start) ?? 0)) ? result : literal;
-}
-
-/**
  * Redacts a string such as an error: values after a key like `password`, the passwords of URLs, and the values hidden
  * in the payload.
  */
-export function withoutSecrets(
-  text: string,
-  options: Pick<CheckedOptions, 'redact'>,
-  hidden?: Iterable<string>,
-): string {
+export function withoutSecrets(text: string, options: RedactOptions, hidden?: Iterable<string>): string {
   return createRedactor(options, hidden)(text);
 }
 
@@ -121,7 +54,7 @@ export function withoutSecrets(
  * @param isVisible whether the user can read the text after a secret key elsewhere, so that it needs no mask
  */
 export function createRedactor(
-  { redact }: Pick<CheckedOptions, 'redact'>,
+  { redact }: RedactOptions,
   hidden?: Iterable<string>,
   isVisible: (rest: string) => boolean = () => false,
 ): (text: string) => string {
@@ -253,7 +186,7 @@ interface HiddenValue extends JsonValue {
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
  * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
-function hiddenValues(text: string, redact: CheckedOptions['redact'], job: JobDetails): readonly HiddenValue[] {
+function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly HiddenValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
   if (redact === 'none' || redact === 'all') {
     return redact === 'all' ? whole : [];
@@ -302,19 +235,19 @@ function isHidden(
 }
 
 /** Differs from every path, so that a URL's password is never restored as a whole value, which would be displayed. */
-function passwordName(path: string): string {
+export function passwordName(path: string): string {
   return path === '' ? 'password' : `password ${path}`;
 }
 
 /** For a duplicate key or several URLs in a string, placeholders after the first get a numeric suffix. */
-function placeholderFor(path: string, repeats: Map<string, number>): string {
+export function placeholderFor(path: string, repeats: Map<string, number>): string {
   const count = (repeats.get(path) ?? 0) + 1;
   repeats.set(path, count);
 
   return `‹hidden ${path === '' ? 'payload' : path}›${count === 1 ? '' : count}`;
 }
 
-function pathOf(placeholder: string): string {
+export function pathOf(placeholder: string): string {
   const [, name = ''] = /^‹hidden (.*)›\d*$/s.exec(placeholder) ?? [];
   return name === 'payload' ? '' : name;
 }
@@ -341,6 +274,6 @@ function percentDecoded(text: string): string {
   return text.replace(/(?:%[\da-f]{2})+/gi, found => Buffer.from(found.replaceAll('%', ''), 'hex').toString());
 }
 
-function escaped(text: string): string {
+export function escaped(text: string): string {
   return JSON.stringify(text).slice(1, -1);
 }

@@ -4,9 +4,9 @@ import {
   isPreviewBound,
   type DeadLetterCounts,
   type StartedReplay,
-} from '../../core/internal-api/inbox-summary.ts';
-import { findOvertaken, holdsBack } from '../../core/internal-api/replay-order.ts';
-import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
+} from '../core/internal-api/inbox-summary.ts';
+import { findOvertaken, holdsBack } from '../core/internal-api/replay-order.ts';
+import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../index.ts';
 
 /** An application's own inbox may lack `replayAll()`. */
 type Inbox = InboxControl &

@@ -1,13 +1,13 @@
 import { patternAfter } from '../../core/internal-api/dashboard-reads.ts';
 import type { DeadLetterGroup } from '../../index.ts';
-import type { CheckedOptions } from '../options.ts';
+import type { RedactOptions } from './options.ts';
 import { createRedactor } from './secrets.ts';
 
 /**
  * A group's error pattern without its secrets. The error is masked first, because removing its numbers can remove what
  * marks a secret: `//app1:2-horses@db` becomes `//app…-horses@db`.
  */
-export function maskedPattern(group: DeadLetterGroup, options: Pick<CheckedOptions, 'redact'>): string | null {
+export function maskedPattern(group: DeadLetterGroup, options: RedactOptions): string | null {
   return patternWith(group, createRedactor(options));
 }
 

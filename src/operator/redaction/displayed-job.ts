@@ -1,5 +1,5 @@
 import type { JobDetails } from '../../index.ts';
-import type { CheckedOptions } from '../options.ts';
+import type { RedactOptions } from './options.ts';
 import { valuesIn } from './json-text.ts';
 import { createRedactor, redacted, type Redacted } from './secrets.ts';
 
@@ -12,7 +12,7 @@ export interface DisplayedJob {
   readonly redact: (text: string) => string;
 }
 
-export function displayedJob(stored: JobDetails, options: CheckedOptions): DisplayedJob {
+export function displayedJob(stored: JobDetails, options: RedactOptions): DisplayedJob {
   const payload = redacted(stored.repairedPayload ?? stored.payload, options.redact, stored);
   const redact = createRedactor(options, payload.hidden.values());
 
@@ -25,7 +25,7 @@ export function displayedJob(stored: JobDetails, options: CheckedOptions): Displ
  *
  * @param payload the redacted current payload
  */
-export function maskedSubject(job: JobDetails, options: CheckedOptions, payload: Redacted): string | undefined {
+export function maskedSubject(job: JobDetails, options: RedactOptions, payload: Redacted): string | undefined {
   if (job.subject === undefined) {
     return undefined;
   }

@@ -1,25 +1,13 @@
 import {
   QueryTooSlowError,
   SchemaMissingError,
-  type AnyDefinition,
   type AttemptSnapshot,
   type Control,
   type JobFamily,
-  type JobKey,
   type JobSnapshot,
   type TimelineEntry,
   type WhyWaiting,
 } from '../../index.ts';
-import type { Context } from '../pages/page.ts';
-
-/** The key of the job that the URL identifies. */
-export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
-  return { scope: query.get('scope') ?? '', id: query.get('id') ?? '' };
-}
-
-export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
-  return definitions.find(({ name, version }) => name === job.name && version === job.version);
-}
 
 /** The job's failed or cancelled parents. The job can't run until they are retried. */
 export function deadParents({ id }: JobSnapshot, { jobs, edges }: JobFamily): JobSnapshot[] {
