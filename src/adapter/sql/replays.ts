@@ -315,7 +315,10 @@ export function finishUnreadableReceipt(
   });
 }
 
-/** On MySQL, the read that returns rows may scan a small table and wait for a key's lock. An update passes that row. */
+/**
+ * Returns only a count. To return rows, MySQL needs a locking read, which may scan a small table and wait for the row that
+ * locks a key. A plain update skips a locked row that doesn't match.
+ */
 function updateContent(t: Tables, where: Statement, set: Assignments<TableRows['content']>): Command {
   return t.syntax.update({ table: t.content, key: contentKey, where, set, isOnlyCounted: true });
 }

@@ -2,7 +2,7 @@ import { changes } from './changes.ts';
 import { commandFor, reschedule } from './change-jobs.ts';
 import type { Command } from './command.ts';
 import { dashboard } from './dashboard.ts';
-import { replayMessages } from './dead-letters.ts';
+import { replayMessages } from './dead-messages.ts';
 import { doctor } from './doctor.ts';
 import { find, list } from './list.ts';
 import { limitCommands } from './limits.ts';

@@ -20,7 +20,7 @@ import {
   selectedRowsFilter,
   waitingIn,
   waitingParameter,
-} from '../queries/dead-letters.ts';
+} from '../queries/dead-messages.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { limitedTo, replaySelection } from '../../operator/replay-selection.ts';
 import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';

@@ -1,7 +1,7 @@
 import { BadRequestError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import { replayOrderView } from '../pages/replay-order.ts';
-import { activeFilters } from '../queries/dead-letters.ts';
+import { activeFilters } from '../queries/dead-messages.ts';
 import { countOvertaken } from '../../operator/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 

@@ -3,7 +3,7 @@ import type { DeadLetteredMessage } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
-import { activeFilters, deadLetterFields, type DeadLetterField } from '../queries/dead-letters.ts';
+import { activeFilters, deadLetterFields, type DeadLetterField } from '../queries/dead-messages.ts';
 import { messageGuardPrefix } from '../version-guard.ts';
 import { field, filterChip, filterInput, inputWithSuggestions, timeChip, zoneField } from './form.ts';
 

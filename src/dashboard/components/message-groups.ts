@@ -2,7 +2,7 @@ import type { InboxGroup } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
-import { activeFilters } from '../queries/dead-letters.ts';
+import { activeFilters } from '../queries/dead-messages.ts';
 import type { DisplayedGroup, DisplayedGroups } from '../../operator/queries/incident.ts';
 import { mask } from '../../operator/redaction/quoted-values.ts';
 import { selectionLinks } from './dead-letter-filter.ts';

@@ -3,7 +3,7 @@ import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../..
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
-import { encodeReceipt, type DeadLetterField } from '../queries/dead-letters.ts';
+import { encodeReceipt, type DeadLetterField } from '../queries/dead-messages.ts';
 import { isUnreadable, waitsForDelivery } from '../../operator/queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../../operator/replay-selection.ts';
 import { mask } from '../../operator/redaction/quoted-values.ts';

@@ -22,7 +22,7 @@ import {
   inboxFilterOf,
   pageAfterBulk,
   waitingIn,
-} from '../queries/dead-letters.ts';
+} from '../queries/dead-messages.ts';
 import { unstoredWarning } from '../../operator/queries/incident.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {

@@ -8,7 +8,7 @@ import { deadLetterTable, messagePager, receiptTable } from '../components/messa
 import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-letters.ts';
+import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-messages.ts';
 import { displayedGroups, startedReceipts } from '../../operator/queries/incident.ts';
 import { maskingFor } from '../queries/request.ts';
 import type { Context, View } from './page.ts';
@@ -21,7 +21,7 @@ export async function deadLetterView(context: Context, summary: InboxSummary | n
   const filter = await inboxFilterOf(context);
   const { messages, next } = await authorized.allScopes().inbox.list(filter, pageIn(query));
   const letters = await displayedDeadLetters(context, messages);
-  const none = next !== null ? noneSoFar : noneFor(filter, summary);
+  const none = next !== null ? noneSoFar : emptyStateFor(filter, summary);
 
   return {
     tools: tools(context, summary, letters.length > 0, authorized.hasGroups() && ['groups', 'View as groups']),
@@ -40,7 +40,7 @@ export async function groupView(context: Context, summary: InboxSummary | null):
     tools: tools(context, summary, found.groups.length > 0, ['received', 'View as list']),
     body: html`${replayBanner(summary, now)} ${deadLetterFilterForm(context, 'groups', found.groups)}
       <div data-live="groups">
-        ${found.groups.length === 0 ? noneFor(filter, summary) : groupTable(context, found)}
+        ${found.groups.length === 0 ? emptyStateFor(filter, summary) : groupTable(context, found)}
       </div>`,
   };
 }
@@ -100,7 +100,7 @@ function noneReplaying(summary: InboxSummary): Html {
   });
 }
 
-function noneFor(filter: InboxFilter, summary: InboxSummary | null): Html {
+function emptyStateFor(filter: InboxFilter, summary: InboxSummary | null): Html {
   if (Object.keys(filter).length === 0) {
     return noneReceived;
   }

@@ -7,7 +7,7 @@ import { messagePager, outgoingTable } from '../components/message-tables.ts';
 import { messageTabs } from '../components/message-tabs.ts';
 import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
-import { pageIn } from '../queries/dead-letters.ts';
+import { pageIn } from '../queries/dead-messages.ts';
 import { inboxSummary } from '../../operator/queries/incident.ts';
 import { keySearchNote, maskedForList } from '../../operator/queries/messages.ts';
 import { maskingFor } from '../queries/request.ts';

@@ -177,7 +177,7 @@ function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
   ];
 }
 
-/** The problem itself counts only to 100. */
+/** Takes its counts from the groups, because the problem that `health()` reports stops counting at 100. */
 function messageGroupsAlert(context: Context, { groups, searchedTo, total }: DisplayedGroups): Alert {
   const isMore = searchedTo !== null;
   const others = total.groups - groups.length;

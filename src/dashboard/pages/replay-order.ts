@@ -3,7 +3,7 @@ import { numberText } from '../../operator/format.ts';
 import { actionButton } from '../components/form.ts';
 import { html, untrustedText } from '../html.ts';
 import { linkTo, type Query } from '../links.ts';
-import { displayedDeadLetters } from '../queries/dead-letters.ts';
+import { displayedDeadLetters } from '../queries/dead-messages.ts';
 import type { Context, View } from './page.ts';
 
 /** Asks before a single replay overtakes `older` dead letters of its key. */

@@ -147,7 +147,7 @@ export function completed(head: string, shorten: (literal: string) => string): s
       end = start + text.length;
     } else if (!isKey && isLast && text.startsWith('"')) {
       end = start;
-      cutString = stringEnd(text, 0) === undefined ? `${withoutCutEscape(shorten(text))}…"` : text;
+      cutString = stringEnd(text, 0) === undefined ? `${withoutIncompleteEscape(shorten(text))}…"` : text;
     }
     previous = text;
   }
@@ -155,7 +155,7 @@ export function completed(head: string, shorten: (literal: string) => string): s
   return head.slice(0, end) + cutString + closers.reverse().join('');
 }
 
-function withoutCutEscape(literal: string): string {
+function withoutIncompleteEscape(literal: string): string {
   return literal.replace(/(\\u[\da-f]{4}|\\[^u])|\\(?:u[\da-f]*)?$/gi, '$1');
 }
 

@@ -9,7 +9,7 @@ export interface KeeperParts {
   /** Whether the broker has no dead letters of its own, so that a message must not be answered until it is stored. */
   readonly isOnlyCopy: boolean;
   /** Called when a redelivery has made a requested replay this consumer's. */
-  readonly onMoved: () => void;
+  readonly onReplayAdopted: () => void;
 }
 
 /** Stands for a delivery that has no receipt of its own. */
@@ -99,7 +99,7 @@ export class DeadLetterKeeper {
 
   async #store(letter: DeadLetter): Promise<Stored> {
     const stored = await this.#parts.store.store(letter);
-    if (stored.answer === 'moved') this.#parts.onMoved();
+    if (stored.answer === 'moved') this.#parts.onReplayAdopted();
     if (stored.answer === 'not_storable' && !this.#isReported) {
       this.#isReported = true;
       this.#parts.status.notKept(letter.message.id, stored.error, this.#parts.isOnlyCopy);

@@ -13,7 +13,7 @@ import { KeyLocks } from './key-locks.ts';
 import { findSharedSource, type ReplayOwner } from './replay-rivals.ts';
 import { Replays } from './replays.ts';
 
-interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'onMoved'>, ReplayOwner {
+interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'onReplayAdopted'>, ReplayOwner {
   readonly source: Source<Delivery>;
   readonly held: Pick<HeldMessages, 'add' | 'hasBacklog'>;
   readonly concurrency: number;
@@ -52,7 +52,11 @@ export class DeadLetters<Delivery> {
       concurrency,
       take: (...given) => this.#takeReplay(...given),
     });
-    this.#parts = { ...parts, isOnlyCopy: source.partitions !== undefined, onMoved: () => this.#replays.scanNow() };
+    this.#parts = {
+      ...parts,
+      isOnlyCopy: source.partitions !== undefined,
+      onReplayAdopted: () => this.#replays.scanNow(),
+    };
   }
 
   /** A consumer may start during a database outage, so this waits only briefly. @throws SchemaMissingError */

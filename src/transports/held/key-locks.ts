@@ -55,7 +55,7 @@ export class KeyLocks {
   readonly #unlocked = new Set<UnlockedTry>();
   readonly #waits = new Map<string, Wait>();
   /** The names of the messages whose transactions can't have a lock. They run without one until the replays end. */
-  readonly #unlockable = new Set<string>();
+  readonly #namesWithoutLock = new Set<string>();
   #own: Announcement | undefined;
   /** When the last poll began that found no announcement. */
   #quietAt = -Infinity;
@@ -114,7 +114,7 @@ export class KeyLocks {
     }
     if (!isAnnounced) {
       this.#quietAt = beganAt;
-      this.#unlockable.clear();
+      this.#namesWithoutLock.clear();
       this.#hasWarnedOfEntities = false;
     }
   }
@@ -179,7 +179,7 @@ export class KeyLocks {
 
     return {
       onBegin: async transaction => {
-        isLocking = !names().some(name => this.#unlockable.has(name));
+        isLocking = !names().some(name => this.#namesWithoutLock.has(name));
         const keys = members.map(({ key }) => key!);
         const isFree = !isLocking || (await this.#watchWait(members, transaction.lock(keys)));
         // A reload could not repeat those reads: their filters, schema or role may have changed since.
@@ -192,8 +192,8 @@ export class KeyLocks {
       },
       onRefused: error => {
         for (const name of isLocking ? names() : []) {
-          if (!this.#unlockable.has(name)) status.lockRefused(name, error);
-          this.#unlockable.add(name);
+          if (!this.#namesWithoutLock.has(name)) status.lockRefused(name, error);
+          this.#namesWithoutLock.add(name);
         }
         return isLocking;
       },

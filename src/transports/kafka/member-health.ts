@@ -89,7 +89,7 @@ export class MemberHealth {
     const statistics = JSON.parse(json) as Statistics;
     const { state, join_state } = statistics.cgrp;
     if (state === 'up' && join_state === 'steady') {
-      this.#onInGroup();
+      this.#clearGroupProblems();
       this.#parts.committer.repeat();
       this.#checkPartitions(statistics);
       this.#checkInbox();
@@ -105,7 +105,7 @@ export class MemberHealth {
     }
   }
 
-  #onInGroup(): void {
+  #clearGroupProblems(): void {
     if (this.#isDisconnected) this.#parts.intake.setDisconnected(null);
     this.#isDisconnected = false;
     this.#groupProblem = null;
