@@ -150,7 +150,7 @@ const onMysql = {
         'outages/(pool-backlog|rotated-password|server-sessions|silent-connections|tcp-keepalive)',
         'processes/closing',
         'recurring/edits',
-        'relay/outbox-store(-busy-keys)?',
+        'relay/(outbox-store(-busy-keys)?|resend-sent)',
         'released/data',
         'steps/(blocked-members|cancel-privileges|cancelled-members|isolated/commits|repeated-signals|store-contract)',
         'unit-of-work/(consume|prune|request-context)',

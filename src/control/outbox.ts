@@ -1,3 +1,4 @@
+import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot, OutboxQueries } from '../core/contracts/messages.ts';
@@ -33,8 +34,13 @@ export interface OutboxControl {
   /**
    * Resends messages in the state `review` (they wait for an operator), with the same id and content. A message with an
    * ordering `key` keeps its position among the messages with that key.
+   *
+   * With `states: ['sent']`, it resends sent messages instead, oldest first, and requires `createdFrom` and `limit: 'all'`.
+   * Those with a `sendBefore` count as `matched`, and stay unchanged. Each call sends all of them again.
+   *
+   * @throws InvalidOptionError before any SQL, also for `states` other than `['review']` or `['sent']`
    */
-  resend(filter: Omit<OutboxFilter, 'states'>, options: BulkOptions): Promise<BulkAnswer>;
+  resend(filter: OutboxFilter, options: BulkOptions): Promise<BulkAnswer>;
   /**
    * Permanently discards messages that are `pending` or in `review`, which unblocks later messages with the same key.
    * Discarded messages are deleted after the `retention` of the outbox relay (`jobs.relay()`).
@@ -57,20 +63,22 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
     const operation = `outbox.${to === 'resent' ? 'resend' : 'discard'}()`;
 
     return withOutbox(operation, async ({ outbox, jobs, events, logger }) => {
-      const found = checkedFilter(filter, knownOfChanges);
+      const { states, ...others } = checkedFilter(filter, to === 'resent' ? knownFields : knownOfChanges);
       checkUnsetConditions(logger, operation, filter);
       const { limit, preview, actor = null, onProgress } = checkedBulk(options);
+      const isSent = selectsSent(filter, limit);
+      const found = isSent ? { states, ...others } : others;
       const { matched, affected: open } = await outbox.changeable(found, to);
       if (preview) {
         return { matched, affected: Math.min(open, limit) };
       }
       const getActor = bulkActor(jobs, to === 'resent' ? 'resend_message' : 'discard_message', () => found, options);
-      const affected = await inBatches(
-        open === 0 ? 0 : limit,
-        open,
-        async batchSize => outbox.change(found, { to, ...(await getActor()), limit: batchSize }),
-        soFar => onProgress?.({ matched, affected: soFar }),
-      );
+      const apply = async (batchSize: number, ids?: readonly string[]) =>
+        outbox.change({ ...found, ...(ids && { ids }) }, { to, ...(await getActor()), limit: batchSize });
+      const report = (soFar: number) => onProgress?.({ matched, affected: soFar });
+      const affected = isSent
+        ? await inOrder(await outbox.repeatableIds(found), apply, report)
+        : await inBatches(open === 0 ? 0 : limit, open, apply, report);
       if (affected > 0) {
         events.emit(
           to === 'resent'
@@ -96,6 +104,38 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
     resend: (filter: OutboxFilter, options: BulkOptions) => change('resent', filter, options),
     discard: (filter: OutboxFilter, options: BulkOptions) => change('discarded', filter, options),
   });
+}
+
+/** @throws InvalidOptionError */
+function selectsSent({ states = ['review'], createdFrom }: OutboxFilter, limit: number): boolean {
+  if (states.length !== 1 || !['review', 'sent'].includes(states[0]!)) {
+    throw new InvalidOptionError('states', "be ['review'] or ['sent']", states);
+  }
+  if (states[0] === 'review') return false;
+
+  if (createdFrom === undefined) {
+    throw new InvalidOptionError('createdFrom', "be a Date with `states: ['sent']`", createdFrom);
+  }
+  if (limit !== Infinity) {
+    const advice = 'Another call would select the same messages again. To resend fewer, use `createdBefore`.';
+    throw new InvalidOptionError('limit', "be 'all' with `states: ['sent']`", limit, { advice });
+  }
+  return true;
+}
+
+/** A relay sends each batch at once, so the order is that of each key, and a filter would match its messages again. */
+async function inOrder(
+  ids: readonly string[],
+  change: (limit: number, ids: readonly string[]) => Promise<number>,
+  onProgress: (soFar: number) => void,
+): Promise<number> {
+  let soFar = 0;
+  for (let start = 0; start < ids.length; start += bulkBatch, await nextTurn()) {
+    soFar += await change(bulkBatch, ids.slice(start, start + bulkBatch));
+    onProgress(soFar);
+  }
+
+  return soFar;
 }
 
 /**

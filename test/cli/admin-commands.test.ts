@@ -97,6 +97,53 @@ test("a message's error is masked in JSON too", async () => {
   });
 });
 
+async function addSentMessages(count: number): Promise<void> {
+  await on.jobs.unitOfWork.execute(async ({ outbox }) => {
+    for (let n = 0; n < count; n++) outbox.add(aMessage({ id: `m${n}` }));
+    outbox.add(aMessage({ id: 'urgent' }), { sendBefore: new Date('2100-01-01') });
+    outbox.add(aMessage({ id: 'paid', name: 'order.paid' }));
+  });
+  await on.orm.em
+    .fork()
+    .execute(`update durable_outbox_message set state = 'sent', finished_at = 1, created_at = created_at - 60000000`);
+}
+
+test('sent messages are resent after a preview, except those with a deadline', async () => {
+  await addSentMessages(1001);
+  const command = 'messages resend --state sent --name order.placed --since 2020-03-14T09:00:00Z'.split(' ');
+
+  const unconfirmed = await operator.types(...command);
+  expect(unconfirmed.code).toBe(2);
+  expect(unconfirmed.out).toContain('1,001 messages would be resent.\n  1 skipped: sent with a deadline');
+  expect(await on.jobs.outbox.counts()).toMatchObject({ pending: 0 });
+
+  const { code, out } = await operator.types(...command, '--yes', '--json');
+  expect([code, JSON.parse(out)]).toEqual([0, { matched: 1002, affected: 1001 }]);
+  expect(await on.jobs.outbox.counts()).toMatchObject({ pending: 1001 });
+});
+
+test.each([
+  ['--state Sent --since 1d', 0, '3 messages queued'],
+  ['--state sent,sent --since 1d m1', 0, '1 message queued'],
+  ['--state sent --since 1d urgent', 1, '1 skipped: sent with a deadline'],
+  ['--state review --since 1d', 1, 'no matching messages'],
+  ['--since 1d m1', 1, 'no matching messages'],
+  ['--state review', 2, 'Specify message IDs, or filters'],
+  ['--state sent', 2, '--state sent requires --since'],
+  ['--state sent m1', 2, '--state sent requires --since'],
+  ['--state sent,review --since 1d', 2, 'either --state review or --state sent'],
+  ['--state sent --state review --since 1d', 2, 'either --state review or --state sent'],
+  ['--state pending --since 1d', 2, 'Use one of: review, sent.'],
+  ['--state sent --since 1d --limit 1', 2, 'use --before'],
+])('messages resend %s exits with %d', async (args, expected, text) => {
+  await addSentMessages(2);
+
+  const { code, out, err } = await operator.types('messages', 'resend', ...args.split(' '), '--yes');
+
+  expect(out + err).toContain(text);
+  expect(code).toBe(expected);
+});
+
 test('messages in review are listed, resent and discarded', async () => {
   await on.orm.em.fork().transactional(async em => {
     for (const id of ['m1', 'm2', 'm3']) {

@@ -319,6 +319,12 @@ export type ListedMessageRow = Selected<typeof listedColumns>;
  */
 const isWaiting = new Raw(`(state = 'pending' or (state = 'review' and finished_at is null))`);
 const isStopped = new Raw(`state = 'review' and finished_at is null`);
+/** A message with a deadline must not arrive late, and the relay would stop it and so block its key. */
+const isRepeatable = new Raw(`state = 'sent' and send_deadline is null`);
+
+function isResendable({ states }: OutboxFilter): Raw {
+  return states?.includes('sent') ? isRepeatable : isStopped;
+}
 
 /** Lists messages, newest first, with keyset pagination. */
 export function listMessages(
@@ -403,16 +409,21 @@ export function neverClaimed({ outbox }: Tables, before: Micros) {
 
 /**
  * Counts the messages that match (`matched`), and those of them that can be resent or discarded (`open`). Without `ids`
- * in the filter, only the latter match.
+ * or `states` in the filter, only the latter match.
  */
 export function countChangeable({ outbox }: Tables, filter: OutboxFilter, to: 'resent' | 'discarded') {
-  const isOpen = to === 'resent' ? isStopped : isWaiting;
+  const isOpen = to === 'resent' ? isResendable(filter) : isWaiting;
 
   return sql<{ matched: Numeric; open: Numeric }>`
     select count(*) as matched, coalesce(sum(case when ${isOpen} then 1 else 0 end), 0) as open
     from ${outbox}
-    where 1 = 1 ${matching(filter)} ${filter.ids === undefined ? sql`and ${isOpen}` : sql``}
+    where 1 = 1 ${matching(filter)} ${(filter.ids ?? filter.states) ? sql`` : sql`and ${isOpen}`}
   `;
+}
+
+/** The sent messages that can be resent, oldest first. No index has that order, so a call reads them all at once. */
+export function repeatableMessageIds({ outbox }: Tables, filter: OutboxFilter): Statement<MessageIdRow> {
+  return sql`select ${messageIdColumn} from ${outbox} where ${isRepeatable} ${matching(filter)} order by created_at`;
 }
 
 interface OperatorChange {
@@ -421,22 +432,19 @@ interface OperatorChange {
   readonly now: Micros;
 }
 
-/**
- * Makes stopped messages due now. They keep their id, their document and `created_at`, by which the messages of one
- * ordering key are sent in order.
- */
-export function resendMessages(
-  t: Tables,
-  filter: OutboxFilter,
-  { actor, limit, now }: OperatorChange,
-): Command<MessageIdRow> {
-  return updateMatching(
-    t,
-    { state: sql`'pending'`, next_send_at: now, failure_count: sql`0`, stop_code: sqlNull, changed_by: actor },
-    isStopped,
-    filter,
-    limit,
-  );
+/** Makes a message due now. It keeps `created_at`, by which the messages of one ordering key are sent in order. */
+function asResent(now: Micros): Assignments<TableRows['outbox']> {
+  const cleared = { stop_code: sqlNull, finished_at: sqlNull, receipt: sqlNull };
+  return { state: sql`'pending'`, next_send_at: now, failure_count: sql`0`, ...cleared };
+}
+
+export function resendMessages(t: Tables, filter: OutboxFilter, { actor, limit, now }: OperatorChange) {
+  return updateMatching(t, { ...asResent(now), changed_by: actor }, isResendable(filter), filter, limit);
+}
+
+export function resendSentMessage(t: Tables, id: string, documentSha256: string, now: Micros): Command {
+  const where = sql`id = ${id} and document_sha256 = ${documentSha256} and state = 'sent'`;
+  return t.syntax.update({ table: t.outbox, key: ['id'], set: asResent(now), where });
 }
 
 /** Discards messages permanently, which unblocks later messages with the same ordering key. */

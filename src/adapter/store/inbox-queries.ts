@@ -15,15 +15,8 @@ import { contentOf } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
 import { listDeadLettered, overdueConsumers, overdueReplays, type ReceiptKey } from '../sql/inbox-dead-letters.ts';
 import { hasFailedAgain } from '../sql/inbox-content.ts';
-import {
-  discardedError,
-  readReceipts,
-  receiptExists,
-  resendSentMessage,
-  reviveReceipts,
-  stuckReceipts,
-} from '../sql/inbox.ts';
-import { readMessage } from '../sql/outbox.ts';
+import { discardedError, readReceipts, receiptExists, reviveReceipts, stuckReceipts } from '../sql/inbox.ts';
+import { readMessage, resendSentMessage } from '../sql/outbox.ts';
 import { contentKeys, contentStates, readDocument } from '../sql/stored-documents.ts';
 import type { TableRow } from '../sql/table-rows.ts';
 import { AuditTrail } from './audit-trail.ts';

@@ -19,6 +19,7 @@ import {
   firstDue,
   listMessages,
   readMessage,
+  repeatableMessageIds,
   resendMessages,
   unsentMessages,
   type ListedMessageRow,
@@ -95,6 +96,11 @@ export class MikroOrmOutboxQueries implements OutboxQueries {
     const [row] = await read(countChangeable(tables, filter, to));
 
     return { matched: Number(row!.matched), affected: Number(row!.open) };
+  }
+
+  async repeatableIds(filter: OutboxFilter): Promise<string[]> {
+    const { tables, read } = this.#session;
+    return (await read(repeatableMessageIds(tables, filter))).map(({ id }) => id);
   }
 
   async change(filter: OutboxFilter, { to, limit, ...by }: OutboxChange): Promise<number> {
