@@ -103,9 +103,8 @@ async function addSentMessages(count: number): Promise<void> {
     outbox.add(aMessage({ id: 'urgent' }), { sendBefore: new Date('2100-01-01') });
     outbox.add(aMessage({ id: 'paid', name: 'order.paid' }));
   });
-  await on.orm.em
-    .fork()
-    .execute(`update durable_outbox_message set state = 'sent', finished_at = 1, created_at = created_at - 60000000`);
+  await on.orm.em.fork().execute(`update durable_outbox_message set state = 'sent', finished_at = created_at`);
+  on.clock.advance(1000);
 }
 
 test('sent messages are resent after a preview, except those with a deadline', async () => {
