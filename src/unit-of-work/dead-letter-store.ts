@@ -35,6 +35,7 @@ import { isJobsError, SchemaMissingError } from '../core/basics/errors.ts';
 import { sha256 } from '../core/basics/text.ts';
 import { withPriority } from '../core/loops/connection-priority.ts';
 import { checkedDelivery, type Delivery } from '../core/messages/message.ts';
+import { replayTiming } from '../core/messages/replay-timing.ts';
 import type { Claimed, DeadLetter, DeadLetterAccess, ReplaySources, Stored } from './broker-call.ts';
 import { documentOf, envelopeOf, laneOf, placeIn, withPlace } from './dead-letter-format.ts';
 import { insertIntoOrder } from './dead-letter-order.ts';
@@ -61,7 +62,7 @@ const longestScan = 1000;
 export class DeadLetterStore implements DeadLetterAccess {
   readonly leaseMs: number;
   readonly announcements: Announcements | undefined;
-  readonly noticeMs = 10_000;
+  readonly noticeMs = replayTiming.noticeMs;
   readonly #session: Statements;
   readonly #clock: Clock;
   readonly #maxBytes: number;
@@ -311,12 +312,8 @@ function toClaimed({ message_id: id, ordered, turn, name, version, document, ...
     // Its try would be invalid, and leave a receipt that is reset and no longer listed.
     if (sha256(envelope.message.content) !== row.content_hash) throw new Error('Its stored content was edited.');
 
-    return {
-      id,
-      key,
-      turn,
-      envelope: { ...envelope, key: ordered ? envelope.key : null, ordinal: Number(row.ordinal) },
-    };
+    const keys = ordered ? {} : { key: null, hasUnorderedKey: envelope.key !== null };
+    return { id, key, turn, envelope: { ...envelope, ...keys, ordinal: Number(row.ordinal) } };
   } catch (error) {
     return { id, key, turn: 'undecodable', error };
   }

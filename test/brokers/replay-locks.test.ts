@@ -1,12 +1,13 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { EntitySchema } from '@mikro-orm/core';
-import { jobEntities, messageBatchHandler } from '../../src/index.ts';
+import { jobEntities, Jobs, messageBatchHandler } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import { Billing, type Options } from './support/billing.ts';
+import { Billing, readWith, type Options } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
+import { brokerAt } from './support/topic-clients.ts';
 
 const Account = new EntitySchema<{ id: number; balance: number }>({
   name: 'Account',
@@ -63,6 +64,55 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
     });
 
     if (driver === 'sqlite') {
+      test('warns that replays bypass `concurrency: 1`', async () => {
+        await deadLetters({ paid: 'order:42' });
+        await replaying.start(undefined, { concurrency: 1 });
+
+        await replaying.untilNoContent();
+        expect(replaying.log.of('replay_may_overlap')).toMatchObject([{ option: 'concurrency' }]);
+      });
+
+      const unordered = { key: () => null };
+      test.each([
+        ['warns once if a `key` function was added', null, {}, { key: (_: unknown) => 'order:42' }, 1],
+        ['warns once if all messages now share a key', null, {}, { key: () => 'all' }, 1],
+        ["warns once if the consumer now orders by the sender's key", 'order:42', unordered, {}, 1],
+        ["doesn't warn if the consumer still keeps no order", 'order:42', unordered, unordered, 0],
+        ["doesn't warn if the sender sets no key", null, {}, {}, 0],
+      ])('%s', async (_, key, before, after, warnings) => {
+        replaying = live = await new Billing(server, orm).declare();
+        await replaying.send(['placed', 'paid'], key);
+        await replaying.reject(2, before);
+        await replaying.replayAll();
+        await replaying.start(undefined, after);
+
+        await replaying.untilNoContent();
+        expect(replaying.log.of('replay_may_overlap')).toHaveLength(warnings);
+      });
+
+      test.each([1, 10])(
+        "gives a live retry what `read` returns, without its try's changes, at size %d",
+        async size => {
+          class Body {
+            amount = 25;
+          }
+          const seenBefore: number[] = [];
+          const seen: number[] = [];
+          const requestContext = ({ message }, next) => (seenBefore.push(message.body.amount), next());
+          replaying = live = await new Billing(server, orm, { unitOfWork: { requestContext } }).declare();
+          await live.send(['a'], 'order:1');
+          await live.send(['b'], 'order:2');
+          const handler = messageBatchHandler<TestOrm['em']>({ size, groupBy: () => '' }, async (_, batch) => {
+            for (const { body } of batch) seen.push(body instanceof Body ? (body.amount *= 100) : NaN);
+            if (seen.length <= 2) throw new Error('A deadlock');
+          });
+          await live.consume(handler, { read: readWith(() => ({ body: new Body() })) });
+
+          await eventually(() => seen.length === 4);
+          expect([seen, new Set(seenBefore)]).toEqual([[2500, 2500, 2500, 2500], new Set([25])]);
+        },
+      );
+
       test('is not needed, and neither is an announcement', async () => {
         await deadLetters({ paid: 'order:42' });
         const rows: unknown[] = [];
@@ -110,6 +160,34 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       await eventually(() => replaying.ids.includes('paid'));
       releaseSlow();
     });
+
+    test('rolls back a live message that began without it and outlasts the notice, so that no update is lost', async () => {
+      await orm.em.fork().upsert(Account, { id: 1, balance: 0 });
+      await deadLetters({ paid: 'order:42' }, []);
+      const jobs = new Jobs({ orm, logger: live.log, notifications: false, unitOfWork: { maxFailures: 0 } });
+      const source = { ...replaying.queue.source, keepDeadLetters: true };
+      const other = await brokerAt(server.url, live.log).consume(jobs, source as never, addOne);
+      const runs: string[] = [];
+      const balance = async () => (await orm.em.fork().findOneOrFail(Account, 1)).balance;
+      async function addOne({ em }: { em: TestOrm['em'] }, { id }: { id: string }) {
+        const account = await em.findOneOrFail(Account, 1);
+        if (runs.push(id) === 1) await eventually(async () => (await balance()) === 1, 30_000);
+        account.balance++;
+      }
+
+      try {
+        await live.send(['refunded']);
+        await live.consume(addOne, { consumer: replaying.name });
+        await eventually(() => runs.length === 1);
+        await replaying.replay('paid');
+
+        await eventually(async () => (await replaying.states('message')).refunded === 'processed', 40_000);
+        expect([runs, await balance()]).toEqual([['refunded', 'paid', 'refunded'], 2]);
+        expect(live.log.troubles).toEqual(['message_not_handled']);
+      } finally {
+        await other.stop();
+      }
+    }, 60_000);
 
     test.each([
       ['warns once if `requestContext` has loaded an entity, which may be stale', false, 1],

@@ -165,27 +165,28 @@ describe('a live message', () => {
     }));
 
   test.each([
-    ['is reported if the polls fail for a part of its run', 15_000, 1],
-    ['is reported if the polls fail until its end', 40_000, 1],
-    ['is not reported if it is slow while the polls find no announcement', 0, 0],
-  ])('%s', (_, failingMs, warnings) =>
-    new World().run(async world => {
-      world.send({ key: 'a', setbacks: ['slow'] });
+    ['runs again if the polls fail for a part of its run', 15_000, 2],
+    ['runs again if the polls fail until its end', 40_000, 2],
+    ['runs once if it is slow while the polls find no announcement', 0, 1],
+  ])('%s', (_, failingMs, runs) =>
+    new World({ maxFailures: 0 }).run(async world => {
+      const live = world.send({ key: 'a', setbacks: ['slow', 'slow', 'slow'] });
       await world.time.sleep(1000);
       world.onStatement = text => {
         if (text.includes('due_at >= 0') && world.time.now < failingMs) throw new Error('The pool is full.');
       };
-      await world.time.sleep(30_000);
+      await world.until('it is processed', () => unprocessed(world, [live]));
 
-      expect(world.logged('replay_may_overlap')).toHaveLength(warnings);
+      expect(3 - live.setbacks.length).toBe(runs);
+      expect(world.rules.fateOf(live).wasLocked).toBe(runs > 1);
     }),
   );
 
   test.each([
-    ['is reported if it outlasts the notice without a lock', 1000, [{ messageId: 'm1', key: 'a' }]],
-    ['is not reported if it ends during the notice', 18_000, []],
-  ])('%s', (_, headStartMs, warnings) =>
-    new World({ broker: 'partitioned' }).run(async world => {
+    ['is rolled back, without a failure, if it outlasts the notice without a lock', 1000, ['m0', 'm1'], 1],
+    ['commits if it ends during the notice', 18_000, ['m1', 'm0'], 0],
+  ])('%s', (_, headStartMs, order, rollbacks) =>
+    new World({ broker: 'partitioned', maxFailures: 0 }).run(async world => {
       world.send({ key: 'a', defect: 'rejected' });
       world.send({ key: 'a', setbacks: ['slow'] });
       await world.time.sleep(headStartMs);
@@ -193,7 +194,8 @@ describe('a live message', () => {
       world.replay();
       await world.time.sleep(30_000);
 
-      expect(world.logged('replay_may_overlap')).toMatchObject(warnings);
+      expect(world.rules.effects.map(({ id }) => id)).toEqual(order);
+      expect(world.logged('message_not_handled')).toHaveLength(rollbacks);
     }),
   );
 });

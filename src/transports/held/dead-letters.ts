@@ -22,6 +22,8 @@ interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'o
   readonly read: (delivery: Delivery) => Received | null;
   /** Throws what the consumer's `key` option throws. */
   readonly keyOf: (delivery: Delivery) => string | null;
+  /** Whether the consumer's `key` option might give a key to this replay, which has none. */
+  readonly mayOrder: (replay: Envelope) => boolean;
   readonly attempt: (envelope: Envelope, locking?: KeyLocking) => Promise<TryResult>;
 }
 
@@ -36,9 +38,10 @@ export class DeadLetters<Delivery> {
   readonly #parts: DeadLettersParts<Delivery> & KeeperParts;
   readonly #replays: Replays;
   #lastArrival = 0;
-  /** The broker's setting that lets one live message run at a time, which a handler may rely on. */
+  /** The setting that lets one live message run at a time, which a handler may rely on. */
   #limitOption: string | undefined;
   #hasWarnedOfLimit = false;
+  #hasWarnedOfOrder = false;
 
   constructor(parts: DeadLettersParts<Delivery>) {
     const { source, store, status, held, concurrency, stopping } = parts;
@@ -113,8 +116,13 @@ export class DeadLetters<Delivery> {
       this.#hasWarnedOfLimit = true;
       this.#parts.status.limitBypassed(this.#limitOption);
     }
+    if (envelope.key === null && !this.#hasWarnedOfOrder && this.#parts.mayOrder(envelope)) {
+      this.#hasWarnedOfOrder = true;
+      this.#parts.status.replayedWithoutOrder(envelope.message.id);
+    }
 
-    const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(envelope));
+    const copy = () => ({ ...envelope, message: snapshotOf(envelope.message) });
+    const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(copy()));
     this.#parts.held.add({ ...envelope, isReplay: true, attempt }, handle);
   }
 

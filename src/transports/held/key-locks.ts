@@ -1,6 +1,6 @@
 import { sleep, withTimeout } from '../../core/loops/waiting.ts';
+import { replayTiming } from '../../core/messages/replay-timing.ts';
 import type { AnnouncementAccess, DeadLetterAccess, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
-import type { TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
 
 interface KeyLocksParts {
@@ -10,9 +10,6 @@ interface KeyLocksParts {
   readonly stopping: AbortSignal;
 }
 
-/** The result of one message or of a batch. */
-export type Tried = TryResult | ReadonlyArray<TryResult | undefined>;
-
 /** The times in this file are those of the process's monotonic clock. */
 interface Announcement {
   readonly id: string;
@@ -21,9 +18,8 @@ interface Announcement {
 }
 
 interface UnlockedTry {
-  /** Set once a poll finds an announcement, or is so late that it may have missed one: when its replays can start. */
-  replaysAt?: number;
-  hasSeenAnnouncement?: boolean;
+  /** Each poll that finds no announcement extends it, unless it has passed. */
+  commitBy: number;
 }
 
 /** The tries of one key that have found it locked, one after the other. */
@@ -33,11 +29,7 @@ interface Wait {
   isReported?: true;
 }
 
-const pollMs = 5000;
-/** How long a poll that finds no announcement spares live messages their locks. It must be shorter than the notice. */
-const trustMs = 7500;
-/** How long after a renewal a replay may start. The announcement lasts a lease longer, so it outlasts the replay's own. */
-const freshMs = 15_000;
+const { pollMs, trustMs, commitByMs, freshMs } = replayTiming;
 const pollTimeoutMs = 60_000;
 /** Longer than a try's wait for a lock on MySQL. A message without a try for this long has left this process. */
 const forgetWaitMs = 70_000;
@@ -48,11 +40,13 @@ const forgetWaitMs = 70_000;
  *
  * The lock costs two statements, so live messages take it only while a replay can run. A replica announces its ordered
  * replays in the database, and starts them after a notice, in which the polls of all other replicas find the
- * announcement. A callback that began without the lock and outlasts the notice can still overlap, and is reported.
+ * announcement. A try that began without the lock and outlasts the notice is rolled back, and runs again with the lock.
  */
 export class KeyLocks {
   readonly #parts: KeyLocksParts;
   readonly #unlocked = new Set<UnlockedTry>();
+  /** A callback that delays the polls itself would otherwise be rolled back forever. */
+  readonly #rolledBack = new WeakSet<Envelope['message']>();
   readonly #waits = new Map<string, Wait>();
   /** The names of the messages whose transactions can't have a lock. They run without one until the replays end. */
   readonly #namesWithoutLock = new Set<string>();
@@ -76,11 +70,6 @@ export class KeyLocks {
 
   get #isQuiet(): boolean {
     return !this.#isAnnounced && this.#own === undefined && performance.now() < this.#quietAt + trustMs;
-  }
-
-  /** No replay can start sooner, even if the polls since the last quiet one are missing. */
-  get #earliestReplayAt(): number {
-    return this.#quietAt + Math.max(this.#parts.store.noticeMs, trustMs);
   }
 
   /** Polls, and renews this replica's announcement, until `ended` is aborted. Never rejects. */
@@ -107,12 +96,9 @@ export class KeyLocks {
     for (const [key, { lastAt }] of this.#waits) {
       if (!isAnnounced || beganAt > lastAt + forgetWaitMs) this.#endWait(key);
     }
-    const replaysAt = this.#earliestReplayAt;
-    for (const each of isAnnounced || performance.now() >= replaysAt ? this.#unlocked : []) {
-      each.replaysAt ??= replaysAt;
-      each.hasSeenAnnouncement ||= isAnnounced;
-    }
     if (!isAnnounced) {
+      // After a longer gap, an announcement may have come and gone.
+      for (const each of this.#unlocked) if (performance.now() < each.commitBy) each.commitBy = beganAt + commitByMs;
       this.#quietAt = beganAt;
       this.#namesWithoutLock.clear();
       this.#hasWarnedOfEntities = false;
@@ -136,32 +122,30 @@ export class KeyLocks {
   }
 
   /** Runs a try of live messages, whose transaction locks their keys if a replay can run. */
-  async aroundLive<T extends Tried>(
-    members: readonly Envelope[],
-    attempt: (locking?: KeyLocking) => Promise<T>,
-  ): Promise<T> {
-    const { status } = this.#parts;
+  async aroundLive<T>(members: readonly Envelope[], attempt: (locking?: KeyLocking) => Promise<T>): Promise<T> {
     const keyed = members.filter(({ key }) => key !== null);
     if (keyed.length === 0) return attempt();
 
-    const unlocked: UnlockedTry = {};
+    const unlocked: UnlockedTry = { commitBy: Infinity };
     const locking = this.#lockingOf(keyed, () => true);
     const onBegin: KeyLocking['onBegin'] = async transaction => {
-      if (!this.#isQuiet) return locking.onBegin(transaction);
+      const mustLock = !this.#isQuiet || keyed.some(({ message }) => this.#rolledBack.has(message));
+      if (mustLock) return locking.onBegin(transaction);
 
+      unlocked.commitBy = this.#quietAt + commitByMs;
       this.#unlocked.add(unlocked);
       return true;
     };
+    const mayCommit = () => {
+      if (performance.now() < unlocked.commitBy) return true;
+
+      for (const { message } of keyed) this.#rolledBack.add(message);
+      this.#parts.status.outlastedNotice(keyed[0]!.message.id);
+      return false;
+    };
 
     try {
-      const tried = await attempt({ ...locking, onBegin });
-      // An outage delays the polls too, and mostly rolls the try back. A lost reply to its COMMIT looks the same.
-      const mayHarm = unlocked.hasSeenAnnouncement || [tried].flat().some(result => result?.outcome === 'processed');
-      const isLate =
-        this.#unlocked.has(unlocked) && performance.now() >= (unlocked.replaysAt ?? this.#earliestReplayAt);
-      if (mayHarm && isLate) for (const { message, key } of keyed) status.replayMayOverlap(message.id, key!);
-
-      return tried;
+      return await attempt({ ...locking, onBegin, mayCommit });
     } finally {
       this.#unlocked.delete(unlocked);
     }

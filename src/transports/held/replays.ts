@@ -1,4 +1,5 @@
 import { nextTurn, settlesWithin, WakeUp, withTimeout } from '../../core/loops/waiting.ts';
+import { replayTiming } from '../../core/messages/replay-timing.ts';
 import type { Claimed, DeadLetterAccess, Envelope } from '../../unit-of-work/broker-call.ts';
 import type { Answer, DeliveryHandle } from '../source.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
@@ -13,11 +14,9 @@ interface ReplaysParts {
   readonly take: (envelope: Envelope, handle: DeliveryHandle) => void;
 }
 
-const pollMs = 5000;
+const { pollMs, lingerMs } = replayTiming;
 const longestPauseMs = 60_000;
-/** How long the announcement waits for a key's retry, or its replays on another replica. That spares them a new notice. */
-const lingerMs = 12_000;
-/** The pause between scans meanwhile, because a key's replays may alternate between two sources. */
+/** The pause between scans while the announcement lingers, because a key's replays may alternate between two sources. */
 const shortPollMs = 250;
 const sweepMs = 3_600_000;
 const stepTimeoutMs = 60_000;

@@ -62,7 +62,7 @@ export class Rules {
   /** The messages of each key that aren't known to be finished, in order of sending. */
   readonly #lines = new Map<string | null, Set<Sent>>();
   readonly #callbacks = new Set<Callback>();
-  /** The live callbacks without locks that a replay has overlapped. */
+  /** The live callbacks without locks that a replay has overlapped. They must be rolled back. */
   readonly #overlapped = new Set<Callback>();
   readonly #deliveries = new Map<Process, DeliveryHandle[]>();
 
@@ -159,8 +159,8 @@ export class Rules {
 
   committed(callback: Callback): void {
     const { process, members } = callback;
-    if (this.#overlapped.delete(callback)) this.#time.after(2000, () => this.#checkOverlapLogged(callback));
     this.note(process, `commits ${labelsOf(members)}`);
+    this.check(!this.#overlapped.has(callback), 'no live callback commits over a replay of its key', labelsOf(members));
     for (const sent of members) {
       this.check(!this.fateOf(sent).hasEffect, 'each effect happens once', sent.label);
       this.fateOf(sent).hasEffect = true;
@@ -299,13 +299,6 @@ export class Rules {
     const isKept = this.#isDone(sent) || (isListed && (!this.#mustBeStored(sent) || this.#isStored(sent)));
     this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
     this.#checkLogged(process, 'message_near_delivery_limit', sent);
-  }
-
-  /** The warning follows the commit's reply. */
-  #checkOverlapLogged({ process, members }: Callback): void {
-    if (process.hasEnded || process.hasLostDatabase) return;
-
-    for (const sent of members) if (sent.key !== null) this.#checkLogged(process, 'replay_may_overlap', sent);
   }
 
   #checkLogged({ log }: Process, event: string, { id, label }: Sent): void {
