@@ -98,12 +98,15 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
           }
           const seenBefore: number[] = [];
           const seen: number[] = [];
-          const requestContext = ({ message }, next) => (seenBefore.push(message.body.amount), next());
-          replaying = live = await new Billing(server, orm, { unitOfWork: { requestContext } }).declare();
+          const bodyOf = (message: unknown) => (message as { body: Body }).body;
+          const unitOfWork: Options['unitOfWork'] = {
+            requestContext: ({ message }, next) => (seenBefore.push(bodyOf(message).amount), next()),
+          };
+          replaying = live = await new Billing(server, orm, { unitOfWork }).declare();
           await live.send(['a'], 'order:1');
           await live.send(['b'], 'order:2');
           const handler = messageBatchHandler<TestOrm['em']>({ size, groupBy: () => '' }, async (_, batch) => {
-            for (const { body } of batch) seen.push(body instanceof Body ? (body.amount *= 100) : NaN);
+            for (const body of batch.map(bodyOf)) seen.push(body instanceof Body ? (body.amount *= 100) : NaN);
             if (seen.length <= 2) throw new Error('A deadlock');
           });
           await live.consume(handler, { read: readWith(() => ({ body: new Body() })) });
