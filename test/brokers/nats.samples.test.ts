@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
-import { connect, headers } from '@nats-io/transport-node';
+import { connect } from '@nats-io/transport-node';
 import { Injectable, type Type } from '@nestjs/common';
 import { z } from 'zod';
 import { defineMessage, Jobs, PermanentError } from '../../src/index.ts';
@@ -73,34 +73,19 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     }
   });
 
-  test('store a dead letter, find it by its key, and replay or discard it', async () => {
+  test('replay a stored dead letter in code', async () => {
     await runSample(sample('docs/brokers.md', 'jetstreamManager'), { connect, jetstreamManager });
     const jobs = new Jobs({ orm: shop.orm, logger: new Log(), notifications: false });
     const broker = nats({ connection: { servers: server.url }, logger: new Log() });
     const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing', keepDeadLetters: true }, fail);
     const sender = await connect({ servers: server.url });
-    const keyed = headers();
-    keyed.set('ordering-key', 'order:42');
-    await jetstream(sender).publish('order.placed', bodyOf('stored'), { headers: keyed });
+    await jetstream(sender).publish('order.placed', bodyOf('stored'));
     await eventually(() => jobs.inbox.get('stored', 'billing')).finally(() =>
       Promise.all([consumer.stop(), sender.close()]),
     );
-    const printed: unknown[] = [];
-    const run = (text: string) =>
-      runSample(sample('docs/dead-messages.md', text), {
-        jobs,
-        // The sample runs outside Jest's realm, whose `Date` the library expects.
-        Date,
-        console: { log: (...all: unknown[]) => printed.push(...all) },
-      });
 
-    await run('inbox.list(');
-    expect(printed).toEqual([expect.stringContaining('a bad deployment'), '{"of":"stored"}']);
-    await run('inbox.groups(');
-    expect(await jobs.inbox.get('stored', 'billing')).toMatchObject({ isReplaying: false });
-    await run('inbox.replayAll(filter');
+    await runSample(sample('docs/dead-messages.md', 'inbox.replayAll('), { jobs });
+
     expect(await jobs.inbox.get('stored', 'billing')).toMatchObject({ isReplaying: true });
-    await run('inbox.discard(');
-    expect(await jobs.inbox.get('stored', 'billing')).toBeNull();
   });
 });

@@ -114,10 +114,10 @@ export function fail(): never {
   throw new PermanentError('a bad deployment');
 }
 
-/** Reads the relay's format on either broker, and adds properties. */
+/** Reads the relay's format on any broker, and adds properties. */
 export function readWith(added: (id: string) => object) {
-  return (delivery: { data?: Uint8Array; content?: Uint8Array }) => {
-    const message = JSON.parse(Buffer.from((delivery.data ?? delivery.content)!).toString());
+  return (delivery: { data?: Uint8Array; content?: Uint8Array; value?: Uint8Array }) => {
+    const message = JSON.parse(Buffer.from((delivery.data ?? delivery.content ?? delivery.value)!).toString());
     return { ...message, ...added(message.id) };
   };
 }

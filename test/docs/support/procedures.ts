@@ -4,7 +4,7 @@ import type { Jobs } from '../../../src/index.ts';
 import { Operator } from '../../cli/support/operator.ts';
 import type { TestJobs } from '../../support/builders.ts';
 import { closeOrm, dbNameOf, openOrm, type Driver, type TestOrm } from '../../support/orm.ts';
-import { textOf } from './pages.ts';
+import { codeIn, samplesOf, textOf } from './pages.ts';
 
 export interface Target {
   readonly driver: Driver;
@@ -32,6 +32,21 @@ export function sqlIn(text: string): string[] {
   return [...text.matchAll(/```sql\n([^`]+)```/g)].map(([, code]) => code!);
 }
 
+/** The commands of the CLI that a text gives between backticks. */
+export function commandsIn(text: string): string[] {
+  return codeIn(text).filter(code => /^(npx mikro-orm-jobs )?messages\b/.test(code));
+}
+
+/** The first command in a page's shell samples that contains this text, on one line and without comments. */
+export function commandWith(page: string, text: string): string {
+  const command = samplesOf(page, 'sh')
+    .flatMap(({ code }) => code.replace(/ *#.*|\\\n */g, '').split('\n'))
+    .find(line => line.includes(text));
+  if (command === undefined) throw new Error(`No command of ${page} contains "${text}".`);
+
+  return command;
+}
+
 /** Runs a script on one connection, and continues after an error, as a database's console does. Returns the errors. */
 export async function runScript({ driver, orm }: Omit<Target, 'jobs'>, script: string): Promise<unknown[]> {
   const entities = orm.config.get('entities');
@@ -45,12 +60,16 @@ export async function runScript({ driver, orm }: Omit<Target, 'jobs'>, script: s
   return errors;
 }
 
-/** Types a command of the CLI, confirms it, and expects it to succeed. */
-export async function runCommand(target: Target, command: string): Promise<void> {
+/** Types a command of the CLI, confirms it if it changes something, and expects it to succeed. Returns its output. */
+export async function runCommand(target: Target, command: string): Promise<string> {
   const on = { ...target, clock: { now: () => Date.now() * 1000 } } as unknown as TestJobs;
   const operator = new Operator(on, { isShared: true });
-  const { code, out, err } = await operator.types(...command.split(' '), '--yes', '--database', 'shop');
+  const words = command.replace('npx mikro-orm-jobs ', '').split(' ');
+  const confirmation = ['replay', 'discard', 'resend'].includes(words[1]!) ? ['--yes', '--database', 'shop'] : [];
+  const { code, out, err } = await operator.types(...words, ...confirmation);
   expect(code === 0 ? '' : out + err).toBe('');
+
+  return out;
 }
 
 /** Whether `messages` and the dashboard, which the guide names, count no more replays of a consumer. */
