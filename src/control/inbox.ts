@@ -75,10 +75,10 @@ export interface KeptDeadLetters {
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt. An unreadable
    * delivery has no message id, so it is handled if it arrives again after `read` was fixed.
    *
-   * It also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose replay waits for a
-   * delivery. `running` is present if such replays have started and remain, and so may still take effect. Apart from
-   * the `limit`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or `before`
-   * all that may match, because a started replay has lost its error and time of failure.
+   * With `ids` or `keys`, it also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose
+   * replay waits for a delivery. `running` is present if started replays remain, which may still take effect. Even with
+   * `ids` or `keys`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or
+   * `before` all that may match, because the start of a replay clears the time of the failure.
    *
    * An unstored replay that has been redelivered is a live message again. It stays, and only `ids` count it as `running`.
    *

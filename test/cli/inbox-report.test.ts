@@ -186,6 +186,17 @@ forEachDriver(driver => {
       expect(await json(...discard, 'running', ...confirmed)).toEqual({ matched: 1, affected: 0, running: 1 });
     });
 
+    test('erases a replay that waits for its retry only by ID, as its preview says', async () => {
+      await add({ id: 'retrying', stored: 'queued' }, { id: 'dead', stored: 'stored' });
+      await start('retrying', 'retrying');
+      const { code, out } = await operator.types(...discard, '--name', 'order.paid', ...confirmed);
+
+      expect(out).toMatch(/1 dead letter would be.*1 skipped: .*not selected by ID.*1 dead letter discarded/s);
+      expect(out).toMatch(/Discard them by ID .*: retrying\n/);
+      expect([code, await contents()]).toEqual([1, ['retrying']]);
+      expect(await json(...discard, 'retrying', ...confirmed)).toEqual({ matched: 1, affected: 1 });
+    });
+
     test("with a time, leaves a started replay, and doesn't offer its ID for a discard", async () => {
       await add({ id: 'started', stored: 'queued' }, { id: 'dead', stored: 'stored' });
       await start('started', 'running');

@@ -131,12 +131,23 @@ forEachDriver(driver => {
   });
 
   describe('inbox.discard()', () => {
-    const filters: InboxFilter[] = [
-      {},
-      { keys: ['k'] },
-      { ids: ['a', 'b'] },
-      { consumers: ['billing'], names: ['order.paid'] },
-    ];
+    const filters: InboxFilter[] = [{ keys: ['k'] }, { ids: ['a', 'b'] }];
+
+    test.each<InboxFilter>([{}, { consumers: ['billing'], names: ['order.paid'] }])(
+      'with %j leaves and counts a replay that waits for its retry, which then takes effect',
+      async filter => {
+        await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', state: 'queued' });
+        await start('a');
+        await handle('a', new SnoozeError('5s'));
+        const answer = { matched: 2, affected: 1, running: 1 };
+
+        expect(await on.jobs.inbox.discard(filter, { ...all, preview: true })).toEqual(answer);
+        expect(await on.jobs.inbox.discard(filter, all)).toEqual(answer);
+        on.clock.advance(5000);
+        expect(await stored()).toEqual(['a']);
+        expect(await handle('a')).toMatchObject({ outcome: 'processed' });
+      },
+    );
 
     test.each(filters)('with %j erases a replay that waits for its retry, which then has no effect', async filter => {
       await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', state: 'queued' });
@@ -161,10 +172,10 @@ forEachDriver(driver => {
         running: 1,
       });
       expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 2, affected: 1, running: 1 });
-      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 0, running: 1 });
+      expect(await on.jobs.inbox.discard({ ids: ['a'] }, all)).toEqual({ matched: 1, affected: 0, running: 1 });
       expect(await stored()).toEqual(['a']);
       on.clock.advance(1000);
-      expect(await on.jobs.inbox.discard({}, all)).toEqual({ matched: 1, affected: 1 });
+      expect(await on.jobs.inbox.discard({ ids: ['a'] }, all)).toEqual({ matched: 1, affected: 1 });
     });
 
     test("leaves the started replay of an unreadable delivery, because it can't close the message's own receipt", async () => {
@@ -236,7 +247,10 @@ forEachDriver(driver => {
       await start('a', 'b');
       await lease('b', 1000);
 
-      const answer = await on.jobs.inbox.discard({}, { limit: 2, onProgress: () => on.clock.advance(1000) });
+      const answer = await on.jobs.inbox.discard(
+        { ids: ['dead', 'a', 'b'] },
+        { limit: 2, onProgress: () => on.clock.advance(1000) },
+      );
 
       expect(answer).toEqual({ matched: 3, affected: 2, running: 1 });
     });
@@ -244,7 +258,7 @@ forEachDriver(driver => {
     test('leaves a replay whose handler starts between the read and the write', async () => {
       await add({ id: 'a' });
       await start('a');
-      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
+      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({ ids: ['a'] }, 'discard');
 
       for await (const batch of selection.batches(() => 250)) {
         await lease('a', 1000);
@@ -268,18 +282,24 @@ forEachDriver(driver => {
       expect([await stored(), await selection.countLeft!()]).toEqual([['a'], 1]);
     });
 
-    test('takes the replays that start or fail again during the call, but no new dead letter', async () => {
-      await add({ id: 'starts', state: 'queued' }, { id: 'fails', state: 'queued' });
-      const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select({}, 'discard');
+    test.each<[InboxFilter, string[]]>([
+      [{ ids: ['starts', 'fails', 'new'] }, []],
+      [{}, ['fails', 'starts']],
+    ])(
+      'with %j leaves %j of the replays that start or fail during the call, and new dead letters',
+      async (filter, left) => {
+        await add({ id: 'starts', state: 'queued' }, { id: 'fails', state: 'queued' });
+        const selection = await adapterOf(on.orm.em, on.clock).stores.inbox.select(filter, 'discard');
 
-      const owner = store();
-      await owner.claim(['starts', 'fails']);
-      await handle('fails', new PermanentError('still no tariff'));
-      await owner.abandon(['fails']);
-      await add({ id: 'new', at: on.clock.now() / 1e6 });
-      for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
+        const owner = store();
+        await owner.claim(['starts', 'fails']);
+        await handle('fails', new PermanentError('still no tariff'));
+        await owner.abandon(['fails']);
+        await add({ id: 'new', at: on.clock.now() / 1e6 });
+        for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
 
-      expect(await stored()).toEqual(['new']);
-    });
+        expect([await stored(), await selection.countLeft!()]).toEqual([[...left, 'new'].sort(), left.length]);
+      },
+    );
   });
 });

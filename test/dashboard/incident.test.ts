@@ -209,11 +209,23 @@ forEachDriver(driver => {
     const single = await visitor.post(replays, { action: 'discard-dead-letter', id: 'running', consumer: 'billing' });
 
     expect(textOf(preview.text)).toMatch(
-      /Discard 1 dead letter\?.*1 can’t be discarded, because its replay is running/,
+      /Discard 1 dead letter\?.*1 won’t be discarded, because its replay has started/,
     );
     expect(await follow(result)).toContain('Discarded: 1. Started replays that remain, and may take effect: 1.');
     expect(await follow(single)).toContain('wasn’t discarded, because its replay is running');
     expect(await stored()).toEqual(['running']);
+  });
+
+  test('a discard by consumer leaves the replay that waits for its retry, as its preview says', async () => {
+    await add({ id: 'retrying', state: 'queued', receipt: 'failed', at: null }, { id: 'dead' });
+    const [address] = linksIn(await visitor.get({ ...list, consumer: 'billing' }), 'Discard all');
+
+    const preview = await visitor.get(address!);
+    const result = await visitor.post(address!, confirmationIn(preview));
+
+    expect(textOf(preview.text)).toMatch(/Discard 1 dead letter\?.*1 won’t be discarded/);
+    expect(await follow(result)).toContain('Discarded: 1. Started replays that remain, and may take effect: 1.');
+    expect(await stored()).toEqual(['retrying']);
   });
 
   test('a discard says if a message has changed since its preview', async () => {

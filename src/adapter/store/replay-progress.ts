@@ -114,7 +114,13 @@ function mayBeMember({ message_id: id, consumer, error }: StartedRow, { isMember
   return errors.some(each => isMember?.({ id, consumer, error: each }) !== false);
 }
 
-function toStarted(row: StartedRow, { isByFailure }: InboxScope): StartedReplay {
-  const status = isByFailure ? 'uncertain' : Number(row.is_running) === 1 ? 'running' : 'retrying';
+/** A started replay isn't listed, so only a caller who names it means to discard it. */
+export function namesReplays({ ids, keys, isByFailure }: InboxScope): boolean {
+  return (ids ?? keys) !== undefined && !isByFailure;
+}
+
+function toStarted(row: StartedRow, scope: InboxScope): StartedReplay {
+  const isErasable = namesReplays(scope) && Number(row.is_running) === 0;
+  const status = isErasable ? 'retrying' : scope.isByFailure ? 'uncertain' : 'running';
   return { id: row.message_id, consumer: row.consumer, receivedAt: dateOf(Number(row.received_at)), status };
 }

@@ -162,8 +162,8 @@ export async function discardDeadLetters(invocation: Invocation): Promise<ExitCo
     [started.retrying, 'with a replay that waits for a retry or a delivery'],
     [counts.unstored, 'not stored'],
     [counts.unreadable, 'unreadable'],
-    [started.running, 'skipped: running, or retried by the broker'],
-    [started.uncertain, 'skipped: a started replay may match, but has lost its error and time of failure'],
+    [started.running, 'skipped: running, retried by the broker, or a started replay not selected by ID or --key'],
+    [started.uncertain, 'skipped: a started replay may match, but has lost its time of failure'],
   ]);
 
   const warning = await unstoredWarning(jobs, preview.typed);
@@ -217,7 +217,7 @@ async function reportRunning(invocation: Invocation, filter: InboxFilter, runnin
     `Not discarded: ${messages} whose replay or retry has started, and may take effect.`,
   );
   const advice =
-    'Try again when they are dead letters, or if they are stored and readable, while they wait for a retry';
+    'Discard them by ID when they are dead letters, or if they are stored and readable, while they wait for a retry';
   if (ids.length > 0) output.line(`${advice}: ${named}`);
 }
 

@@ -61,8 +61,8 @@ export interface ReplayProgress {
 export interface StartedReplay extends ReceiptName {
   readonly receivedAt: Date;
   /**
-   * A discard erases only a `retrying` one. `running`: its handler may be running. `uncertain`: the filter selects by the
-   * error or the time of a failure, which the start of the replay has reset.
+   * A discard erases only a `retrying` one. `running`: its handler may be running, or the filter has no `ids` or `keys`.
+   * `uncertain`: the filter needs the time of its failure, which the start of the replay has cleared.
    */
   readonly status: 'retrying' | 'running' | 'uncertain';
 }

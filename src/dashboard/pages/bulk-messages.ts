@@ -145,7 +145,7 @@ async function discardWarnings({ query, authorized }: Context, selection: Select
     isUnfiltered &&
       `This erases every dead letter of ${consumer === undefined ? 'every' : 'this'} consumer, whatever its error.`,
     running > 0 &&
-      `${numberText(running)} can’t be discarded, because ${running === 1 ? 'its replay is' : 'their replays are'} running. ${runningAdvice}`,
+      `${numberText(running)} won’t be discarded, because ${running === 1 ? 'its replay has' : 'their replays have'} started. ${runningAdvice}`,
     uncertain > 0 &&
       `${numberText(uncertain)} started ${uncertain === 1 ? 'replay' : 'replays'} won’t be discarded. ${uncertainAdvice}`,
     await unstoredWarning(authorized.allScopes(), filter),
@@ -153,7 +153,7 @@ async function discardWarnings({ query, authorized }: Context, selection: Select
 }
 
 export const uncertainAdvice =
-  'A started replay has lost its error and time of failure, so it may or may not belong to the selection. Check each under Replays.';
+  'A started replay has lost its time of failure, so it may or may not belong to the selection. Check each under Replays.';
 
 export const runningAdvice =
   'Under Replays, you can discard one while it waits for a retry, if it is stored and readable.';
