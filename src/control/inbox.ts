@@ -62,7 +62,8 @@ export interface KeptDeadLetters {
   /** Returns a stored message with its unmasked content, until it is processed or discarded. Otherwise null. */
   get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
   /**
-   * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Messages that
+   * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Those that were
+   * stored without a key or without order run concurrently, in any order. Messages that
    * aren't stored, aren't replayable or already wait for their replay count as `matched`, and stay unchanged.
    * Logs the warning `replay_overtakes` if it leaves older dead letters behind that may have the key of a queued one.
    * Unstored ones count too, but with `ids` or `keys` it looks for them only among the 100 oldest dead letters.

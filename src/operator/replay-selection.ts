@@ -7,6 +7,7 @@ import {
 } from '../core/internal-api/inbox-summary.ts';
 import { findOvertaken, holdsBack } from '../core/internal-api/replay-order.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../index.ts';
+import { numberText } from './format.ts';
 
 /** An application's own inbox may lack `replayAll()`. */
 type Inbox = InboxControl &
@@ -135,6 +136,14 @@ export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFi
 
 export const interleavedWarning =
   'Some unstored messages are newer than stored ones, and could run before them. To keep the order, redeliver them first, so that a consumer with keepDeadLetters stores them, and replay afterwards.';
+
+/** Empty if every stored message that a replay would queue has an order. */
+export function unorderedWarnings({ counts, ordered, isMore }: SelectionPreview): string[] {
+  const count = counts.stored - ordered.length;
+  const letters = `${numberText(count, isMore)} ${count === 1 ? 'was' : 'were'} stored without a key or without order`;
+
+  return count === 0 ? [] : [`${letters}, and will run concurrently with the others, in any order.`];
+}
 
 /** Counts the stored messages that a replay holds back for any of the waiting ones. */
 export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ...waiting: readonly Waiting[]): number {

@@ -49,6 +49,20 @@ forEachDriver(driver => {
       expect([(await listed()).length, await queued()]).toEqual([6, ['requested']]);
     });
 
+    test('counts the letters that will run in any order, and promises no order for them', async () => {
+      await add(
+        { id: 'ordered', stored: 'stored', key: 'a' },
+        { id: 'without key', stored: 'stored' },
+        { id: 'without order', stored: 'stored', key: 'b', ordered: false },
+        { id: 'requested', stored: 'queued' },
+      );
+      const { out } = await operator.types(...replay);
+
+      expect(out).toContain('! 2 were stored without a key or without order, and will run concurrently');
+      expect(out).not.toContain('oldest first');
+      expect((await operator.types(...replay, '--key', 'a')).out).not.toContain('any order');
+    });
+
     test('replays both kinds, leaves unreadable ones, and prints the next steps', async () => {
       await addEachKind();
       const { code, out } = await new Operator(on, { answers: ['y'] }).types(...replay);

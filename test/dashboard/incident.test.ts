@@ -228,6 +228,16 @@ forEachDriver(driver => {
     expect(await stored()).toEqual(['retrying']);
   });
 
+  test('the preview of a replay counts the letters that will run in any order', async () => {
+    const replayAll = { page: 'bulk-messages', do: 'replay-all-dead-letters' };
+    await add({ id: 'without key', ordered: false }, { id: 'without order', key: 'k', ordered: false });
+    expect(await read(replayAll)).not.toContain('oldest first');
+
+    await add({ id: 'ordered', key: 'a' });
+    expect(await read(replayAll)).toMatch(/oldest first for each key.*2 were stored without a key or without order/);
+    expect(await read({ ...replayAll, key: 'a' })).not.toContain('any order');
+  });
+
   test('a discard says if a message has changed since its preview', async () => {
     await add({ id: 'a' }, { id: 'b' });
     const preview = await visitor.get(discardAll);

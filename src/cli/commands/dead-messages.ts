@@ -10,6 +10,7 @@ import {
   limitedTo,
   previewSelection,
   replaySelection,
+  unorderedWarnings,
   type SelectionPreview,
   type SelectionReplay,
 } from '../../operator/replay-selection.ts';
@@ -44,7 +45,7 @@ const filterOptions: Options = {
 export const replayMessages: Command = {
   name: 'messages replay',
   args: '[ID CONSUMER]',
-  summary: 'Replays dead letters, oldest first: received messages that failed permanently.',
+  summary: 'Replays dead letters (received messages that failed permanently), oldest first for each key.',
   options: { ...consumerOption, ...filterOptions },
   examples: [
     'messages replay 0197f3c2-0000-7000-8000-000000000001 billing',
@@ -77,8 +78,10 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
   const { filter, preview } = await select(invocation, 'replay');
   const { stored, unstored, replaying, unreadable } = preview.counts;
   const count = stored + unstored;
+  const unordered = unorderedWarnings(preview);
+  const order = unordered.length === 0 ? ', oldest first' : '';
 
-  await printPreview(invocation, preview, `${formatCount(count, 'dead letter')} would be replayed, oldest first`);
+  await printPreview(invocation, preview, `${formatCount(count, 'dead letter')} would be replayed${order}`);
   printCounts(output, [
     [stored, 'stored'],
     [unstored, 'not stored'],
@@ -87,6 +90,7 @@ async function replayMatching(invocation: Invocation): Promise<ExitCode> {
   ]);
   if (unstored > 0) output.line(styled('yellow', '! '), resetWarning);
   for (const warning of [
+    ...unordered,
     ...(preview.isInterleaved ? [interleavedWarning] : []),
     ...heldBackWarnings(preview),
     ...(await leftOutWarnings(jobs.inbox, preview.typed, preview)),

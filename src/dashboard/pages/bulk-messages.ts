@@ -32,6 +32,7 @@ import {
   leftOutWarnings,
   limitedTo,
   previewSelection,
+  unorderedWarnings,
   type DeadLetterKind,
   type SelectionPreview,
   type Waiting,
@@ -166,6 +167,7 @@ async function orderWarnings({ authorized }: Context, selection: Selection): Pro
     `${numberText(count, isMore)} stored dead letter${count === 1 ? '' : 's'} with a key`;
 
   return [
+    ...unorderedWarnings(selection),
     selection.isInterleaved && interleavedWarning,
     held > 0 && `${stored(held)} will stay held back. ${heldBackAdvice}`,
     mayBeHeld > 0 &&
@@ -198,7 +200,7 @@ function filterText(query: URLSearchParams, filter: InboxFilter, sample: readonl
 }
 
 const replayTexts: Readonly<Record<DeadLetterKind, readonly [label: string, effect: string]>> = {
-  stored: ['stored', 'their consumers start within about 15 seconds, oldest first for each key.'],
+  stored: ['stored', 'their consumers start within about 15 seconds.'],
   unstored: ['not stored', 'each waits for you to redeliver it from your broker, unless this outbox can resend it.'],
   replaying: [
     'already requested',
@@ -207,12 +209,13 @@ const replayTexts: Readonly<Record<DeadLetterKind, readonly [label: string, effe
   unreadable: ['unreadable', 'unchanged. They can only be discarded.'],
 };
 
-function replayEffects({ counts, count, isMore }: Selection): Content[] {
+function replayEffects({ counts, count, isMore, ordered }: Selection): Content[] {
   return [
     ...Object.entries(replayTexts).map(([kind, [label, effect]]) => {
       const n = counts[kind as DeadLetterKind];
       return n > 0 && html`<strong>${numberText(n, isMore)} ${label}:</strong> ${effect}`;
     }),
+    ordered.length > 0 && 'Those with an ordering key run oldest first for each key.',
     count > 0 && 'Deploy your fix first. A message is replayed even if a newer one with its key has been processed.',
   ];
 }
