@@ -106,6 +106,55 @@ forEachDriver(driver => {
       expect(await stuck()).toMatchObject([{ consumers: ['billing', 'shipping'], count: 3 }]);
     });
 
+    describe('beside other replays', () => {
+      /** Leaves a replay as its consumer does. */
+      async function addReplay(id: string, state: 'claimed' | 'succeeded', consumer = 'billing') {
+        const now = on.clock.now();
+        const receipt = { receipt: 'processed', state: null, at: now / 1e6 } as const;
+        await add({
+          id,
+          consumer,
+          ...(state === 'claimed' ? { receipt: 'failed', state: 'running', at: null } : receipt),
+        });
+        await execute(`update durable_inbox_message set failure_count = 0 where message_id = ?`, [id]);
+        await execute(`update durable_inbox_content set due_at = ? where message_id = ?`, [now + 60_000_000, id]);
+      }
+
+      test.each([true, false])('are spared until `maxMessageLag` after a success (claim: %p)', async isClaimed => {
+        await add({ id: 'waiting', state: 'queued' });
+        await addReplay('done', 'succeeded');
+        if (isClaimed) await addReplay('next', 'claimed');
+        expect(await stuck()).toEqual([]);
+
+        on.clock.advance(301_000);
+        expect(await stuck()).toMatchObject([{ count: 1 }]);
+      });
+
+      test("aren't spared by a claim, a discard, a live message or another consumer's success", async () => {
+        const processed = { receipt: 'processed', state: null, at: on.clock.now() / 1e6 } as const;
+        await add({ id: 'waiting', state: 'queued' }, { id: 'retried', ...processed }, { id: 'live', ...processed });
+        await execute(
+          `update durable_inbox_message set failure_count = 0, last_error = null where message_id = 'live'`,
+        );
+        await addReplay('hanging', 'claimed');
+        await addReplay('discarded', 'claimed');
+        await on.jobs.inbox.discard({ ids: ['discarded'] }, { limit: 1 });
+        await addReplay('other', 'succeeded', 'shipping');
+
+        expect(await stuck()).toMatchObject([{ consumers: ['billing'], count: 1 }]);
+      });
+
+      test("are counted for a source without a consumer, behind another source's backlog", async () => {
+        await add(...Array.from({ length: 150 }, (_, n) => ({ id: `m${n}`, state: 'queued' as const })));
+        await add({ id: 'orphan', state: 'queued' });
+        await execute(`update durable_inbox_content set source = 'retired', due_at = 2 where message_id = 'orphan'`);
+        await addReplay('done', 'succeeded');
+        await addReplay('next', 'claimed');
+
+        expect(await stuck()).toMatchObject([{ count: 1 }]);
+      });
+    });
+
     test('leave out the rows without a consumer', async () => {
       await add({ id: 'a' }, { id: 'announcement', consumer: '', state: 'queued' });
 

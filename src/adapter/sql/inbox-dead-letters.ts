@@ -267,15 +267,39 @@ export function overdueConsumers({ content, syntax }: Tables, before: Micros) {
   `;
 }
 
+/** Bounds the reads of a health check during a large replay. */
+const maxExamined = 10_000;
+
+/** Has a row if a replay of the consumer has succeeded since a time. Only a replay leaves an error without a failure. */
+export function recentReplay({ inbox, syntax }: Tables, consumer: string, since: Micros): Statement {
+  return sql`
+    select 1 as found from (
+      select consumer, failure_count, case when last_error <> ${discardedByOperator} then 1 end as has_error from ${inbox}
+      where state = 'processed' and finished_at is not null and finished_at >= ${since}
+      order by finished_at desc limit ${syntax.limit(maxExamined)}
+    ) as r
+    where consumer = ${consumer} and failure_count = 0 and has_error = 1
+    limit 1
+  `;
+}
+
+export function claimedSources({ content, syntax }: Tables, consumer: string, now: Micros) {
+  return sql<TableRow<'content', 'source'>>`
+    select distinct source from ${content} ${syntax.useIndex('durable_inbox_content_due')}
+    where consumer = ${consumer} and due_at > ${now} and state = 'running'
+  `;
+}
+
 /** Has a row for each overdue replay that hasn't started. A started one has an unfinished receipt: see `stuckReceipts`. */
-export function overdueReplays(t: Tables, consumer: string, before: Micros, limit: number) {
+export function overdueReplays(t: Tables, consumer: string, before: Micros, limit: number, except: readonly string[]) {
   return sql<TableRow<'content', 'consumer'>>`
     select consumer from (
-      select message_id, consumer from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
+      select message_id, consumer, source from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
       where consumer = ${consumer} and due_at < ${before}
-      order by due_at limit ${t.syntax.limit(limit)}
+      order by due_at limit ${t.syntax.limit(except.length > 0 ? maxExamined : limit)}
     ) as c
-    where ${isDeadLetter(t, {})}
+    where not (1 = 1 ${oneOf(sql`source`, except)}) and ${isDeadLetter(t, {})}
+    limit ${t.syntax.limit(limit)}
   `;
 }
 

@@ -13,7 +13,14 @@ import type {
 import type { MessageQuery } from '../../core/internal-api/message-search.ts';
 import { contentOf } from '../../core/messages/message.ts';
 import { noteOf } from '../../core/stores/audit-note.ts';
-import { listDeadLettered, overdueConsumers, overdueReplays, type ReceiptKey } from '../sql/inbox-dead-letters.ts';
+import {
+  claimedSources,
+  listDeadLettered,
+  overdueConsumers,
+  overdueReplays,
+  recentReplay,
+  type ReceiptKey,
+} from '../sql/inbox-dead-letters.ts';
 import { hasFailedAgain } from '../sql/inbox-content.ts';
 import { discardedError, readReceipts, receiptExists, reviveReceipts, stuckReceipts } from '../sql/inbox.ts';
 import { readMessage, resendSentMessage } from '../sql/outbox.ts';
@@ -127,7 +134,14 @@ export class MikroOrmInboxQueries implements InboxQueries {
     const rows = [];
     for (const { consumer } of consumers) {
       if (rows.length >= limit) break;
-      rows.push(...(await read(overdueReplays(tables, consumer, overdueBefore, limit))));
+      // A claim alone is no progress, because a handler may hang. It tells which source the successes belong to.
+      const hasProgress = (await read(recentReplay(tables, consumer, overdueBefore))).length > 0;
+      const claimed = hasProgress ? await read(claimedSources(tables, consumer, this.#deps.clock.now())) : [];
+      // Between two replays of one key, nothing is claimed.
+      if (hasProgress && claimed.length === 0) continue;
+
+      const except = claimed.map(row => row.source);
+      rows.push(...(await read(overdueReplays(tables, consumer, overdueBefore, limit, except))));
     }
 
     return rows;
