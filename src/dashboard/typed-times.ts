@@ -77,8 +77,10 @@ export function withResolvedTimes(reader: Reader, page: PageName): URLSearchPara
 
 function resolvedText(reader: Reader, page: PageName, text: string): string {
   const { at, duration, isLocal } = typedTime(reader, text);
+  // Every replica reads a date as UTC.
+  const isUtcDate = /^[\d-]{10}$/.test(text) && !reader.query.get('zone');
   // The list links to this preview with absolute times. Any other link leaves open which clock its author read.
-  if (page === 'bulk-messages' && isLocal && !reader.query.get('zone')) {
+  if (page === 'bulk-messages' && isLocal && !isUtcDate && !reader.query.get('zone')) {
     throw invalidValue('time', text, `It has no time zone. ${offsetAdvice} Or use the filter of the dead letters.`);
   }
   // The confirmation of a bulk action on jobs reads its filter from the URL, where a duration would move on.
@@ -86,7 +88,7 @@ function resolvedText(reader: Reader, page: PageName, text: string): string {
     return duration;
   }
 
-  // Every replica reads a date as UTC, but the list of dead letters must not pass one to its preview.
-  const isUtcDate = /^[\d-]{10}$/.test(text) && !reader.query.get('zone') && page !== 'messages';
-  return isUtcDate || /^[\d-]{10}T[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text) ? text : at.toISOString();
+  // The list of dead letters shows the instant that its bulk actions will use.
+  const isKeptDate = isUtcDate && page !== 'messages';
+  return isKeptDate || /^[\d-]{10}T[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text) ? text : at.toISOString();
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { inboxSummary, isUnclaimed } from '../../src/operator/queries/incident.ts';
-import { PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
+import { InboxContent, PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
@@ -34,6 +34,14 @@ forEachDriver(driver => {
       `update durable_inbox_message set state = 'processing', token = 't', lease_until = ? where message_id = ?`,
       [on.clock.now() + ms * 1000, id],
     );
+
+  test('the document of an announcement is JSON, like that of a message', async () => {
+    // SQLite has one writer, and so needs none.
+    const id = await store().announcements?.add();
+
+    const rows = await on.orm.em.fork().find(InboxContent, {});
+    expect(rows.map(({ document }) => JSON.parse(document))).toEqual(id === undefined ? [] : [{}]);
+  });
 
   describe('the summary', () => {
     test('follows replays from their request to their end', async () => {

@@ -116,13 +116,17 @@ forEachDriver(driver => {
     expect((await visitor.get({ ...page, [name]: '14.00' })).status).toBe(400);
   });
 
-  test('without a zone, a list reads UTC and shows it, and the preview of dead letters refuses', async () => {
+  test('without a zone, a list reads UTC and shows it, and the preview of dead letters takes only a date', async () => {
     const target = targetOf(await visitor.get({ page: 'jobs', from: '2026-03-05T14:00' }));
     expect(textOf((await visitor.get(target)).text)).toContain('From 2026-03-05 14:00:00 UTC');
     expect((await visitor.get({ page: 'jobs', from: '2026-03-05T14:00', since: iso(0) })).status).toBe(200);
     expect(targetOf(await visitor.get({ ...list, since: '2026-03-05' })).since).toBe('2026-03-05T00:00:00.000Z');
 
-    expect(textOf((await visitor.get({ ...discardAll, since: '2026-03-05' })).text)).toContain('It has no time zone');
+    expect(textOf((await visitor.get({ ...discardAll, since: '2026-03-05T14:00' })).text)).toContain(
+      'has no time zone',
+    );
+    const replayAll = { page: 'bulk-messages', do: 'replay-all-dead-letters', since: '2020-01-01' };
+    expect(textOf((await visitor.get(replayAll)).text)).toMatch(/2020.*00:00:00 UTC/);
   });
 
   test('`from` narrows a time range', () => {

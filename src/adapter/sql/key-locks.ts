@@ -5,6 +5,7 @@ import type { Tables } from './tables.ts';
 
 /** The `consumer` of the rows in the content table that are no dead letters. No consumer has this name. */
 const noConsumer = '';
+/** `document` is `{}`, because applications parse that column of every row. */
 const columns = ['message_id', 'consumer', 'source', 'ordered', 'ordinal', 'state', 'document'] as const;
 
 /**
@@ -15,7 +16,7 @@ const columns = ['message_id', 'consumer', 'source', 'ordered', 'ordinal', 'stat
 export function lockNames(t: Tables, names: readonly string[]): [insert: Statement, erase: Statement] {
   // The order keeps two batches from deadlocking.
   const sorted = [...new Set(names)].sort();
-  const rows = values(sorted.map(name => [name, noConsumer, '', false, 0, 'unreadable', '']));
+  const rows = values(sorted.map(name => [name, noConsumer, '', false, 0, 'unreadable', '{}']));
 
   return [
     // On MySQL, a plain insert waits for a shared lock, so that two waiters would deadlock.
@@ -29,7 +30,7 @@ export function insertAnnouncement(t: Tables, id: string, consumer: string): Com
   return t.syntax.insertNew({
     table: t.content,
     columns: [...columns, 'due_at'],
-    rows: [[id, noConsumer, consumer, false, 0, 'running', '', 0]],
+    rows: [[id, noConsumer, consumer, false, 0, 'running', '{}', 0]],
     returning: ['state'],
   });
 }
