@@ -16,7 +16,6 @@ type Inbox = InboxControl &
     readonly [findStartedReplays]?: (filter: InboxFilter) => Promise<readonly StartedReplay[]>;
   };
 
-/** `replaying`: stored, and its replay is already requested. */
 export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
 
 export function kindOf({ stored }: Pick<DeadLetteredMessage, 'stored'>): DeadLetterKind {

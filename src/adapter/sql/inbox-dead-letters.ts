@@ -36,7 +36,7 @@ const deadLetterColumns = columnsOf('inbox', [
 ]); // prettier-ignore
 const listedStates = ['dead_lettered', 'failed', 'processing'].map(state => new Raw(`'${state}'`));
 
-/** Dead-lettered messages and those that their broker discards (see `listNearLimit`), the most recent first. */
+/** The most recent first. */
 export function listDeadLettered(t: Tables, filter: InboxFilter, after: MessagePosition | null, limit: number) {
   return sql<Selected<typeof deadLetterColumns>>`${newestOf(t, sql`${deadLetterColumns}`, filter, after, limit)}`;
 }

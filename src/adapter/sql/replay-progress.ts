@@ -97,7 +97,7 @@ function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): 
     : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer}) is true ${hasKey}`;
 }
 
-/** A reset receipt has no time of failure. Only its arrival, which was earlier, can rule out `before`. */
+/** Only the arrival, which preceded the failure, can rule out `before`. */
 function isStarted({ since: _, ...filter }: InboxFilter): Statement {
   return sql`r.state <> 'processed' and r.finished_at is null ${receiptConditions(filter, sql`r.received_at`)}`;
 }

@@ -176,7 +176,6 @@ export class MikroOrmInboxQueries implements InboxQueries {
     return isListed && content.state !== 'unreadable' ? 'already_requested' : 'not_dead_lettered';
   }
 
-  /** Replays a message that isn't stored: its next delivery is handled like the first. */
   async #reset(messageId: string, consumer: string, by: DoneBy): Promise<ReplayAnswer> {
     const { session, clock, hints } = this.#deps;
     const { tables, atomically } = session;

@@ -57,13 +57,10 @@ export interface ReplayProgress {
   readonly idleSince: Date | null;
 }
 
-/** A replay that its consumer has begun and not finished. It is no longer listed as a dead letter. */
+/** See the table of states in `inbox-content.entity.ts`. */
 export interface StartedReplay extends ReceiptName {
   readonly receivedAt: Date;
-  /**
-   * A discard erases only a `retrying` one. `running`: its handler may be running, or the filter has no `ids` or `keys`.
-   * `uncertain`: the filter needs the time of its failure, which the start of the replay has cleared.
-   */
+  /** A discard with the same filter erases only a `retrying` one. `uncertain`: the filter may or may not match it. */
   readonly status: 'retrying' | 'running' | 'uncertain';
 }
 
