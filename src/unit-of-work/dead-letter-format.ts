@@ -23,7 +23,7 @@ export function snapshotOf(message: Message): Message {
 }
 
 /** @throws Error if the message is too large, or a replay wouldn't get it back unchanged */
-export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes: number): string {
+export function documentOf({ message, key, isKeyExplicit, trace, delivery }: Envelope, maxBytes: number): string {
   const tooLarge = () => new Error(`It has more than ${maxBytes} bytes as JSON.`);
   const { id: _, name: __, version: ___, content, ...added } = message;
   if (content.length > maxBytes) throw tooLarge();
@@ -36,6 +36,7 @@ export function documentOf({ message, key, trace, delivery }: Envelope, maxBytes
     // The key comes first, so that a list can read it without the content.
     key,
     content,
+    isKeyExplicit,
     trace: { ...traceContextOf(trace), ...(baggage !== null && { baggage }) },
     ...(Object.keys(added).length > 0 && { added: serialized(added) }),
     ...(delivery && { delivery: serialized(delivery) }),
@@ -62,9 +63,10 @@ export function laneOf(source: string, partition = ''): string {
 }
 
 export function envelopeOf(receipt: Omit<Message, 'content'>, document: string): Envelope {
-  const { content, key, trace, added, delivery } = JSON.parse(document) as DeadLetterDocument;
+  const { content, key, isKeyExplicit, trace, added, delivery } = JSON.parse(document) as DeadLetterDocument;
+  const message = { ...deserialized(added), ...receipt, content };
 
-  return { message: { ...deserialized(added), ...receipt, content }, key, trace, delivery: deserialized(delivery) };
+  return { message, key, isKeyExplicit, trace, delivery: deserialized(delivery) };
 }
 
 function deserialized(text: string | undefined): object | undefined {

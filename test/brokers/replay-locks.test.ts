@@ -77,6 +77,10 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
         ['warns once if a `key` function was added', null, {}, { key: (_: unknown) => 'order:42' }, 1],
         ['warns once if all messages now share a key', null, {}, { key: () => 'all' }, 1],
         ["warns once if the consumer now orders by the sender's key", 'order:42', unordered, {}, 1],
+        ["warns once if a `key` function replaces the sender's key", 'order:42', {}, { key: () => 'all' }, 1],
+        ["warns once if the sender's key replaces a `key` function", 'order:42', { key: () => 'all' }, {}, 1],
+        ["doesn't warn if the `key` function has stayed", null, { key: () => 'all' }, { key: () => 'all' }, 0],
+        ["doesn't warn if the consumer no longer keeps an order", 'order:42', {}, unordered, 0],
         ["doesn't warn if the consumer still keeps no order", 'order:42', unordered, unordered, 0],
         ["doesn't warn if the sender sets no key", null, {}, {}, 0],
       ])('%s', async (_, key, before, after, warnings) => {

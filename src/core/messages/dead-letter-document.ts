@@ -6,6 +6,8 @@ export interface DeadLetterDocument {
   readonly place?: DeadLetterPlace | undefined;
   readonly content: string;
   readonly key: string | null;
+  /** Whether the consumer had a `key` option. Versions up to 1.5.0 don't store it. */
+  readonly isKeyExplicit?: boolean | undefined;
   readonly trace?: Partial<TraceContext>;
   /** The properties that `read` has added, from `v8.serialize()` and in base64. JSON would silently change a Buffer. */
   readonly added?: string;

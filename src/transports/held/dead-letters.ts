@@ -22,8 +22,8 @@ interface DeadLettersParts<Delivery> extends Omit<KeeperParts, 'isOnlyCopy' | 'o
   readonly read: (delivery: Delivery) => Received | null;
   /** Throws what the consumer's `key` option throws. */
   readonly keyOf: (delivery: Delivery) => string | null;
-  /** Whether the consumer's `key` option might give a key to this replay, which has none. */
-  readonly mayOrder: (replay: Envelope) => boolean;
+  /** Undefined if the consumer orders by the sender's key. */
+  readonly keyOption: ((delivery: Delivery) => string | null) | undefined;
   readonly attempt: (envelope: Envelope, locking?: KeyLocking) => Promise<TryResult>;
 }
 
@@ -116,9 +116,9 @@ export class DeadLetters<Delivery> {
       this.#hasWarnedOfLimit = true;
       this.#parts.status.limitBypassed(this.#limitOption);
     }
-    if (envelope.key === null && !this.#hasWarnedOfOrder && this.#parts.mayOrder(envelope)) {
+    if (!this.#hasWarnedOfOrder && mayHaveOldKey(envelope, this.#parts.keyOption)) {
       this.#hasWarnedOfOrder = true;
-      this.#parts.status.replayedWithoutOrder(envelope.message.id);
+      this.#parts.status.replayedWithOldKey(envelope.message.id);
     }
 
     const copy = () => ({ ...envelope, message: snapshotOf(envelope.message) });
@@ -194,12 +194,25 @@ export class DeadLetters<Delivery> {
     const { keyOf, addressOf, partitions } = this.#parts.source;
     const arrivedAt = (this.#lastArrival = Math.max(Date.now() * 1000, this.#lastArrival + 1));
     // An operator can search by the sender's key, even if this consumer keeps no order.
-    const keyed = { key: key ?? keyOf(delivery), isOrdered: key !== null };
+    const keyed = { key: key ?? keyOf(delivery), isOrdered: key !== null, isKeyExplicit: !!this.#parts.keyOption };
     const origin = { source: addressOf(delivery), partition: partitions?.partitionOf(delivery) };
     const place = { position, sentAt, isRedelivery, arrivedAt, ordinal };
     const letter = { message: snapshotOf(message), ...keyed, ...origin, ...place, trace, unreadable };
 
     return new DeadLetterKeeper(this.#parts, letter, () => this.#asUnreadable(delivery));
+  }
+}
+
+/** Whether the consumer orders by key, and might give this replay another one. An edit of `key` can't be detected. */
+function mayHaveOldKey(replay: Envelope, keyOption: ((delivery: never) => string | null) | undefined): boolean {
+  if (keyOption === undefined) return replay.key === null ? !!replay.hasUnorderedKey : !!replay.isKeyExplicit;
+  if (replay.key !== null && replay.isKeyExplicit !== false) return false;
+
+  try {
+    // `() => null` keeps no order. A function without a parameter needs no delivery.
+    return keyOption.length > 0 || (keyOption(undefined as never) ?? null) !== null;
+  } catch {
+    return true;
   }
 }
 
