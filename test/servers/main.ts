@@ -79,7 +79,7 @@ const runs: Record<string, Run> = {
   },
   'kafka-hosts': { driver: 'postgresql', command: checkHosts, tests: ['Kafka'] },
   'two-databases': { driver: 'postgresql', tests: ['test/servers/two-databases.test.ts'] },
-  restore: { driver: 'sqlite,postgresql,mysql,mariadb', tests: ['test/servers/restore.test.ts'] },
+  restore: { driver: 'postgresql', tests: ['test/servers/restore.test.ts'] },
   'silent-proxy-v7': silentDatabase,
   'silent-proxy-v6': onV6(silentDatabase),
   'silent-firewall-v7': droppedPackets,

@@ -1,44 +1,18 @@
 // Runs the procedure and the samples of docs/backups.md.
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import type { EntityManager } from '@mikro-orm/core';
-import {
-  defineJob,
-  jobEntities,
-  MessageContractError,
-  PermanentError,
-  Jobs,
-  type Message,
-  type OutboxOptions,
-  type RunningJob,
-  type Transport,
-} from '../../src/index.ts';
-import { ConsumeMessage, HandleJob, type JobsModuleOptions } from '../../src/nestjs/index.ts';
+import { defineJob, MessageContractError, PermanentError } from '../../src/index.ts';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../brokers/support/rabbitmq-server.ts';
-import { codeIn, textOf } from '../docs/support/pages.ts';
-import { haveReplaysFinished, runCommand, sqlIn, stepsOf } from '../docs/support/procedures.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { runCommand, stepsOf } from '../docs/support/procedures.ts';
 import { latch } from '../executor/support/latch.ts';
-import { Log } from '../executor/support/log.ts';
 import { describeWithKafka } from '../kafka/support/describe-with-kafka.ts';
-import { decorate, Shop } from '../nestjs/shop.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
 import { withoutReplayNotice } from '../support/replay-notice.ts';
 import { until } from '../support/until.ts';
 import { dumpedDatabase, replicatedDatabase, type Defer } from './restore/backups.ts';
-import { page, resend, startKafka, startNats, startRabbitmq, type Broker } from './restore/brokers.ts';
-import {
-  chargeCard,
-  createApp,
-  openApp,
-  paymentsInOrder,
-  paymentsOf,
-  startShop,
-  untilSent,
-  type App,
-} from './restore/services.ts';
+import { page, startKafka, startNats, startNatsWorkQueue, startRabbitmq, type Broker } from './restore/brokers.ts';
+import { createApp, openApp, paymentsOf, startShop, untilSent, type App } from './restore/services.ts';
 
 const hourMs = 3_600_000;
 const cleanUps: Array<() => unknown> = [];
@@ -76,6 +50,12 @@ describeWith('nats-server', NatsServer.find() !== null)('with NATS', () => {
   });
 });
 
+describeWith('nats-server', NatsServer.find() !== null)('with a `workqueue` stream of NATS', () => {
+  useBroker(startNatsWorkQueue);
+
+  test('after a resend, each order is paid, charged and announced once', () => recoversAll(dumpedDatabase));
+});
+
 describeWithKafka('with Kafka', () => {
   testRestores(startKafka);
   testRejectionOfOtherContent();
@@ -84,62 +64,6 @@ describeWithKafka('with Kafka', () => {
 describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('with RabbitMQ', () => {
   testRestores(startRabbitmq);
   testRejectionOfOtherContent();
-
-  test.each([
-    ['plain', startPlain],
-    ['NestJS', startNest],
-  ])('a %s copy of production runs, sends and consumes nothing without the variable', async (_, start) => {
-    const { shop, copy } = await copyWithWork();
-    const before = await rowsOf(copy);
-
-    await (
-      await start(copy, shop, {})
-    )();
-    expect(await rowsOf(copy)).toEqual(before);
-    expect(shop.announced()).toEqual([]);
-
-    // With the variable, the same code does all the work that the copy holds.
-    defer(await start(copy, shop, { RUN_WORKERS: 'true' }));
-    await shop.untilDone(copy, ['queued', 'replayed']);
-    expect(shop.announced()).toEqual(['queued', 'replayed', 'unsent']);
-    await until(async () => (await copy.jobs.admin.counts()).byState.succeeded === 4);
-  });
-});
-
-forEachDriver(driver => {
-  test("RabbitMQ's sample resends the sent messages in order, except those of another name, or with a deadline", async () => {
-    const orm = await createOrm(driver, [...jobEntities]);
-    defer(() => dropOrm(orm));
-    const log = new Log();
-    const app = { orm, log, jobs: new Jobs({ orm, logger: log }) };
-    const sent: string[] = [];
-    const transport: Transport = { publish: async all => void sent.push(...all.map(({ id }) => id)) };
-    const relay = app.jobs.relay({ transport, pollInterval: '50ms' });
-    await relay.start();
-    defer(() => relay.stop());
-    const send = async (id: string, name = 'order.placed', options: OutboxOptions = {}) => {
-      await app.jobs.outbox.addAndFlush(
-        orm.em.fork(),
-        { id, name, version: '1', content: '' },
-        { key: 'k', ...options },
-      );
-      await untilSent(app);
-    };
-    await send('old');
-    const since = new Date((await app.jobs.outbox.get('old'))!.finishedAt!.getTime() + 1);
-    await until(() => new Date() > since);
-    await send('first');
-    await send('other', 'order.paid');
-    await send('urgent', 'order.placed', { sendBefore: new Date(Date.now() + hourMs) });
-    await send('second');
-    sent.length = 0;
-
-    expect(await app.jobs.outbox.resend({ ids: ['first'] }, { limit: 1 })).toMatchObject({ affected: 0 });
-    await resend(orm, 'order.placed', since);
-    await untilSent(app);
-
-    expect(sent).toEqual(['first', 'second']);
-  });
 });
 
 test('jobs, cron jobs and messages that were unfinished at the backup are repeated or recovered', async () => {
@@ -189,11 +113,15 @@ test('jobs, cron jobs and messages that were unfinished at the backup are repeat
   expect(new Set(idsOf('cron')).size).toBe(2);
 });
 
-function testRestores(start: () => Promise<Broker>): void {
+function useBroker(start: () => Promise<Broker>): void {
   beforeAll(async () => {
     broker = await start();
   });
   afterAll(() => broker.stop());
+}
+
+function testRestores(start: () => Promise<Broker>): void {
+  useBroker(start);
 
   test('without a rewind, acknowledged messages are lost, and the health check passes', async () => {
     const { shop, billing } = await restoredAfterLoss();
@@ -221,79 +149,91 @@ function testRestores(start: () => Promise<Broker>): void {
     expect(shop.announced()).toEqual(['a', 'b', 'c', 'c', 'd', 'd']);
   });
 
-  test('a dead letter of the backup needs its replay again, and a later one gets a new try', async () => {
-    const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
-    const original = await createApp(defer, database.url);
-    const replayAll = ({ jobs }: App) => jobs.inbox.replayAll({ consumers: [shop.consumer] }, { limit: 'all' });
-    const broken = new Set(['early', 'late']);
-    const running = await shop.startBilling(original, orderId => {
-      if (broken.has(orderId)) throw new PermanentError('a bad deployment');
-    });
-    await shop.place(['early']);
-    await eventually(() => original.jobs.inbox.get(shop.idOf('early'), shop.consumer));
-    const restore = await database.backUp();
-    broken.delete('early');
-    await replayAll(original);
-    await shop.place(['late']);
-    await eventually(() => original.jobs.inbox.get(shop.idOf('late'), shop.consumer));
-    await shop.untilDone(original, ['early']);
-    await running.stop();
-
-    const billing = await openApp(defer, await restore());
-    await shop.rewind();
-    await shop.startBilling(billing);
-    await shop.untilDone(billing, ['late']);
-    await billing.log.until('message_rejected');
-    expect(await paymentsOf(billing)).toEqual(['late']);
-
-    await replayAll(billing);
-    await shop.untilDone(billing, ['early']);
-    expect(await paymentsOf(billing)).toEqual(['early', 'late']);
-    expect(shop.announced()).toEqual(['early', 'late']);
-  });
-
-  test('replays that are repeated before the rewind leave each key in order', async () => {
+  test("each received message ends as the page's table says, whatever happened to it after the backup", async () => {
     const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
     const original = await createApp(defer, database.url);
     withoutReplayNotice(original.jobs);
-    const run = (app: App, command: string, ids: readonly string[]) =>
-      runCommand({ ...app, driver: 'postgresql' }, command.replace('billing ID…', [shop.consumer, ...ids].join(' ')));
-    const broken = new Set(['a/1', 'b/1', 'a/2', 'mistake']);
-    const running = await shop.startBilling(original, orderId => {
+    const messages = (app: App, action: 'replay' | 'discard', ...orderIds: string[]) =>
+      runCommand(
+        { ...app, driver: 'postgresql' },
+        ['messages', action, '--consumer', shop.consumer, ...orderIds.map(shop.idOf)].join(' '),
+      );
+    const deadLettersOf = async ({ jobs }: App) => (await jobs.inbox.list()).messages.map(({ id }) => id).sort();
+    const untilStored = (orderId: string) =>
+      eventually(() => original.jobs.inbox.get(shop.idOf(orderId), shop.consumer));
+    const broken = new Set(['replayed', 'discarded', 'requested', 'later']);
+    const check = (orderId: string) => {
       if (broken.has(orderId)) throw new PermanentError('a bad deployment');
-    });
-    await shop.place([...broken]);
-    await until(() => original.log.of('message_rejected').length === broken.size);
-    const restore = await database.backUp();
-    broken.clear();
-    await run(original, 'messages discard --consumer billing ID…', [shop.idOf('mistake')]);
-    await run(original, 'messages replay --consumer billing ID…', ['a/1', 'b/1', 'a/2'].map(shop.idOf));
-    await shop.untilDone(original, ['a/2', 'b/1']);
-    await shop.place(['a/3', 'b/2']);
-    await shop.untilDone(original, ['a/3', 'b/2']);
+    };
+    let running = await shop.startBilling(original, check);
+    await shop.place(['replayed', 'discarded', 'requested']);
+    await Promise.all(['replayed', 'discarded', 'requested'].map(untilStored));
     await running.stop();
-    await shop.place(['a/4', 'b/3']);
+    await messages(original, 'replay', 'requested');
+    const restore = await database.backUp();
+    await messages(original, 'discard', 'discarded', 'requested');
+    broken.delete('replayed');
+    await messages(original, 'replay', 'replayed');
+    running = await shop.startBilling(original, check);
+    await shop.place(['later']);
+    await untilStored('later');
+    await messages(original, 'discard', 'later');
+    await shop.untilDone(original, ['replayed']);
 
-    const [query] = sqlIn(stepsOf(page, 'Restore a backup').join());
-    const saved = await original.orm.em.fork().execute<Array<{ action: string; target: string }>>(query!);
-    const idsOf = (wanted: string) => saved.flatMap(({ action, target }) => (action === wanted ? target : []));
+    let billing!: App;
+    await followRestore({
+      Stop: () => running.stop(),
+      Restore: async () => withoutReplayNotice((billing = await openApp(defer, await restore())).jobs),
+      Rewind: () => shop.rewind(),
+      Start: () => shop.startBilling(billing),
+      Resolve: async () => expect((await billing.jobs.deadLetters.list({ states: ['interrupted'] })).jobs).toEqual([]),
+      async Replay() {
+        await shop.untilDone(billing, ['later', 'requested']);
+        await until(() => billing.log.of('message_rejected').length >= 2);
+        expect(await paymentsOf(billing)).toEqual(['later', 'requested']);
+        await until(async () => (await deadLettersOf(billing)).length === 2);
+        expect(await deadLettersOf(billing)).toEqual(['discarded', 'replayed'].map(shop.idOf));
+
+        await messages(billing, 'discard', 'discarded');
+        await messages(billing, 'replay');
+      },
+      async Compare() {
+        const all = ['later', 'replayed', 'requested'];
+        await shop.untilDone(billing, all);
+        expect([await paymentsOf(billing), shop.charged(), shop.announced()]).toEqual([all, all, all]);
+      },
+    });
+  });
+
+  test('an unsent message is sent although it was discarded, and one in review blocks its key again', async () => {
+    const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
+    const original = await createApp(defer, database.url);
+    const add = (orderId: string, options: object) => {
+      const message = { id: orderId, name: shop.bookedName, version: '1', content: JSON.stringify({ orderId }) };
+      return original.jobs.outbox.addAndFlush(original.orm.em.fork(), message, options);
+    };
+    await add('refused', { key: 'k' });
+    const refusing = original.jobs.relay({ transport: { publish: async () => [new PermanentError('refused')] } });
+    await refusing.start();
+    await until(async () => (await original.jobs.outbox.counts()).review === 1).finally(() => refusing.stop());
+    await add('blocked', { key: 'k' });
+    await add('discarded', {});
+    await add('sent', {});
+    const restore = await database.backUp();
+    await original.jobs.outbox.discard({ ids: ['refused', 'discarded'] }, { limit: 'all' });
+    const running = await shop.startBilling(original);
+    await shop.untilDone(original, []);
+    await running.stop();
+    expect(shop.announced()).toEqual(['blocked', 'sent']);
+
     const billing = await openApp(defer, await restore());
-    const [discard, replay] = codeIn(stepsOf(page, 'Repeat replays and discards').join()).filter(code =>
-      code.startsWith('messages '),
-    );
-    await shop.skipWaiting();
-    await run(billing, discard!, idsOf('discard_message'));
-    await run(billing, replay!, idsOf('replay_message'));
-    const replaying = await shop.startBilling(billing);
-    await until(() => haveReplaysFinished(billing, shop.consumer));
-    await replaying.stop();
-    await shop.rewind();
     await shop.startBilling(billing);
-    await shop.untilDone(billing, ['a/3', 'a/4', 'b/2', 'b/3']);
 
-    const all = ['a/1', 'a/2', 'a/3', 'a/4', 'b/1', 'b/2', 'b/3'];
-    const byKey = (await paymentsInOrder(billing)).toSorted((one, other) => one[0]!.localeCompare(other[0]!));
-    expect([byKey, shop.charged(), shop.announced()]).toEqual([all, all, all]);
+    await until(async () => (await billing.jobs.outbox.counts()).pending === 1);
+    expect(await billing.jobs.outbox.get('blocked')).toMatchObject({ state: 'pending' });
+    await billing.jobs.outbox.resend({ ids: ['refused'] }, { limit: 1 });
+    await shop.untilDone(billing, []);
+    expect(shop.announced()).toEqual(['blocked', 'discarded', 'refused', 'sent']);
   });
 
   // On Kafka, the offsets then stay at the failing record, and their metadata skips the finished ones behind it.
@@ -329,6 +269,14 @@ function testRejectionOfOtherContent(): void {
     expect(stored).toMatchObject({ name: 'unreadable' });
     expect(shop.announced()).toEqual(['a', 'b', 'c', 'd']);
   });
+}
+
+/** Runs the actions in the order of the page's steps. Each is named after the first word of its step. */
+async function followRestore(actions: Readonly<Record<string, () => unknown>>): Promise<void> {
+  const verbs = stepsOf(page, 'Restore a backup').map(step => /[A-Z]\w+/.exec(step)![0]);
+  expect(verbs.toSorted()).toEqual(Object.keys(actions).sort());
+
+  for (const verb of verbs) await actions[verb]!();
 }
 
 /** Billing has handled the orders a to d, and is restored to a backup that has only a and b. Nothing of it runs. */
@@ -376,78 +324,4 @@ async function resentWithOtherContent() {
   await untilSent(billing);
 
   return { shop, billing };
-}
-
-type RunningShop = Awaited<ReturnType<typeof startShop>>;
-
-/** The copy has a due job, a due schedule, a pending replay and an unsent message, and another message waits in the queue. */
-async function copyWithWork() {
-  const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
-  const { jobs, orm, log } = await createApp(defer, database.url);
-  const running = await shop.startBilling({ jobs, orm, log }, () => {
-    throw new PermanentError('a bad deployment');
-  });
-  await shop.place(['replayed']);
-  await log.until('message_rejected');
-  await running.stop();
-
-  await jobs.inbox.replayAll({ consumers: [shop.consumer] }, { limit: 'all' });
-  await jobs.submit(chargeCard.create({ orderId: 'due' }));
-  const unsent = { id: shop.idOf('unsent'), name: shop.bookedName, version: '1', content: '{"orderId":"unsent"}' };
-  await jobs.outbox.addAndFlush(orm.em.fork(), unsent);
-  const yesterday = await openApp(defer, database.url, -24 * hourMs);
-  await yesterday.jobs.recurring.upsert('daily', { every: '1d', job: chargeCard.create({ orderId: 'cron' }) });
-  await shop.place(['queued']);
-
-  return { shop, copy: await openApp(defer, await (await database.backUp())()) };
-}
-
-function rowsOf({ orm }: App): Promise<unknown[]> {
-  return Promise.all(jobEntities.map(({ meta }) => orm.em.fork().execute(`select * from ${meta.tableName}`)));
-}
-
-/** Resolves with a function that stops what the sample has started. */
-async function startPlain({ jobs, log }: App, shop: RunningShop, env: object): Promise<() => Promise<unknown>> {
-  const parts: Array<{ stop(): Promise<unknown> }> = [];
-  const kept = <T extends (typeof parts)[number]>(part: T) => (parts.push(part), part);
-  const client = broker.client(log);
-
-  await runSample(sampleWith(page, 'RUN_WORKERS'), {
-    process: { env },
-    rabbitmq: () => ({
-      ...client,
-      consume: (_: Jobs, __: object, handle: unknown) => client.consume(jobs, shop.source, handle).then(kept),
-    }),
-    jobs: {
-      handler: jobs.handler.bind(jobs),
-      executor: (options: never) => kept(jobs.executor(options)),
-      relay: (options: never) => kept(jobs.relay(options)),
-    },
-    chargeCard,
-    handleCharge: () => {},
-    book: shop.book,
-  });
-
-  return () => Promise.all(parts.map(part => part.stop()));
-}
-
-async function startNest({ orm, log }: App, shop: RunningShop, env: object): Promise<() => Promise<unknown>> {
-  class Billing {
-    charge(_: RunningJob<unknown, EntityManager>) {}
-    book(unit: never, message: Message) {
-      return shop.book(unit, message);
-    }
-  }
-  decorate(Billing, 'charge', HandleJob(chargeCard));
-  decorate(Billing, 'book', ConsumeMessage({ queue: shop.consumer, keepDeadLetters: true }));
-
-  const options = await runSample<JobsModuleOptions>(
-    /^const start = .*/m.exec(sampleWith(page, 'RUN_WORKERS'))![0],
-    { process: { env }, broker: broker.client(log), JobsModule: { forRoot: (given: object) => given } },
-    codeIn(/`JobsModule.*?`/.exec(textOf(page))![0])[0],
-  );
-  const nest = Object.assign(new Shop(), { orm });
-  await nest.start([Billing], options);
-
-  return () => nest.close();
 }

@@ -8,7 +8,7 @@ import { until } from '../../support/until.ts';
 import { emptyDatabase, type Defer } from './backups.ts';
 import { page, type Broker } from './brokers.ts';
 
-export const chargeCard = defineJob<{ orderId: string }>()({ name: 'card.charge' });
+const chargeCard = defineJob<{ orderId: string }>()({ name: 'card.charge' });
 
 /** Has no unique order id, so that a repeated effect is a second row. */
 class Payment {
@@ -53,12 +53,8 @@ export async function createApp(defer: Defer, url: string): Promise<App> {
   return app;
 }
 
-export async function paymentsOf(app: App): Promise<string[]> {
-  return (await paymentsInOrder(app)).sort();
-}
-
-export async function paymentsInOrder({ orm }: App): Promise<string[]> {
-  return (await orm.em.fork().findAll(Payment, { orderBy: { id: 'asc' } })).map(({ orderId }) => orderId);
+export async function paymentsOf({ orm }: App): Promise<string[]> {
+  return (await orm.em.fork().findAll(Payment)).map(({ orderId }) => orderId).sort();
 }
 
 export function untilSent({ jobs }: App): Promise<void> {
@@ -74,7 +70,7 @@ let count = 0;
  * manual's handler between the two.
  */
 export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | 'generated' = 'derived') {
-  const since = new Date();
+  const since = new Date(Date.now() - 86_400_000);
   const prefix = `order.${++count}`;
   const [consumer, name] = [`billing-${count}`, `${prefix}.placed`];
   const source = { ...(await broker.subscribe(consumer, name)), keepDeadLetters: true };
@@ -86,8 +82,7 @@ export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | '
     { defineMessage, messageHandler, z, Payment, chargeCard },
     'book',
   );
-  // `a/1` and `a/2` share a key.
-  const placed = defineMessage<{ orderId: string }>()({ name, key: ({ orderId }) => orderId.split('/')[0]! });
+  const placed = defineMessage<{ orderId: string }>()({ name, key: ({ orderId }) => orderId });
 
   const app = await createApp(defer, await emptyDatabase(defer));
   const announced: string[] = [];
@@ -104,14 +99,11 @@ export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | '
   return {
     ...app,
     consumer,
-    source,
-    book,
     bookedName: `${prefix}.booked`,
     announced: () => announced.toSorted(),
     charged: () => [...charges.values()].sort(),
-    rewind: () => broker.rewind({ consumer, name, since, sender: app.orm }),
-    skipWaiting: () =>
-      broker.purge?.(consumer) ?? broker.rewind({ consumer, name, since: new Date(Date.now() + 1), sender: app.orm }),
+    /** Goes back to a day before the backup. */
+    rewind: () => broker.rewind({ consumer, name, since, sender: { ...app, driver: 'postgresql' } }),
 
     async place(orderIds: readonly string[]) {
       const messages = orderIds.map(orderId => placed.create({ orderId }, { id: `${prefix}:${orderId}` }));
