@@ -3,12 +3,13 @@ import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { maxUnreadSignals } from '../../src/core/job/steps.ts';
 import { defineWorkflow, PermanentError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { countLockWaits } from '../support/lock-waits.ts';
+import { countLockWaits, untilBlocked } from '../support/lock-waits.ts';
 import { isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail, flow, given, hour, ignore, member } from '../steps/flow.ts';
 import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
 
+const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
 const daily = { cron: '0 9 * * *', job: member.create(1) };
 
 // The servers' default is REPEATABLE READ: a plain read doesn't see what was committed after the transaction's first.
@@ -172,8 +173,36 @@ function defineTests(world: StepWorld): void {
       expect([await sent, unlocked.length]).toEqual(['sent', 1]);
     });
 
+    test('that repeats waits for the job before it locks its round', async () => {
+      await world.jobs.submit(cart.create(null, { id: 'j' }));
+      const rival = world.orm.em.fork();
+      await rival.begin();
+      await rival.execute(`select 1 from durable_job where scope_hash = ? and id = 'j' for update`, [scopeHash('')]);
+
+      const sent = world.jobs.signal(cart, 'j', 'item', 1);
+      const first = await Promise.race([sent, untilBlocked(world.orm).then(() => 'blocked')]);
+      const steps = await rival.execute('select 1 from durable_job_step for update').finally(() => rival.rollback());
+
+      expect([first, steps, await sent]).toEqual(['blocked', [], 'sent']);
+    });
+
+    test.each(['commit', 'rollback'] as const)('that repeats holds back a due job only until its %s', async end => {
+      await world.jobs.submit([cart.create(null, { id: 'j' }), cart.create(null, { id: 'other' })]);
+      const em = world.orm.em.fork();
+      await em.begin();
+      await world.jobs.in(em).signal(cart, 'j', 'item', 1);
+
+      // The sender doesn't notify, and the poll interval is a day, so only the backoff after a skipped job finds it.
+      await world.start([world.jobs.handler(cart, ignore)]);
+      await world.settled('other');
+      const before = await world.stateOf('j');
+      await em[end]();
+      await world.settled('j');
+
+      expect(before).toBe('queued');
+    });
+
     test('that repeats locks none of the rounds that were sent since', async () => {
-      const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
       const unlocked = `select name from durable_job_step order by name for update skip locked`;
       await world.jobs.submit(cart.create(null, { id: 'j' }));
       const change = async () => {

@@ -382,16 +382,7 @@ forEachDatabase(
     const rollback = new Error('rolled back');
     const inTransaction = <T>(work: (em: Em) => Promise<T>) => world.orm.em.fork().transactional(work);
     const sendIn = (em: Em, value: string) => world.jobs.in(em).signal(cart, 'j', 'item', value);
-
-    /** On MySQL and MariaDB, racing senders can deadlock, and docs/mysql.md tells them to repeat the transaction. */
-    async function sendInRace(value: string, retries = 3): ReturnType<typeof sendIn> {
-      try {
-        return await inTransaction(em => sendIn(em, value));
-      } catch (error) {
-        if (retries === 0 || (error as { errno?: number }).errno !== 1213) throw error;
-        return sendInRace(value, retries - 1);
-      }
-    }
+    const sendInRace = (value: string) => inTransaction(em => sendIn(em, value));
 
     test('a transaction sends several values, and a rollback leaves no gap', async () => {
       await submit();
@@ -468,13 +459,18 @@ forEachDatabase(
       ['commits', ['tea']],
       ['rolls back', []],
     ])('a timeout with `isLast` waits for a sender that %s', async (end, items) => {
-      const [sent, released] = [latch(), latch()];
+      const [claimed, sent, released] = [latch(), latch(), latch()];
       const handler = async (job: Cart) => {
+        claimed.open();
+        await sent.opened;
         const read = [];
         for (let item; (item = await job.waitForSignal('item', { timeout: 0, isLast: true }));) read.push(item.value);
         return read;
       };
       await submit();
+      // On MySQL and MariaDB, a claim would skip the job that the sender has locked.
+      const ran = run(handler);
+      await claimed.opened;
       const sender = inTransaction(async em => {
         await sendIn(em, 'tea');
         sent.open();
@@ -483,7 +479,6 @@ forEachDatabase(
       }).catch(String);
       await sent.opened;
 
-      const ran = run(handler);
       await untilBlocked(world.orm).finally(() => released.open());
       await Promise.all([sender, ran]);
 
