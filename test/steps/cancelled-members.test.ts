@@ -1,10 +1,10 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { BatchStore } from '../../src/core/contracts/step-store.ts';
-import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
+import { defineJob, defineWorkflow, InvalidOptionError, type ExecutorOptions, type JobOf } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { until } from '../support/until.ts';
 import { fail, tap } from './flow.ts';
-import { forEachStore, type Em, type StepWorld } from './support.ts';
+import { forEachStore, inMemory, type Em, type StepWorld } from './support.ts';
 
 /** The number of levels of workflows below this one. Those of the last level have rooms as members. */
 type Levels = number;
@@ -13,6 +13,7 @@ const undo = defineJob<Levels>()({ name: 'undo', maxAttempts: 1 });
 const room = defineJob<null>()({ name: 'room' });
 const trip = defineWorkflow<Levels>()({ name: 'trip', steps: ['stage', 'parts'], onCancel: undo });
 const tour = defineWorkflow<Levels>()({ name: 'tour', steps: ['stage', 'parts'] });
+const stopping = { name: 'undo', steps: ['stop'] } as const;
 const minute = 60_000;
 
 function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
@@ -40,7 +41,7 @@ function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
     submit,
     async withRunningRoom(levels: Levels = 0) {
       await submit(levels);
-      await world.start([handlers.room], { abortGrace: '1h', drainTimeout: 1 });
+      await world.start([handlers.room], { abortGrace: '1h', drainTimeout: 1, concurrency: 1 });
       await until(async () => (await world.stateOf('room')) === 'running');
     },
     async endRoom() {
@@ -55,7 +56,75 @@ function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
   };
 }
 
+/** Cancels only the root, and returns once its cancel job has cancelled the running room and is waiting for it. */
+async function stoppingTrip(world: StepWorld, { levels = 0, timeout = '1h', options = {} }: Stopping = {}) {
+  const trips = tripsOf(world);
+  await trips.withRunningRoom(levels);
+  await world.jobs.cancel('trip');
+  const id = await trips.cancelJobId();
+  const handler = world.jobs.handler(defineWorkflow<Levels>()({ ...stopping, timeout }), async job => {
+    if (job.failure!.id !== 'trip') return;
+    await job.step('stop', () => world.jobs.cancelWorkflow('trip'), { maxAttempts: 1 });
+    trips.effects.push('undone');
+  });
+
+  // Each check of the members reads the mark.
+  let checks = 0;
+  tap(world.steps, 'history', call => (checks++, call()));
+  const executor = await world.start([handler], { concurrency: 1, ...options });
+  await until(async () => (await world.jobs.get('room'))!.cancelRequestedAt !== null);
+  checks = 0;
+  await until(() => checks >= 2 || trips.effects.length > 0);
+
+  return { ...trips, id, handler, executor };
+}
+
+interface Stopping {
+  readonly levels?: Levels;
+  readonly timeout?: number | '1h';
+  readonly options?: Partial<ExecutorOptions<Em>>;
+}
+
 forEachStore(world => {
+  describe('`cancelWorkflow()` in a cancel job', () => {
+    test.each([0, 1])('waits for the running members (%i levels between)', async levels => {
+      const { endRoom, effects, id } = await stoppingTrip(world, { levels });
+
+      await endRoom();
+      await world.settled(id);
+
+      expect([effects, await world.stateOf(id), world.log.troubles]).toEqual([['reserved', 'undone'], 'succeeded', []]);
+    });
+
+    test('returns after five minutes, and the job warns if the member runs on', async () => {
+      const { endRoom, effects, id } = await stoppingTrip(world);
+
+      world.clock.advance(5 * minute);
+      await until(() => world.log.of('batch_still_running').length > 0 && effects.length > 0);
+      await world.settled(id).finally(endRoom);
+
+      expect(effects).toEqual(['undone', 'reserved']);
+    });
+
+    test('is interrupted by a shutdown, and the retry waits instead', async () => {
+      const trips = await stoppingTrip(world, { options: { drainTimeout: 1 } });
+
+      await trips.executor.stop();
+      expect(await world.stateOf(trips.id)).toBe('interrupted');
+      await world.jobs.resurrect(trips.id);
+      await world.drain(trips.handler);
+      await trips.endRoom();
+      world.clock.advance(minute);
+      await world.drain(trips.handler);
+
+      expect([trips.effects, await world.stateOf(trips.id)]).toEqual([['reserved', 'undone'], 'succeeded']);
+    });
+  });
+
+  test('`cancelWorkflow()` refuses an empty id as `cancel()` does', async () => {
+    await expect(world.jobs.cancelWorkflow('')).rejects.toThrow(InvalidOptionError);
+  });
+
   /** Makes `cancelWorkflow()` lose its database right after it has cancelled this job. */
   async function failCancelWorkflowAfter(id: string): Promise<void> {
     const unsubscribe = world.jobs.events.subscribe(event => {
@@ -252,5 +321,32 @@ forEachStore(world => {
     await world.settled(id, 2);
 
     expect([effects, world.log.troubles]).toEqual([['undone trip'], ['checkpoint_failed']]);
+  });
+});
+
+// These take real seconds, and no store decides them.
+inMemory(world => {
+  test("a cancel job's wait in `cancelWorkflow()` outlasts its `timeout`, and logs a warning after 5 s", async () => {
+    const { endRoom, effects, id } = await stoppingTrip(world, { timeout: 2000 });
+
+    await until(() => world.log.troubles.length > 0).finally(endRoom);
+    await world.settled(id);
+
+    expect([effects, await world.stateOf(id)]).toEqual([['reserved', 'undone'], 'succeeded']);
+    expect(world.log.of('batch_still_running')).toMatchObject([{ id, workflowId: 'trip' }]);
+  });
+
+  test("a cancel job's `timeout` applies again after that wait", async () => {
+    const { withRunningRoom, endRoom, cancelJobId } = tripsOf(world);
+    await withRunningRoom();
+    await world.jobs.cancel('trip');
+    const handler = world.jobs.handler(defineJob<Levels>()({ name: 'undo', timeout: 500 }), async job => {
+      await Promise.all([world.jobs.cancelWorkflow('trip'), endRoom()]);
+      await until(() => job.signal.aborted);
+    });
+
+    await world.start([handler]);
+
+    expect(await world.settled(await cancelJobId())).toMatchObject({ failureReason: 'timeout' });
   });
 });

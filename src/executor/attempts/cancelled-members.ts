@@ -8,12 +8,15 @@ import { attemptFields } from '../../core/events/events.ts';
 import { cancellingMembersSince, cancelRows } from '../../core/job/cancel-job.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, isFinished } from '../../core/job/states.ts';
+import { setNodeTimer, sleep } from '../../core/loops/waiting.ts';
 import { batchOwners, pagesOf } from '../../core/stores/workflow-members.ts';
+import type { RunningAttempt } from './running-attempt.ts';
 
 /** A member that ignores its cancel request may be one that only the cancel job can stop, so the wait has an end. */
 const longestWaitMs = 300_000;
 /** After this time, a `cancelWorkflow()` that hasn't reached all members counts as crashed. */
 const takeOverAfterMs = 30_000;
+const warnAfterMs = 5000;
 const shortestDelayMs = 250;
 const longestDelayMs = 5000;
 
@@ -46,6 +49,33 @@ export class CancelledMembers {
         "could not read the batches of an `onCancel` job's workflow; retrying",
       );
       return { snoozeUntil: clock.now() + microsOfMs(longestDelayMs) };
+    }
+  }
+
+  /** For a handler that has cancelled the members itself. Throws on an abort, so that it can't overtake them. */
+  async waitInHandler(run: RunningAttempt): Promise<void> {
+    const { clock, logger } = this.#parts;
+    const cancelWarning = setNodeTimer(warnAfterMs, () => {
+      logger.warn(
+        { event: 'batch_still_running', ...attemptFields(run.attempt), workflowId: run.attempt.failure!.id },
+        "`cancelWorkflow()` in an `onCancel` job is waiting for running members of its workflow's batches, for up to " +
+          'five minutes; pass `job.signal` in the members, and if the `onCancel` job stops them, do so before this call',
+      );
+    });
+
+    // The job's `timeout` is meant for its own work, and may be shorter than a member's.
+    run.pauseTimeout();
+    try {
+      while (!run.hasEnded) {
+        const status = await this.statusFor(run.attempt, run.signal);
+        if (typeof status === 'string') return;
+
+        run.signal.throwIfAborted();
+        await sleep(msBetween(clock.now(), status.snoozeUntil), run.signal);
+      }
+    } finally {
+      cancelWarning();
+      run.resumeTimeout(clock.now());
     }
   }
 
