@@ -22,7 +22,7 @@ const scenarios = [
   scenario('A lone message with batch handlers', 'lone-message', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency }),
   scenario('A lone message with batch handlers, after a backlog', 'pipeline', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency }),
   ...inBatches('pipeline', 50, phases[2]).map(each => ({ ...each, ...headlined })),
-  scenario('From NATS to the effect, [existing handlers](batch-processing.md#existing-handlers) in batches of 20', 'wrapper', broker, { ours: 'ours, wrapper', baseline: 'ours', peerLabel: 'ours, without batches' }),
+  scenario('From NATS to the effect, [existing handlers](reference/batch-processing.md#existing-handlers) in batches of 20', 'wrapper', broker, { ours: 'ours, wrapper', baseline: 'ours', peerLabel: 'ours, without batches' }),
   scenario('The same', 'wrapper', broker, { ours: 'ours, wrapper', ...byHand, peerLabel: 'pg-boss, singly' }),
   scenario('Consume a message, 2 ms from the database', 'pipeline-2ms', consume),
   scenario('Run its job, 2 ms from the database', 'pipeline-2ms', run),

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { Collection, EntitySchema, LockMode, raw, Type } from '@mikro-orm/core';
+import { Collection, EntitySchema, LockMode, raw, Type, type EventSubscriber } from '@mikro-orm/core';
 import * as library from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
@@ -41,6 +41,7 @@ const Secret = new EntitySchema<{ id: string; text: string }>({
 const imports = { ...library, Collection, isDeepStrictEqual };
 const sold = library.defineMessage<{ orderId: string }>()({ name: 'order.sold', key: null });
 const bookSale = library.defineJob<{ orderId: string }>()({ name: 'sale.book', onInterrupt: 'requeue' });
+const forUpdate = { lockMode: LockMode.PESSIMISTIC_WRITE } as const;
 const orderIds = Array.from({ length: 10 }, (_, index) => `order-${index}`);
 
 /** Each is correct in a transaction of its own. */
@@ -55,6 +56,8 @@ const increments: Record<string, Work> = {
 
 const unchanged = (sample: string) => sample;
 const without = (lines: RegExp) => (sample: string) => sample.replace(lines, '');
+const withAllChecked = (sample: string) =>
+  sample.replace('EventSubscriber[] = []', 'EventSubscriber[] = [...orm.em.getEventManager().getSubscribers()]');
 const plainLoop = without(/^.*\.(flush|clear|set)\(.*\);$/gm);
 
 forEachDriver(driver => {
@@ -179,14 +182,55 @@ forEachDriver(driver => {
   test.each([
     ['persists', 0, (em: Em, id: string) => void em.create(Tag, { id })],
     ['inserts', 10, (em: Em, id: string) => em.insert(Tag, { id })],
-  ])("of the ten rows that a job's `afterCreate` hook %s, the wrapper writes %i", async (_, written, write) => {
-    orm.em.getEventManager().registerSubscriber({
-      getSubscribedEntities: () => [Account],
-      afterCreate: async ({ em, entity }) => void (await write(em as Em, (entity as { id: string }).id)),
-    });
+  ])(
+    "of the ten rows that a job's `afterCreate` hook %s, the wrapper with that subscriber listed writes %i",
+    async (_, written, write) => {
+      orm.em.getEventManager().registerSubscriber({
+        getSubscribedEntities: () => [Account],
+        afterCreate: async ({ em, entity }) => void (await write(em as Em, (entity as { id: string }).id)),
+      });
 
-    expect(await runAll(async (em, id) => void em.create(Account, { id, balance: 0 }), unchanged)).toBe(10);
-    expect(await orm.em.fork().count(Tag)).toBe(written);
+      expect(await runAll(async (em, id) => void em.create(Account, { id, balance: 0 }), withAllChecked)).toBe(10);
+      expect([await orm.em.fork().count(Tag), log.of('batch_split')]).toEqual([written, []]);
+    },
+  );
+
+  describe('a subscriber that is not listed', () => {
+    const audit = (em: unknown, { balance }: Account) => (em as Em).create(Tag, { id: `audit:${balance}` });
+    const subscribers: Record<string, EventSubscriber> = {
+      afterUpdate: { afterUpdate: ({ em, entity }) => void audit(em, entity as Account) },
+      beforeTransactionCommit: {
+        async beforeTransactionCommit({ em }) {
+          const account = em.getUnitOfWork().getById<Account>(Account, 'a');
+          if (account) await em.insert(Tag, { id: `audit:${account.balance}` });
+        },
+      },
+    };
+
+    test.each([
+      ['jobs', 'afterUpdate', runAll],
+      ['jobs', 'beforeTransactionCommit', runAll],
+      ['messages', 'beforeTransactionCommit', consumeAll],
+    ])('splits a batch of %s, and loses no row that it writes in `%s`', async (_, event, handleAll) => {
+      orm.em.getEventManager().registerSubscriber(subscribers[event]!);
+      const increment: Work = async em => void (await em.findOneOrFail(Account, 'a', forUpdate)).balance++;
+
+      expect([await handleAll(increment, unchanged), await orm.em.fork().count(Tag)]).toEqual([10, 10]);
+      expect(String(log.of('batch_split')[0]!.error)).toContain('a subscriber that `checked` lacks');
+    });
+  });
+
+  test('the subscriber that the library adds after a rollback splits no batch', async () => {
+    const other = library.defineJob<null>()({ name: 'other', maxAttempts: 1 });
+    const rollBack = jobs.handler(other, async job => {
+      const account = await job.em.findOneOrFail(Account, 'a');
+      await job.transactional(() => Promise.reject(new Error(`declined at ${++account.balance}`)));
+    });
+    await jobs.submit(other.create(null));
+    await jobs.executor({ handlers: [rollBack] }).runUntilIdle();
+    expect(orm.em.getEventManager().getSubscribers().size).toBe(2);
+
+    expect([await runAll(async () => {}, unchanged), log.of('batch_split')]).toEqual([10, []]);
   });
 
   test("the wrapper's `clear()` drops none of the unit's jobs and outbox messages", async () => {
@@ -208,10 +252,10 @@ forEachDriver(driver => {
     edit: typeof unchanged,
     handleSale: (unit: library.Unit<Em>, message: library.TypedMessage<{ orderId: string }>) => Promise<void>,
   ): Promise<number> {
-    const code = edit(sampleWith('docs/batch-processing.md', 'handleSale('));
+    const code = edit(sampleWith('docs/reference/batch-processing.md', 'handleSale('));
     const handler = await runSample<library.MessageHandler<Em>>(
       code,
-      { ...imports, jobs, sold, bookSale, handleSale },
+      { ...imports, orm, jobs, handleSale },
       'onEachSale',
     );
     const messages = orderIds.map(id => ({ id, name: sold.name, version: '1', content: `{"orderId":"${id}"}` }));
@@ -222,9 +266,9 @@ forEachDriver(driver => {
 
   /** Returns the number of succeeded jobs. */
   async function runAll(work: Work, edit: typeof unchanged): Promise<number> {
-    const code = edit(sampleWith('docs/batch-processing.md', 'writeBooking('));
+    const code = edit(sampleWith('docs/reference/batch-processing.md', 'writeBooking('));
     const writeBooking = (em: Em, { orderId }: { orderId: string }) => work(em, orderId);
-    const scope = { ...imports, jobs, sold, bookSale, writeBooking };
+    const scope = { ...imports, orm, jobs, writeBooking };
     const handler = await runSample<library.RegisteredHandler<Em>>(code, scope, 'bookEach');
     await jobs.submit(orderIds.map(orderId => bookSale.create({ orderId }, { id: orderId })));
 

@@ -80,7 +80,7 @@ function singleHandlers(onEffects) {
   };
 }
 
-/** The work of the single handlers, in the wrapper of docs/batch-processing.md. */
+/** The work of the single handlers, in the wrapper of docs/reference/batch-processing.md. */
 function wrappedHandlers(size) {
   const forEach = async (em, batch, handleOne) => {
     if (batch.length === 1) return void (await handleOne(batch[0]));
