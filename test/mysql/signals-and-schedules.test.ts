@@ -9,7 +9,6 @@ import { until } from '../support/until.ts';
 import { aDay, fail, flow, given, hour, ignore, member } from '../steps/flow.ts';
 import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
 
-const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
 const daily = { cron: '0 9 * * *', job: member.create(1) };
 
 // The servers' default is REPEATABLE READ: a plain read doesn't see what was committed after the transaction's first.
@@ -173,36 +172,45 @@ function defineTests(world: StepWorld): void {
       expect([await sent, unlocked.length]).toEqual(['sent', 1]);
     });
 
-    test('that repeats waits for the job before it locks its round', async () => {
-      await world.jobs.submit(cart.create(null, { id: 'j' }));
-      const rival = world.orm.em.fork();
-      await rival.begin();
-      await rival.execute(`select 1 from durable_job where scope_hash = ? and id = 'j' for update`, [scopeHash('')]);
+    describe('that repeats', () => {
+      const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
+      const handler = () =>
+        world.jobs.handler(cart, async job => void (await job.waitForSignal('item', { timeout: '1h' })));
+      const lockJob = `select 1 from durable_job where scope_hash = '${scopeHash('')}' and id = 'j' for update`;
 
-      const sent = world.jobs.signal(cart, 'j', 'item', 1);
-      const first = await Promise.race([sent, untilBlocked(world.orm).then(() => 'blocked')]);
-      const steps = await rival.execute('select 1 from durable_job_step for update').finally(() => rival.rollback());
+      // A sender that has lost its round's insert holds that round, and needs the job next.
+      test.each([
+        ['a sender', () => world.jobs.signal(cart, 'j', 'item', 1)],
+        ['a timeout', () => (world.clock.advance(2 * hour), world.drain(handler()))],
+      ])('leaves the job unlocked while %s waits for the round', async (_, write) => {
+        await world.jobs.submit(cart.create(null, { id: 'j' }));
+        await world.drain(handler());
+        const rival = world.orm.em.fork();
+        await rival.begin();
+        await rival.execute(`select 1 from durable_job_step where name = 'item' for update`);
 
-      expect([first, steps, await sent]).toEqual(['blocked', [], 'sent']);
-    });
+        const written = write();
+        await untilBlocked(world.orm);
+        const unlocked = await rival.execute(`${lockJob} skip locked`).finally(() => rival.rollback());
+        await written;
 
-    test.each(['commit', 'rollback'] as const)('that repeats holds back a due job only until its %s', async end => {
-      await world.jobs.submit([cart.create(null, { id: 'j' }), cart.create(null, { id: 'other' })]);
-      const em = world.orm.em.fork();
-      await em.begin();
-      await world.jobs.in(em).signal(cart, 'j', 'item', 1);
+        expect(unlocked).toHaveLength(1);
+      });
 
-      // The sender doesn't notify, and the poll interval is a day, so only the backoff after a skipped job finds it.
-      await world.start([world.jobs.handler(cart, ignore)]);
-      await world.settled('other');
-      const before = await world.stateOf('j');
-      await em[end]();
-      await world.settled('j');
+      test("doesn't lock a job that isn't waiting, which may signal the sender's own job", async () => {
+        await world.jobs.submit(cart.create(null, { id: 'j' }));
 
-      expect(before).toBe('queued');
+        const unlocked = await world.orm.em.fork().transactional(async em => {
+          await world.jobs.in(em).signal(cart, 'j', 'item', 1);
+          return world.orm.em.fork({ disableContextResolution: true }).execute(`${lockJob} skip locked`);
+        });
+
+        expect(unlocked).toHaveLength(1);
+      });
     });
 
     test('that repeats locks none of the rounds that were sent since', async () => {
+      const cart = defineWorkflow<null>()({ name: 'cart', signals: { item: true }, repeatedSignals: ['item'] });
       const unlocked = `select name from durable_job_step order by name for update skip locked`;
       await world.jobs.submit(cart.create(null, { id: 'j' }));
       const change = async () => {

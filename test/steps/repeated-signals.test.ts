@@ -459,18 +459,13 @@ forEachDatabase(
       ['commits', ['tea']],
       ['rolls back', []],
     ])('a timeout with `isLast` waits for a sender that %s', async (end, items) => {
-      const [claimed, sent, released] = [latch(), latch(), latch()];
+      const [sent, released] = [latch(), latch()];
       const handler = async (job: Cart) => {
-        claimed.open();
-        await sent.opened;
         const read = [];
         for (let item; (item = await job.waitForSignal('item', { timeout: 0, isLast: true }));) read.push(item.value);
         return read;
       };
       await submit();
-      // On MySQL and MariaDB, a claim would skip the job that the sender has locked.
-      const ran = run(handler);
-      await claimed.opened;
       const sender = inTransaction(async em => {
         await sendIn(em, 'tea');
         sent.open();
@@ -479,6 +474,7 @@ forEachDatabase(
       }).catch(String);
       await sent.opened;
 
+      const ran = run(handler);
       await untilBlocked(world.orm).finally(() => released.open());
       await Promise.all([sender, ran]);
 

@@ -1,3 +1,4 @@
+import { hasFlag, signalFlags } from '../../../core/job/steps.ts';
 import { isOpenBatch, pendingMember, type OpenBatch } from '../batches.ts';
 import { hashedKey } from '../job-row.ts';
 import { sql, type Run } from '../statement.ts';
@@ -5,6 +6,7 @@ import {
   checkpointNames,
   hasEarlierCheckpoints,
   hasStepKey,
+  isStepOf,
   locksJob,
   stepKeyColumns,
   storedKindOf,
@@ -50,6 +52,10 @@ async function writeCheckpoint(
   const { name, state, value, deadline, total, batchId, startedAt = now } = step;
   const kind = storedKindOf(step);
   const [scopeHash, jobId] = hashedKey(attempt);
+  // The senders of a repeated signal lock its round before the job.
+  if (step.kind === 'signal' && state === 'done' && hasFlag(step, signalFlags.repeated)) {
+    await run(sql`select 1 from ${t.step} s where ${isStepOf(t, [scopeHash, jobId])} and s.name = ${name} for update`);
+  }
   const [job] = await run(sql`
     select ${columnsOf('job', ['created_at', 'cancel_requested_at'])} from ${t.job} j ${byPrimaryKey}
     where scope_hash = ${scopeHash} and id = ${jobId} and attempt_token = ${attempt.token}
