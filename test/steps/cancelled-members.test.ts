@@ -121,6 +121,36 @@ forEachStore(world => {
     });
   });
 
+  test('`cancelWorkflow()` in a failure job waits for the running members too', async () => {
+    const { handlers, effects, endRoom } = tripsOf(world);
+    const doomed = defineWorkflow<Levels>()({
+      name: 'doomed',
+      steps: ['stage', 'parts'],
+      maxAttempts: 1,
+      onFailure: undo,
+    });
+    const owner = world.jobs.handler(doomed, async job => {
+      await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [room.create(null, { id: 'room' })]));
+      await until(async () => (await world.stateOf('room')) === 'running');
+      throw new Error('No rooms.');
+    });
+    const undoing = world.jobs.handler(undo, async () => {
+      await world.jobs.cancelWorkflow('trip');
+      effects.push('undone');
+    });
+    let checks = 0;
+    await world.jobs.submit(doomed.create(0, { id: 'trip' }));
+    await world.start([owner, handlers.room, undoing], { abortGrace: '1h' });
+    await until(async () => Boolean((await world.jobs.get('room'))?.cancelRequestedAt));
+    tap(world.steps, 'history', call => (checks++, call()));
+    await until(() => checks >= 2 || effects.length > 0);
+
+    await endRoom();
+    await until(() => effects.length === 2);
+
+    expect(effects).toEqual(['reserved', 'undone']);
+  });
+
   test('`cancelWorkflow()` refuses an empty id as `cancel()` does', async () => {
     await expect(world.jobs.cancelWorkflow('')).rejects.toThrow(InvalidOptionError);
   });

@@ -58,8 +58,8 @@ export class CancelledMembers {
     const cancelWarning = setNodeTimer(warnAfterMs, () => {
       logger.warn(
         { event: 'batch_still_running', ...attemptFields(run.attempt), workflowId: run.attempt.failure!.id },
-        "`cancelWorkflow()` in an `onCancel` job is waiting for running members of its workflow's batches, for up to " +
-          'five minutes; pass `job.signal` in the members, and if the `onCancel` job stops them, do so before this call',
+        "`cancelWorkflow()` in a cancel job or failure job is waiting for running members of its workflow's batches, " +
+          'for up to five minutes; pass `job.signal` in the members, and if this job stops them, do so before this call',
       );
     });
 

@@ -19,7 +19,7 @@ export class RunningAttempt {
   /** Set while the attempt is a member of a batch. They cost less than a listener of `signal`. */
   onAbort: ((reason: AttemptAbortedError) => void) | null = null;
   onRemoved: (() => void) | null = null;
-  /** Set for a cancel job that has started beside unfinished members of its workflow. `cancelWorkflow()` calls it. */
+  /** Set for a cancel job or failure job whose workflow may have unfinished members. `cancelWorkflow()` calls it. */
   waitForMembers: (() => Promise<void>) | null = null;
   /** Whether its batch has returned the job to the queue, so that the handler's ending doesn't count. */
   isPostponed = false;
