@@ -22,6 +22,19 @@ export function snapshotOf(message: Message): Message {
   }
 }
 
+/** Copies plain objects and arrays, and shares all else. `copies` keeps cycles, and `depth` protects the stack. */
+export function plainCopyOf<T>(value: T, copies = new Map<unknown, unknown>(), depth = 100): T {
+  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if (copies.has(value)) return copies.get(value) as T;
+  if (!Array.isArray(value) && (classOf(value) !== 'Object' || hasHiddenProperty(value))) return value;
+
+  const shallow = Array.isArray(value) ? value.slice() : { ...value };
+  const copy = Object.setPrototypeOf(shallow, Object.getPrototypeOf(value) as object) as Record<string, unknown>;
+  copies.set(value, copy);
+  for (const key of Object.keys(copy)) copy[key] = plainCopyOf(copy[key], copies, depth - 1);
+  return copy as T;
+}
+
 /** @throws Error if the message is too large, or a replay wouldn't get it back unchanged */
 export function documentOf({ message, key, isKeyExplicit, trace, delivery }: Envelope, maxBytes: number): string {
   const tooLarge = () => new Error(`It has more than ${maxBytes} bytes as JSON.`);

@@ -97,12 +97,9 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       test.each([1, 10])(
         "gives a live retry what `read` returns, without its try's changes, at size %d",
         async size => {
-          class Body {
-            amount = 25;
-          }
           const seenBefore: number[] = [];
           const seen: number[] = [];
-          const bodyOf = (message: unknown) => (message as { body: Body }).body;
+          const bodyOf = (message: unknown) => (message as { body: { amount: number } }).body;
           const unitOfWork: Options['unitOfWork'] = {
             requestContext: ({ message }, next) => (seenBefore.push(bodyOf(message).amount), next()),
           };
@@ -110,15 +107,31 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
           await live.send(['a'], 'order:1');
           await live.send(['b'], 'order:2');
           const handler = messageBatchHandler<TestOrm['em']>({ size, groupBy: () => '' }, async (_, batch) => {
-            for (const body of batch.map(bodyOf)) seen.push(body instanceof Body ? (body.amount *= 100) : NaN);
+            for (const body of batch.map(bodyOf)) seen.push((body.amount *= 100));
             if (seen.length <= 2) throw new Error('A deadlock');
           });
-          await live.consume(handler, { read: readWith(() => ({ body: new Body() })) });
+          await live.consume(handler, { read: readWith(() => ({ body: { amount: 25 } })) });
 
           await eventually(() => seen.length === 4);
           expect([seen, new Set(seenBefore)]).toEqual([[2500, 2500, 2500, 2500], new Set([25])]);
         },
       );
+
+      test('gives a live retry the same message if its try has changed nothing, without calling `read` again', async () => {
+        const tenant: Record<string, unknown> = Object.assign(Object.create(null), { since: new Date(), plans: [{}] });
+        tenant.self = tenant;
+        const seen: unknown[] = [];
+        let reads = 0;
+        replaying = live = await new Billing(server, orm).declare();
+        await live.send(['a']);
+        const failOnce = async (_: unknown, message: unknown) => {
+          if (seen.push(message) === 1) throw new Error('A deadlock');
+        };
+        await live.consume(failOnce, { read: readWith(() => (reads++, { tenant })) });
+
+        await eventually(() => seen.length === 2);
+        expect([seen[1] === seen[0], reads]).toEqual([true, 1]);
+      });
 
       test('is not needed, and neither is an announcement', async () => {
         await deadLetters({ paid: 'order:42' });

@@ -121,8 +121,7 @@ export class DeadLetters<Delivery> {
       this.#parts.status.replayedWithOldKey(envelope.message.id);
     }
 
-    const copy = () => ({ ...envelope, message: snapshotOf(envelope.message) });
-    const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(copy()));
+    const attempt = () => (envelope.delivery ? this.#replayUnreadable(envelope) : this.#attemptReplay(envelope));
     this.#parts.held.add({ ...envelope, isReplay: true, attempt }, handle);
   }
 

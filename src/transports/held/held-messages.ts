@@ -429,7 +429,7 @@ function identityOf({ partition, message }: Received): string {
   return partition === undefined ? message.id : `${partition}\0${message.id}`;
 }
 
-export function isSame(a: Message, b: Message): boolean {
+function isSame(a: Message, b: Message): boolean {
   return a.name === b.name && a.version === b.version && a.content === b.content;
 }
 

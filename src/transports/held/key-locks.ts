@@ -140,7 +140,7 @@ export class KeyLocks {
       if (performance.now() < unlocked.commitBy) return true;
 
       for (const { message } of keyed) this.#rolledBack.add(message);
-      this.#parts.status.outlastedNotice(keyed[0]!.message.id);
+      this.#parts.status.outlastedNotice(keyed[0]!.message.id, this.#isAnnounced);
       return false;
     };
 
