@@ -13,7 +13,7 @@ import {
 } from '../core/contracts/job-queries.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
-import { detailsOfAll } from '../core/internal-api/dashboard-reads.ts';
+import { detailsOfAll } from '../core/internal-api/keys.ts';
 import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';

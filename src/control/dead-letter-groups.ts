@@ -4,7 +4,7 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import { sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
-import { patternAfter } from '../core/internal-api/dashboard-reads.ts';
+import { patternAfter } from '../core/internal-api/keys.ts';
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
 import { firstLine } from '../core/input/error-summary.ts';
 import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';

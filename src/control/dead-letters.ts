@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
-import { byFirstLine } from '../core/internal-api/dashboard-reads.ts';
+import { byFirstLine } from '../core/internal-api/keys.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';

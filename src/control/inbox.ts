@@ -24,10 +24,9 @@ import {
   type ReceiptName,
 } from '../core/internal-api/inbox-summary.ts';
 import { searchMessages, type MessageQuery } from '../core/internal-api/message-search.ts';
-import { findOvertaken, holdsBack } from '../core/internal-api/replay-order.ts';
+import { byFirstLine, findOvertaken, holdsBack } from '../core/internal-api/keys.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
-import { byFirstLine } from '../core/internal-api/dashboard-reads.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';

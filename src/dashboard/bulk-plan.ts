@@ -1,4 +1,4 @@
-import { timeLimited } from '../core/internal-api/time-limited.ts';
+import { timeLimited } from '../core/internal-api/keys.ts';
 import {
   activeStates,
   finishedStates,

@@ -5,16 +5,19 @@ import {
   type DeadLetterCounts,
   type StartedReplay,
 } from '../core/internal-api/inbox-summary.ts';
-import { findOvertaken, holdsBack } from '../core/internal-api/replay-order.ts';
+import { findOvertaken, holdsBack } from '../core/internal-api/keys.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../index.ts';
 import { numberText } from './format.ts';
 
-/** An application's own inbox may lack `replayAll()`. */
-type Inbox = InboxControl &
-  Partial<Pick<KeptDeadLetters, 'replayAll'>> & {
-    readonly [countDeadLetters]?: (filter: InboxFilter) => Promise<DeadLetterCounts>;
-    readonly [findStartedReplays]?: (filter: InboxFilter) => Promise<readonly StartedReplay[]>;
-  };
+/** An application's own inbox may lack `replayAll()`, and lacks the internal methods. */
+export interface Inbox extends InboxControl, Partial<Pick<KeptDeadLetters, 'replayAll'>> {
+  [countDeadLetters]?(filter: InboxFilter): Promise<DeadLetterCounts>;
+  [findStartedReplays]?(filter: InboxFilter, latest?: number | null): Promise<readonly StartedReplay[]>;
+  [findOvertaken]?(filter: InboxFilter, messages: readonly Arrival[]): Promise<readonly Overtaken[]>;
+}
+
+type Overtaken = Readonly<Record<'stored' | 'unselectedUnstored', number>>;
+type InboxWithOrder = Pick<Inbox, 'list' | typeof findOvertaken>;
 
 export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
 
@@ -149,13 +152,6 @@ export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ..
   return ordered.filter(letter => waiting.some(each => isBehind(each, letter))).length;
 }
 
-type FindOvertaken = (
-  filter: InboxFilter,
-  messages: readonly Arrival[],
-) => Promise<ReadonlyArray<{ stored: number; unselectedUnstored: number }>>;
-
-type InboxWithOrder = Pick<Inbox, 'list'> & { readonly [findOvertaken]?: FindOvertaken };
-
 /** Says which older dead letters the selection leaves out, and its ordered ones would overtake. */
 export async function leftOutWarnings(
   inbox: InboxWithOrder,
@@ -166,7 +162,7 @@ export async function leftOutWarnings(
   if (isComplete || ordered.length === 0) return [];
 
   const overtaken = (await inbox[findOvertaken]?.(filter, ordered)) ?? [];
-  const warning = (field: keyof (typeof overtaken)[number], which: string) => {
+  const warning = (field: keyof Overtaken, which: string) => {
     const count = overtaken.reduce((sum, each) => sum + each[field], 0);
     const older = `${isMore ? 'at least ' : ''}${count.toLocaleString('en')} older dead letter${count === 1 ? '' : 's'}`;
     return count === 0 ? [] : [`The selection leaves out ${older} ${which}`];

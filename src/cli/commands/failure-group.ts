@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/keys.ts';
 import { decodeArray } from '../../core/input/encoded-array.ts';
 import type {
   DeadLetterFilter,

@@ -1,4 +1,4 @@
-import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/keys.ts';
 import { isFirstLineGroup } from '../../core/input/group-id.ts';
 import type { InboxSummary, ReplayProgress } from '../../core/internal-api/inbox-summary.ts';
 import { countInbox, displayedGroups, isUnclaimed } from '../../operator/queries/incident.ts';

@@ -1,4 +1,4 @@
-import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/keys.ts';
 import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
 import type { InboxFilter, InboxGroup } from '../../index.ts';
 import { CliError, exitCodes } from '../cli-error.ts';

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { nextRound } from '../../core/internal-api/next-round.ts';
+import { nextRound } from '../../core/internal-api/keys.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { redacted } from '../../operator/redaction/secrets.ts';
 import type { JobDetails } from '../../index.ts';

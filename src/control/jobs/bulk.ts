@@ -14,7 +14,7 @@ import {
   type EventEmitter,
 } from '../../core/events/event-stream.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
-import { timeLimited } from '../../core/internal-api/time-limited.ts';
+import { timeLimited } from '../../core/internal-api/keys.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, finishedStates, type FinishedState } from '../../core/job/states.ts';

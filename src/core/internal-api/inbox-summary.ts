@@ -1,5 +1,4 @@
-// The internal members of `jobs.inbox` and of its filter that the dashboard and the CLI use. An application's own
-// implementation lacks them. Registered, because the dashboard and `Jobs` may come from different module formats.
+// The internal members of `jobs.inbox` and of its filter. See `keys.ts`.
 
 /** The method that returns an `InboxSummary`, or null if the database role can't read the inbox. */
 export const summarizeInbox: unique symbol = Symbol.for('mikro-orm-jobs.summarizeInbox');

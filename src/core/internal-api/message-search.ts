@@ -1,7 +1,4 @@
-/**
- * The internal method of `InboxControl` that searches the inbox and the outbox. An application's own implementation
- * lacks it. Registered, because the dashboard and `Jobs` may come from different module formats.
- */
+/** The method of `InboxControl` that searches the inbox and the outbox. See `keys.ts`. */
 export const searchMessages: unique symbol = Symbol.for('mikro-orm-jobs.searchMessages');
 
 /** Makes `outbox.list()` order by `finishedAt`, because no index orders the sent messages by creation. */

@@ -1,5 +1,4 @@
-import { detailsOfAll } from '../../core/internal-api/dashboard-reads.ts';
-import { timeLimited } from '../../core/internal-api/time-limited.ts';
+import { detailsOfAll, timeLimited } from '../../core/internal-api/keys.ts';
 import type {
   Admin,
   AuditAction,

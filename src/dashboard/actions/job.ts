@@ -1,7 +1,7 @@
 import type { Control, JobKey } from '../../index.ts';
 import { asCompensated } from '../../operator/queries/compensated.ts';
 import { stepsOf } from '../../operator/queries/job.ts';
-import { jobKeyFromUrl } from '../queries/request.ts';
+import { jobKeyFromUrl } from '../pages/page.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';

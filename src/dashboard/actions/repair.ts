@@ -7,10 +7,9 @@ import {
   type Submission,
 } from '../../index.ts';
 import { asCompensated } from '../../operator/queries/compensated.ts';
-import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
+import { definitionOf, jobKeyFromUrl, type Context } from '../pages/page.ts';
 import { compacted } from '../../operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
-import type { Context } from '../pages/page.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, withoutSecrets } from '../../operator/redaction/secrets.ts';
 import { restored } from './restore-secrets.ts';

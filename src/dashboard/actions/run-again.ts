@@ -1,6 +1,6 @@
 import type { RunAgainResult } from '../../index.ts';
 import { BadRequestError } from '../http/http-errors.ts';
-import { jobKeyFromUrl } from '../queries/request.ts';
+import { jobKeyFromUrl } from '../pages/page.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice } from './action.ts';
 
 const randomUuid = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;

@@ -1,12 +1,11 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { timeLimited } from '../../core/internal-api/time-limited.ts';
+import { timeLimited } from '../../core/internal-api/keys.ts';
 import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import type { Context, View } from '../pages/page.ts';
+import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/page.ts';
 import { stepsOf } from '../../operator/queries/job.ts';
-import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
 import { redacted } from '../../operator/redaction/secrets.ts';
 import { StepRedactor } from '../../operator/redaction/values.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';

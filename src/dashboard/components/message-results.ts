@@ -1,9 +1,8 @@
 import { html, type Content } from '../html.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import { linkTo } from '../links.ts';
-import type { Context } from '../pages/page.ts';
+import { maskingFor, type Context } from '../pages/page.ts';
 import { defaultDepth, findMessages, reachText } from '../../operator/queries/messages.ts';
-import { maskingFor } from '../queries/request.ts';
 import { outgoingTable, receiptTable } from './message-tables.ts';
 import { time } from './time.ts';
 

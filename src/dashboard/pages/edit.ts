@@ -1,6 +1,6 @@
 import type { JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
-import { definitionOf, jobKeyFromUrl } from '../queries/request.ts';
+import { definitionOf, jobKeyFromUrl, type Context, type Page, type View } from './page.ts';
 import { compacted, indentedWithin } from '../../operator/redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import { actionForm, field } from '../components/form.ts';
@@ -9,7 +9,6 @@ import { age } from '../components/time.ts';
 import { maxFormBytes } from '../http/request.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 import { redacted } from '../../operator/redaction/secrets.ts';
-import type { Context, Page, View } from './page.ts';
 
 /** The form that edits a job's payload, queue and priority. */
 export const editPage: Page = {

@@ -10,8 +10,7 @@ import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-messages.ts';
 import { displayedGroups, startedReceipts } from '../../operator/queries/incident.ts';
-import { maskingFor } from '../queries/request.ts';
-import type { Context, View } from './page.ts';
+import { maskingFor, type Context, type View } from './page.ts';
 
 /** What a tab of the Messages page shows below the tabs. */
 export type TabContent = Pick<View, 'tools' | 'body' | 'refresh'>;

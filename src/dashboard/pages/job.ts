@@ -4,7 +4,7 @@ import { logCard } from '../components/job/log-card.ts';
 import { html, untrustedText, type Content } from '../html.ts';
 import { maskedLogOf } from '../../operator/queries/job-log.ts';
 import { areSlowToCount, heldMemberOf, stepsOf, suspensionNote } from '../../operator/queries/job.ts';
-import { jobKeyFromUrl } from '../queries/request.ts';
+import { jobKeyFromUrl, type Context, type Page } from './page.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
@@ -27,7 +27,6 @@ import { heldMemberExplanation, stateExplanation, waitExplanation } from '../com
 import { NotFoundError } from '../http/http-errors.ts';
 import { redactedResult, StepRedactor } from '../../operator/redaction/values.ts';
 import { createRedactor, redacted } from '../../operator/redaction/secrets.ts';
-import type { Context, Page } from './page.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */
 export const jobPage: Page = {

@@ -10,9 +10,8 @@ import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-messages.ts';
 import { inboxSummary } from '../../operator/queries/incident.ts';
 import { keySearchNote, maskedForList } from '../../operator/queries/messages.ts';
-import { maskingFor } from '../queries/request.ts';
+import { maskingFor, type Context, type Page } from './page.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
-import type { Context, Page } from './page.ts';
 
 const sent = { states: ['sent'], [byFinishTime]: true } as const;
 

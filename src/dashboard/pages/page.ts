@@ -1,3 +1,5 @@
+import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
+import type { Masking } from '../../operator/queries/messages.ts';
 import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
 import type { Query } from '../links.ts';
@@ -57,4 +59,18 @@ export interface View {
   readonly status?: number;
   /** The auto-refresh interval while the page is visible, in seconds. 0 disables it. @default 5 */
   readonly refresh?: number;
+}
+
+/** The key of the job that the URL identifies. */
+export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
+  return { scope: query.get('scope') ?? '', id: query.get('id') ?? '' };
+}
+
+export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
+  return definitions.find(({ name, version }) => name === job.name && version === job.version);
+}
+
+/** An error's later lines often quote the content, so they need the same permission. */
+export function maskingFor({ options, access }: Pick<Context, 'options' | 'access'>): Masking {
+  return { redact: options.redact, showsCauses: access.mayReadMessages };
 }

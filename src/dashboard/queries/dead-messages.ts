@@ -4,11 +4,10 @@ import { onlyReceipts, withLaterMembers, type ReceiptName } from '../../core/int
 import type { DeadLetteredMessage, InboxFilter } from '../../index.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
-import type { Context } from '../pages/page.ts';
+import { maskingFor, type Context } from '../pages/page.ts';
 import { typedTime } from '../typed-times.ts';
 import { startedReceipts } from '../../operator/queries/incident.ts';
 import { maskedForList, withKeys, type DeadLetter } from '../../operator/queries/messages.ts';
-import { maskingFor } from './request.ts';
 import type { Waiting } from '../../operator/replay-selection.ts';
 
 export const deadLetterFields = ['consumer', 'name', 'key', 'since', 'before', 'group'] as const;

@@ -1,5 +1,5 @@
 import { textMatcher } from '../../core/input/search.ts';
-import { jsonContains, type JsonCondition } from '../../core/internal-api/json-condition.ts';
+import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
 import type { CheckedOptions } from '../options.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import type { DisplayedJob } from '../../operator/redaction/displayed-job.ts';

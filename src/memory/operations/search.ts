@@ -11,7 +11,7 @@ import {
   type SearchRequest,
 } from '../../core/contracts/job-queries.ts';
 import { textMatcher } from '../../core/input/search.ts';
-import { jsonContains, type JsonCondition } from '../../core/internal-api/json-condition.ts';
+import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobFamily } from '../../core/job/snapshot.ts';
 import type { JobTable } from '../tables/job-table.ts';

@@ -1,4 +1,4 @@
-import { isCompensationRefusal } from '../../core/internal-api/compensation-refusal.ts';
+import { isCompensationRefusal } from '../../core/internal-api/keys.ts';
 import { InvalidOptionError } from '../../index.ts';
 
 /** Turns the refusal to retry a workflow after its `onCancel` job into a result, and rethrows any other error. */

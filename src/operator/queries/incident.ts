@@ -1,10 +1,9 @@
-import { byFirstLine } from '../../core/internal-api/dashboard-reads.ts';
+import { byFirstLine } from '../../core/internal-api/keys.ts';
 import { errorPattern, groupPattern } from '../../core/input/error-pattern.ts';
 import { firstLine } from '../../core/input/error-summary.ts';
 import type { ReceiptSnapshot } from '../../core/internal-api/message-search.ts';
 import {
   findStartedReplays,
-  type StartedReplay,
   maxGrouped,
   summarizeInbox,
   type InboxSummary,
@@ -19,6 +18,7 @@ import type {
   InboxGroups,
 } from '../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { Inbox } from '../replay-selection.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { createRedactor } from '../redaction/secrets.ts';
 import { errorLineMask, findMessages, withKeys, type Masking } from './messages.ts';
@@ -76,9 +76,7 @@ export async function startedReceipts(
   options: Masking,
   latest: number | null = null,
 ): Promise<ReceiptSnapshot[]> {
-  const inbox: InboxControl & {
-    [findStartedReplays]?: (filter: InboxFilter, latest: number | null) => Promise<readonly StartedReplay[]>;
-  } = jobs.inbox;
+  const inbox: Inbox = jobs.inbox;
   const started = ((await inbox[findStartedReplays]?.(filter, latest)) ?? []).slice(0, maxStarted);
   const found = await findMessages(jobs, { by: 'id', ids: started.map(({ id }) => id) }, options);
 

@@ -1,4 +1,4 @@
-import { patternAfter } from '../../core/internal-api/dashboard-reads.ts';
+import { patternAfter } from '../../core/internal-api/keys.ts';
 import type { DeadLetterGroup } from '../../index.ts';
 import type { RedactOptions } from './options.ts';
 import { createRedactor } from './secrets.ts';

@@ -1,6 +1,6 @@
 import { microsOf } from '../../../core/basics/clock.ts';
 import { searchedTexts, type JobFilter, type SearchedText } from '../../../core/contracts/job-queries.ts';
-import { jsonContains, type JsonCondition } from '../../../core/internal-api/json-condition.ts';
+import { jsonContains, type JsonCondition } from '../../../core/internal-api/keys.ts';
 import { scopeHash } from '../../../core/job/option-checks.ts';
 import { isFinished } from '../../../core/job/states.ts';
 import { atOrAfter, oneOf } from '../conditions.ts';

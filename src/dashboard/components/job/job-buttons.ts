@@ -10,9 +10,8 @@ import type {
 import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
-import type { Context } from '../../pages/page.ts';
+import { definitionOf, type Context } from '../../pages/page.ts';
 import { awaitedStep, deadParents, pendingMembers } from '../../../operator/queries/job.ts';
-import { definitionOf } from '../../queries/request.ts';
 import { dropdown } from '../elements.ts';
 import { numberText } from '../../../operator/format.ts';
 import { actionButton, actionForm, field } from '../form.ts';

@@ -1,0 +1,34 @@
+// The keys of internal methods and options, which an application's own implementation of the admin API lacks. They are
+// registered, because `Jobs` and the dashboard or the CLI may come from different module formats.
+
+/** Marks the error that refuses to continue a workflow after its `onCancel` job. The dashboard and the CLI show it as a result. */
+export const isCompensationRefusal: unique symbol = Symbol.for('mikro-orm-jobs.isCompensationRefusal');
+
+/** The method of `Admin` that calls `Store.detailsOfAll()`. */
+export const detailsOfAll: unique symbol = Symbol.for('mikro-orm-jobs.detailsOfAll');
+
+/** The method of `DeadLetterGroup` that masks its latest error and returns the pattern of that. A copied group lacks it. */
+export const patternAfter: unique symbol = Symbol.for('mikro-orm-jobs.patternAfter');
+
+/** Set in the filter of `groups()` to get the groups of version 1.5, whose short keys the CLI still accepts. */
+export const byFirstLine: unique symbol = Symbol.for('mikro-orm-jobs.byFirstLine');
+
+/** The option with which `sendSignal()` sends the next round of a signal that the job repeats, for the CLI. */
+export const nextRound: unique symbol = Symbol.for('mikro-orm-jobs.nextRound');
+
+/** The method of `jobs.inbox` by which a preview counts what a replay would overtake. */
+export const findOvertaken: unique symbol = Symbol.for('mikro-orm-jobs.findOvertaken');
+
+/** The option of `replayAll()` that tests for the messages to skip. It also omits the warning, which the preview has shown. */
+export const holdsBack: unique symbol = Symbol.for('mikro-orm-jobs.holdsBack');
+
+/** The option that gives the reads of a bulk call the statement timeout of a search, because an HTTP request waits for it. */
+export const timeLimited: unique symbol = Symbol.for('mikro-orm-jobs.timeLimited');
+
+/** The condition with which the dashboard narrows a `text` filter to the spellings of a field. */
+export const jsonContains: unique symbol = Symbol.for('mikro-orm-jobs.jsonContains');
+
+export interface JsonCondition {
+  /** The searched JSON must also contain one string of each group, ignoring case. */
+  readonly [jsonContains]?: ReadonlyArray<readonly string[]>;
+}
