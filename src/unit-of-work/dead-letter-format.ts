@@ -22,16 +22,16 @@ export function snapshotOf(message: Message): Message {
   }
 }
 
-/** Copies plain objects and arrays, and shares all else. `copies` keeps cycles, and `depth` protects the stack. */
-export function plainCopyOf<T>(value: T, copies = new Map<unknown, unknown>(), depth = 100): T {
-  if (typeof value !== 'object' || value === null || depth === 0) return value;
+/** Copies plain objects and arrays, and shares all else. `copies` keeps cycles. */
+export function plainCopyOf<T>(value: T, copies = new Map<unknown, unknown>()): T {
+  if (typeof value !== 'object' || value === null) return value;
   if (copies.has(value)) return copies.get(value) as T;
   if (!Array.isArray(value) && (classOf(value) !== 'Object' || hasHiddenProperty(value))) return value;
 
   const shallow = Array.isArray(value) ? value.slice() : { ...value };
   const copy = Object.setPrototypeOf(shallow, Object.getPrototypeOf(value) as object) as Record<string, unknown>;
   copies.set(value, copy);
-  for (const key of Object.keys(copy)) copy[key] = plainCopyOf(copy[key], copies, depth - 1);
+  for (const key of Object.keys(copy)) copy[key] = plainCopyOf(copy[key], copies);
   return copy as T;
 }
 

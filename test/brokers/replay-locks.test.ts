@@ -133,6 +133,35 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
         expect([seen[1] === seen[0], reads]).toEqual([true, 1]);
       });
 
+      test('gives a live retry the shared objects themselves, and the other values of the first `read`', async () => {
+        const shared = { token: 'old' };
+        const tenants = ['acme'];
+        const seen: Array<{ shared?: object; tenant?: string }> = [];
+        replaying = live = await new Billing(server, orm).declare();
+        await live.send(['a']);
+        const refresh = async (_: unknown, message: unknown) => {
+          shared.token = 'new';
+          if (seen.push(message as object) === 1) throw new Error('Unauthorized');
+        };
+        await live.consume(refresh, { read: readWith(() => ({ shared, tenant: tenants.pop() ?? 'default' })) });
+
+        await eventually(() => seen.length === 2);
+        expect([seen[1]!.shared === shared, seen[1]!.tenant]).toEqual([true, 'acme']);
+      });
+
+      test('handles a message whose getter throws', async () => {
+        const read = (delivery: object) =>
+          Object.defineProperty(readWith(() => ({}))(delivery), 'body', {
+            enumerable: true,
+            get: () => JSON.parse(''),
+          });
+        replaying = live = await new Billing(server, orm).declare();
+        await live.send(['a']);
+        await live.start(undefined, { read, keepDeadLetters: false });
+
+        expect(await eventually(() => live.ids[0])).toBe('a');
+      });
+
       test('is not needed, and neither is an announcement', async () => {
         await deadLetters({ paid: 'order:42' });
         const rows: unknown[] = [];

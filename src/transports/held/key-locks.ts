@@ -17,11 +17,6 @@ interface Announcement {
   renewedAt: number;
 }
 
-interface UnlockedTry {
-  /** Each poll that finds no announcement extends it, unless it has passed. */
-  commitBy: number;
-}
-
 /** The tries of one key that have found it locked, one after the other. */
 interface Wait {
   readonly since: number;
@@ -44,7 +39,8 @@ const forgetWaitMs = 70_000;
  */
 export class KeyLocks {
   readonly #parts: KeyLocksParts;
-  readonly #unlocked = new Set<UnlockedTry>();
+  /** The tries without a lock. Each poll that finds no announcement extends their time, unless it has passed. */
+  readonly #unlocked = new Set<{ commitBy: number }>();
   /** A callback that delays the polls itself would otherwise be rolled back forever. */
   readonly #rolledBack = new WeakSet<Envelope['message']>();
   readonly #waits = new Map<string, Wait>();
@@ -126,7 +122,7 @@ export class KeyLocks {
     const keyed = members.filter(({ key }) => key !== null);
     if (keyed.length === 0) return attempt();
 
-    const unlocked: UnlockedTry = { commitBy: Infinity };
+    const unlocked = { commitBy: Infinity };
     const locking = this.#lockingOf(keyed, () => true);
     const onBegin: KeyLocking['onBegin'] = async transaction => {
       const mustLock = !this.#isQuiet || keyed.some(({ message }) => this.#rolledBack.has(message));
