@@ -136,17 +136,17 @@ describeWith(broker.program, broker.find() !== null)('the lock on the key of a r
       test('gives a live retry the shared objects themselves, and the other values of the first `read`', async () => {
         const shared = { token: 'old' };
         const tenants = ['acme'];
-        const seen: Array<{ shared?: object; tenant?: string }> = [];
+        const seen: Array<{ shared?: object; tenant?: object }> = [];
         replaying = live = await new Billing(server, orm).declare();
         await live.send(['a']);
         const refresh = async (_: unknown, message: unknown) => {
           shared.token = 'new';
           if (seen.push(message as object) === 1) throw new Error('Unauthorized');
         };
-        await live.consume(refresh, { read: readWith(() => ({ shared, tenant: tenants.pop() ?? 'default' })) });
+        await live.consume(refresh, { read: readWith(() => ({ shared, tenant: { id: tenants.pop() ?? 'default' } })) });
 
         await eventually(() => seen.length === 2);
-        expect([seen[1]!.shared === shared, seen[1]!.tenant]).toEqual([true, 'acme']);
+        expect([seen[1]!.shared === shared, seen[1]!.tenant]).toEqual([true, { id: 'acme' }]);
       });
 
       test('handles a message whose getter throws', async () => {
