@@ -153,7 +153,6 @@ describeWithKafka('Kafka consumers over longer times', () => {
     await service.start(() => gate.opened, { filter: ({ partition }) => ++taken[partition]! > 0 });
 
     try {
-      // The first turn has ended by then.
       await eventually(() => taken[0]! > 0);
       await staysInGroup(service, 15_000);
       const [before] = taken;

@@ -245,7 +245,7 @@ describeWithKafka('Kafka consumers', () => {
     });
   });
 
-  describe('turns', () => {
+  describe('buffers', () => {
     test.each([
       ['small, compressed records', 30_000, 10, kafkajs.CompressionTypes.GZIP],
       ['large records', 150, 200_000, kafkajs.CompressionTypes.None],
@@ -284,6 +284,41 @@ describeWithKafka('Kafka consumers', () => {
         expect(service.log.troubles).toEqual([]);
       },
     );
+
+    test('no commit passes a buffered record, and the next owner handles it', async () => {
+      const service = await setting.service();
+      const gate = latch();
+      const ids = idsOf(300, 1);
+      await service.send(ids);
+      const first = await service.start(id => id !== ids[0] && gate.opened);
+      await eventually(async () => (await service.commit()).offset === 1);
+      const stopped = first.stop();
+      gate.open();
+      await stopped;
+
+      expect((await service.commit()).offset).toBeLessThan(40);
+      await service.start();
+      expect((await service.untilEffects(300)).toSorted()).toEqual(ids.toSorted());
+    });
+
+    test.each([
+      ['the size that suits many partitions', {}],
+      ['small fetches', { 'max.partition.fetch.bytes': 1000, 'queued.min.messages': 1 }],
+      ['large fetches', { 'max.partition.fetch.bytes': 50_000_000, 'fetch.max.bytes': 50_000_000 }],
+    ])('a backlog that exceeds its buffer is read without a gap or a repeat, with %s', async (_, config) => {
+      const service = await setting.service(64);
+      const batch = Array(80).fill({ value: 'x'.repeat(10_000), partition: 7 });
+      for (let n = 0; n < 6; n++) await service.sendRecords(batch);
+      const offsets: number[] = [];
+      const read = ({ offset }: KafkaRecord) => {
+        offsets.push(offset);
+        return { id: String(offset), name: 'event', version: '1', content: '{}' };
+      };
+      await service.start(undefined, { config, read });
+
+      await service.untilEffects(480);
+      expect([offsets, service.log.troubles]).toEqual([[...Array(480).keys()], []]);
+    });
   });
 
   describe('topics', () => {

@@ -10,7 +10,7 @@ import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { withApp } from './support/exiting.ts';
 import { documentRecord } from './support/kafka-peer.ts';
 import { apiKeys, KafkaProxy } from './support/kafka-proxy.ts';
-import { idsOf, useKafka } from './support/service.ts';
+import { idsOf, useKafka, type Service } from './support/service.ts';
 
 const protocols = ['classic', 'consumer'];
 
@@ -99,7 +99,7 @@ describeWithKafka('Kafka consumers in outages', () => {
     await eventually(() => all.every(({ proxy }) => proxy.wires.length === 0));
   });
 
-  test('a partition passes an aborted transaction that takes many turns to fetch, beside a backlog', async () => {
+  test('a partition passes an aborted transaction that takes many fetches, beside a backlog', async () => {
     const [service, proxy] = [await setting.service(2), await startProxy()];
     const producer = setting.peer.client.producer({ transactionalId: service.name, idempotent: true });
     await producer.connect();
@@ -124,6 +124,42 @@ describeWithKafka('Kafka consumers in outages', () => {
     await eventually(async () => (await service.effects()).length === 1, 100_000);
     expect((await service.commit(0)).offset).toBeLessThan(150_000);
   });
+
+  test('a link of 40 kB/s carries the backlogs of 20 partitions', async () => {
+    const [service, proxy] = [await setting.service(20), await startProxy()];
+    await sendBacklogs(service, 20);
+    proxy.fetchBytesPerSecond = 40_000;
+    await service.start(undefined, { config: proxy.connection, read: readAny });
+
+    await eventually(async () => (await service.effects()).length > 200, 60_000);
+    expect(service.log.troubles).toEqual([]);
+  });
+
+  test('a link that is too slow for one fetch is reported, until it recovers', async () => {
+    const [service, proxy] = [await setting.service(4), await startProxy()];
+    await sendBacklogs(service, 4);
+    proxy.fetchBytesPerSecond = 10_000;
+    await service.start(undefined, { config: proxy.connection, read: readAny });
+
+    const { reason } = await eventually(() => service.log.of('consumer_blocked')[0], 60_000);
+    expect([reason, await service.isHealthy()]).toEqual([expect.stringContaining('socket.timeout.ms'), false]);
+    proxy.fetchBytesPerSecond = Infinity;
+    await eventually(async () => (await service.effects()).length === 160 && service.isHealthy(), 60_000);
+  }, 150_000);
+
+  test("twelve groups leave libuv's threads to the application while their broker is silent", async () => {
+    const [service, proxy] = [await setting.service(), await startProxy()];
+    await service.send(['k/0']);
+    const config = proxy.connection;
+    for (let n = 0; n < 12; n++) await service.start(undefined, { config, group: `${service.name}-${n}` });
+    await service.untilEffects(12);
+    const restore = proxy.begin('silent');
+
+    await eventually(async () => {
+      expect(await settlesWithin(fs.stat('.'), 1000)).toBe(true);
+      return service.log.of('consumer_disconnected').length >= 12;
+    }, 90_000).finally(restore);
+  }, 150_000);
 
   test('a slow coordinator still gets the commits', async () => {
     const [service, proxy] = [await setting.service(), await startProxy()];
@@ -258,3 +294,16 @@ describeWithKafka('Kafka consumers in outages', () => {
     });
   });
 });
+
+/** 200 kB in each partition, in batches of 20 kB. */
+async function sendBacklogs(service: Service, partitions: number): Promise<void> {
+  const records = Array.from({ length: 4 * partitions }, (_, n) => ({
+    value: 'x'.repeat(5000),
+    partition: n % partitions,
+  }));
+  for (let n = 0; n < 10; n++) await service.sendRecords(records);
+}
+
+function readAny({ partition, offset }: KafkaRecord) {
+  return { id: `${partition}/${offset}`, name: 'event', version: '1', content: '{}' };
+}

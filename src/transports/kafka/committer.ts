@@ -1,5 +1,12 @@
 import type { Assignments } from './assignments.ts';
-import { committed, requestTimeoutMs, type ConsumerClient, type KafkaError, type Partition } from './client.ts';
+import {
+  committed,
+  inBackground,
+  requestTimeoutMs,
+  type ConsumerClient,
+  type KafkaError,
+  type Partition,
+} from './client.ts';
 
 interface CommitterParts {
   readonly client: ConsumerClient;
@@ -12,9 +19,9 @@ interface CommitterParts {
 const commitEveryMs = 1000;
 /** With a distant coordinator, commits are rarer, so that they occupy one of libuv's threads for at most this share. */
 const maxBusyShare = 0.05;
-/** A member that stays in its group through this many unanswered requests has a slow coordinator, not a silent one. */
-const missesOfSlow = 6;
-const slowTimeoutMs = 8000;
+/** A request stays queued after its timeout, and delays the heartbeats. So a slow coordinator soon gets more time. */
+const missesOfSlow = 2;
+const slowTimeoutMs = 16_000;
 
 /**
  * Sends a member's commits, each only after the group's coordinator has answered another request. librdkafka retries an
@@ -30,16 +37,14 @@ export class Committer {
   #restsUntil = 0;
   #timeoutMs = requestTimeoutMs;
   #isUnanswered = false;
+  #isQueued = false;
+  #isStopped = false;
 
   constructor(parts: CommitterParts) {
     this.#parts = parts;
     // After a miss, `repeat()` tries again.
-    const isDue = () =>
-      this.#running === 0 &&
-      this.#misses === 0 &&
-      performance.now() >= this.#restsUntil &&
-      parts.assignments.hasUncommitted;
-    this.#timer = setInterval(() => void (isDue() && this.#commit(false)), commitEveryMs);
+    const isDue = () => this.#misses === 0 && performance.now() >= this.#restsUntil && parts.assignments.hasUncommitted;
+    this.#timer = setInterval(() => isDue() && this.#commitInBackground(false), commitEveryMs);
   }
 
   /** Whether a commit was sent, and the coordinator has answered nothing since. */
@@ -47,15 +52,19 @@ export class Committer {
     return this.#isUnanswered;
   }
 
-  /** Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group. */
-  repeat(): void {
+  /**
+   * Commits unchanged offsets too, because a failed commit is only logged. Call it while the member is in its group.
+   *
+   * @param isAlive whether the coordinator has just sent anything. `process.exit()` would wait out a silent one's timeout
+   */
+  repeat(isAlive: boolean): void {
     if (this.#parts.assignments.all.length === 0) return;
 
-    if (this.#misses >= missesOfSlow) {
+    if (this.#misses >= missesOfSlow && isAlive) {
       this.#timeoutMs = slowTimeoutMs;
       this.#parts.warn("Could not commit offsets: the group's coordinator didn't answer in time.");
     }
-    if (this.#running === 0) void this.#commit(true);
+    this.#commitInBackground(true);
   }
 
   /** Commits before the member gives up partitions. Resolves with whether the coordinator answers. */
@@ -70,7 +79,19 @@ export class Committer {
 
   /** Ends the periodic commits. */
   stop(): void {
+    this.#isStopped = true;
+    this.#timeoutMs = Math.min(this.#timeoutMs, slowTimeoutMs / 2);
     clearInterval(this.#timer);
+  }
+
+  #commitInBackground(includesUnchanged: boolean): void {
+    if (this.#running > 0 || this.#isQueued) return;
+
+    this.#isQueued = true;
+    void inBackground(async () => {
+      this.#isQueued = false;
+      if (!this.#isStopped) await this.#commit(includesUnchanged);
+    });
   }
 
   #commit(includesUnchanged: boolean): Promise<boolean> {

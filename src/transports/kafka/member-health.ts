@@ -1,7 +1,7 @@
 import { promisify } from 'node:util';
 import type { Intake } from '../source.ts';
 import type { Assignments } from './assignments.ts';
-import { requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
+import { inBackground, requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient } from './client.ts';
 import type { Committer } from './committer.ts';
 import { isPattern, patternWarnings } from './patterns.ts';
@@ -31,6 +31,8 @@ const missesOfGroup = 3;
 const missesOfTopics = 2;
 const missesOfInbox = 5;
 const silentAfterMs = 10_000;
+/** Longer than the interval of the heartbeats, and shorter than two unanswered requests with the pause between them. */
+const aliveMicros = 6_000_000;
 /** A list of all topics can be large. */
 const checkPatternsEveryMs = 300_000;
 
@@ -46,11 +48,13 @@ export class MemberHealth {
   readonly #warnedPatterns = new Set<string>();
   #patternsCheckedAt = -Infinity;
   #statisticsAt = -Infinity;
-  #topicCheck: Promise<void> | null = null;
+  #isCheckQueued = false;
+  #topicCheck: Promise<void> | undefined;
   #topicProblem: string | null = null;
   #stall: string | null = null;
   #groupProblem: string | null = null;
   #isDisconnected = false;
+  #hasNoMatch = false;
   /** The last warning and the first failed connection since the member was last seen in its group. */
   #lastWarning = '';
   #connectionFailure: string | null = null;
@@ -90,7 +94,7 @@ export class MemberHealth {
     const { state, join_state } = statistics.cgrp;
     if (state === 'up' && join_state === 'steady') {
       this.#clearGroupProblems();
-      this.#parts.committer.repeat();
+      this.#parts.committer.repeat((statistics.brokers.GroupCoordinator?.rxidle ?? 0) < aliveMicros);
       this.#checkPartitions(statistics);
       this.#checkInbox();
     } else if (++this.#groupMisses >= missesOfGroup) {
@@ -98,11 +102,18 @@ export class MemberHealth {
     }
     this.#statisticsAt = performance.now();
     this.#reportBlocked();
-    if (state === 'up') {
-      // The next statistics repeat a check that fails.
-      const onEnd = () => void (this.#topicCheck = null);
-      this.#topicCheck ??= Promise.allSettled([this.#checkTopics(), this.#checkPatterns()]).then(onEnd);
+    if (state === 'up' && !this.#isCheckQueued) {
+      this.#isCheckQueued = true;
+      void inBackground(() => (this.#topicCheck = this.#checkAll()));
     }
+  }
+
+  /** The next statistics repeat a check that fails. */
+  async #checkAll(): Promise<void> {
+    const { closing } = this.#parts;
+    if (!closing.aborted) await this.#checkTopics().catch(() => {});
+    if (!closing.aborted) await this.#checkPatterns().catch(() => {});
+    this.#isCheckQueued = false;
   }
 
   #clearGroupProblems(): void {
@@ -119,10 +130,11 @@ export class MemberHealth {
 
     // A request that waits behind a rebalance can time out.
     if (state === 'up' && (this.#lastWarning === '' || /GroupCoordinator.*timed out/i.test(this.#lastWarning))) {
-      // A member joins only once it knows a topic to read.
-      this.#groupProblem = /^(init|wait-metadata)$/.test(join_state)
-        ? `no topic matches ${this.#parts.topics.map(each => `"${each}"`).join(', ')}`
-        : 'the group is rebalancing, and probably waits for the session of a dead member to time out';
+      // A member joins only once it knows a topic to read. It also passes these states in a rebalance.
+      this.#groupProblem =
+        this.#hasNoMatch && /^(init|wait-metadata)$/.test(join_state)
+          ? `no topic matches ${this.#parts.topics.map(each => `"${each}"`).join(', ')}`
+          : 'the group is rebalancing, and probably waits for the session of a dead member to time out';
       return;
     }
 
@@ -133,7 +145,9 @@ export class MemberHealth {
   }
 
   #checkPartitions(statistics: Statistics): void {
-    const wanted = this.#parts.assignments.all.filter(each => !each.isPaused && each.resumedAt <= this.#statisticsAt);
+    const wanted = this.#parts.assignments.all.filter(
+      ({ buffer }) => !buffer.isPaused && buffer.toggledAt <= this.#statisticsAt,
+    );
     this.#stall = this.#stallWatch.check(statistics, wanted);
   }
 
@@ -176,6 +190,9 @@ export class MemberHealth {
     const metadata = await promisify(client.getMetadata.bind(client))({ allTopics: true, timeout: requestTimeoutMs });
     this.#patternsCheckedAt = performance.now();
     const existing = metadata.topics.map(({ name }) => name);
+    this.#hasNoMatch = !topics.some(each =>
+      existing.some(name => (isPattern(each) ? new RegExp(each).test(name) : name === each)),
+    );
     for (const warning of patternWarnings(topics, existing, isConsumerProtocol)) {
       if (!this.#warnedPatterns.has(warning)) intake.warn(warning);
       this.#warnedPatterns.add(warning);

@@ -21,6 +21,9 @@ export class KafkaProxy extends BrokerProxy<KafkaWire> {
   onRequest: (apiKey: number) => void = () => {};
   /** How long the replies to each kind of request take. */
   readonly delaysMs = new Map<number, number>();
+  /** The speed at which each connection carries the replies to fetches. */
+  fetchBytesPerSecond = Infinity;
+  fetchedBytes = 0;
   readonly #brokerPort: number;
 
   static async start(brokerPort: number): Promise<KafkaProxy> {
@@ -57,7 +60,9 @@ export class KafkaProxy extends BrokerProxy<KafkaWire> {
       }),
       fromServer: framer(lengthOf, reply => {
         const apiKey = asked.shift()!;
-        const delayMs = this.delaysMs.get(apiKey);
+        const bytes = apiKey === apiKeys.fetch ? reply.length : 0;
+        const delayMs = (this.delaysMs.get(apiKey) ?? 0) + (1000 * bytes) / this.fetchBytesPerSecond;
+        this.fetchedBytes += bytes;
         this.#edit(apiKey, reply);
         lastReply = lastReply
           .then(() => delayMs && new Promise(resolve => setTimeout(resolve, delayMs)))
