@@ -17,11 +17,14 @@ import { runPaired } from './rig/run-cell.mjs';
 
 const shared = ['pipeline', 'drain', 'sqlite', 'latency', 'stage', 'submit', 'bulk'];
 const batched = { ...inBatches('ours', 50), name: 'ours' };
+const distant = { ...cellNamed('kafka').shape, partitions: 1, brokerRttMs: 20, recordBytes: 10_000 };
 /** They need Java, so only `--only` selects them. */
 const onKafka = {
   kafka: cellNamed('kafka'),
   'kafka-2ms': cellNamed('kafka-2ms'),
   'kafka-batches': { ...cellNamed('kafka'), variants: [{ ...batched, perTurn: 8000 }] },
+  'kafka-distant': { ...cellNamed('kafka'), shape: distant },
+  'kafka-distant-batches': { ...cellNamed('kafka'), shape: distant, variants: [{ ...batched, perTurn: 3000 }] },
 };
 /** They need those servers, so only `--only` selects them. */
 const onMysql = { 'cancel-mysql': cancelling('mysql'), 'cancel-mariadb': cancelling('mariadb') };

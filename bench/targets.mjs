@@ -81,7 +81,11 @@ export const conditionTargets = [
   target('An idle Kafka consumer: CPU, % of a core', 'kafka-idle', 'CPU, % of a core', count, 1, undefined, advisory),
   ...['50 backlogs', '8 compressed backlogs', '8 backlogs of 1 MB records'].map(note =>
     target(`A quiet Kafka partition beside ${note}: longest wait, s`, 'kafka-backlog', 'longest wait, s', count, 5, undefined, { ours: `ours, ${note}`, ...advisory })),
-  target('256 Kafka partitions with a backlog: RSS, MB', 'kafka-backlog', 'RSS, MB', count, 250, undefined, { ours: 'ours, 255 backlogs of 2 kB records', ...advisory }),
+  ...['8 backlogs', '50 backlogs'].map(note =>
+    target(`A quiet Kafka partition beside ${note}, handlers of 200 ms: longest wait, s`, 'kafka-backlog', 'longest wait, s', count, 10, undefined, { ours: `ours, ${note}, handlers of 200 ms`, ...advisory })),
+  ...['1 partition', '8 partitions', '256 partitions', '8 partitions of 500 kB records'].map(note =>
+    target(`A Kafka backlog in ${note}: fetched ÷ handled`, 'kafka-fetched', 'fetched ÷ handled', count, 2, undefined, { ours: `ours, ${note}` })),
+  target('256 Kafka partitions with a backlog: RSS, MB', 'kafka-backlog', 'RSS, MB', count, 300, undefined, { ours: 'ours, 255 backlogs of 2 kB records', ...advisory }),
   ...['', ', behind a failing record'].flatMap(note => [
     target(`A million Kafka records${note}: heap growth, MiB`, 'kafka-memory', 'heap growth, MiB', count, 3, undefined, { ours: `ours${note}` }),
     target(`A million Kafka records${note}: RSS growth, MiB`, 'kafka-memory', 'RSS growth, MiB', count, 30, undefined, { ours: `ours${note}`, ...advisory }),

@@ -74,18 +74,21 @@ export const kafkaCells = {
   'kafka-backlog': {
     title: 'A quiet Kafka partition beside backlogs',
     description:
-      "One consumer with an empty handler and a heap limit of 192 MiB works on a backlog in all partitions but the last. Ten records of the same size are sent to that one at random times. The wait is from a record's timestamp to the start of its handler, and RSS is the peak.",
+      "One consumer with a heap limit of 192 MiB works on a backlog in all partitions but the last. Its handler is empty, unless the row names its duration. Ten records of the same size are sent to that one at random times. The wait is from a record's timestamp to the start of its handler, and RSS is the peak.",
     shape: { ...alone, heapMiB: 192 },
     variants: [
       beside('2 backlogs', 2, 60_000),
       beside('8 backlogs', 8, 20_000),
       beside('50 backlogs', 50, 12_000),
+      beside('8 backlogs, handlers of 200 ms', 8, 20_000, { handlerMs: 200 }),
+      beside('50 backlogs, handlers of 200 ms', 50, 12_000, { handlerMs: 200 }),
       beside('8 compressed backlogs', 8, 60_000, { compression: kafkajs.CompressionTypes.GZIP }),
       beside('8 backlogs of another topic', 8, 20_000, { hasOwnTopic: true }),
       beside('8 backlogs of 1 MB records', 8, 300, { bytes: 990_000 }),
       beside('255 backlogs of 2 kB records', 255, 1000, { bytes: 2000 }),
+      beside('255 backlogs of 500 kB records', 255, 20, { bytes: 500_000, handlerMs: 200 }),
     ],
-    async run(rig, { partitions, each, bytes = 2, compression, hasOwnTopic }) {
+    async run(rig, { partitions, each, bytes = 2, compression, hasOwnTopic, handlerMs }) {
       const [busy, length] = [partitions - 1, rig.scaled(each)];
       const content = JSON.stringify('x'.repeat(bytes - 2));
       const message = prefix => () => ({ ...orderPaid(prefix + randomUUID()), content });
@@ -93,7 +96,7 @@ export const kafkaCells = {
       const partitionAt = n => Math.floor(n / length);
       await rig.topic.publish(busy * length, message(''), { partitionAt, perRequest, compression });
       const topic = hasOwnTopic ? await rig.topic.addTopic() : rig.topic.address.topic;
-      await rig.call('beginBacklog', topic);
+      await rig.call('beginBacklog', { quietTopic: topic, handlerMs });
 
       const waits = [];
       while (waits.length < rig.scaled(10)) {
@@ -105,6 +108,35 @@ export const kafkaCells = {
       if (length === each && done >= busy * length) throw new Error('The backlog ended before the last quiet record.');
 
       return { 'median wait, s': median(waits), 'longest wait, s': Math.max(...waits), 'RSS, MB': rssMB };
+    },
+  },
+
+  'kafka-fetched': {
+    title: 'Fetched bytes of a Kafka backlog',
+    description:
+      'One consumer handles a whole backlog in batches of 50, and inserts a row for each record. Records have 300 bytes, unless the row says otherwise. The figure is the bytes of its fetch responses ÷ those of the keys and values.',
+    shape: { ...alone, brokerRttMs: 0 },
+    variants: [
+      backlog('1 partition', 1, 100_000, 300),
+      backlog('8 partitions', 8, 20_000, 300),
+      backlog('256 partitions', 256, 1000, 300),
+      backlog('256 partitions of 10 kB records', 256, 100, 10_000),
+      backlog('8 partitions of 500 kB records', 8, 60, 500_000),
+    ],
+    async run(rig, { partitions, each, bytes }) {
+      const [length, message] = [rig.scaled(each), messageOf(bytes)];
+      // A batch of Java's producer has at most 16 KiB, with the headers of its records.
+      const perRequest = Math.max(Math.floor(16_300 / (bytes + 20)), 1) * Math.min(partitions, 32);
+      const perBatch = perRequest / Math.min(partitions, 32);
+      const partitionAt = n => Math.floor(n / perBatch) % partitions;
+      await rig.topic.publish(partitions * length, message, { partitionAt, perRequest });
+      await rig.call('drain', partitions * length);
+      const sample = message();
+
+      return {
+        'fetched ÷ handled':
+          rig.topic.fetchedBytes() / (partitions * length * (sample.id.length + JSON.stringify(sample).length)),
+      };
     },
   },
 
@@ -133,7 +165,9 @@ export const kafkaCells = {
 };
 
 export async function drainKafka(rig, options) {
-  await rig.topic.publish(rig.scaled(options.count), newMessage);
+  const { recordBytes } = rig.shape;
+  const [message, batching] = recordBytes ? [messageOf(recordBytes), { perRequest: 10 }] : [newMessage];
+  await rig.topic.publish(rig.scaled(options.count), message, batching);
   const measured = await rig.run('drainKafka', options);
   // The next turn would otherwise begin with duplicates.
   await rig.topic.checkLag(0);
@@ -143,6 +177,17 @@ export async function drainKafka(rig, options) {
 
 function beside(note, busy, each, options) {
   return variant('ours', 'default', { note, partitions: busy + 1, each, ...options });
+}
+
+function backlog(note, partitions, each, bytes) {
+  return variant('ours', 'default', { note, partitions, each, bytes });
+}
+
+/** Returns a function that makes messages of about this size. */
+function messageOf(bytes) {
+  const padding = 'x'.repeat(bytes - 190);
+
+  return (_, id = randomUUID()) => ({ ...orderPaid(id), content: JSON.stringify({ id, padding }) });
 }
 
 function relay(label, key, count) {

@@ -17,8 +17,12 @@ export function hasKafka() {
   return fs.existsSync(client) && folderOf('java') !== null;
 }
 
-/** Creates an empty topic, whose name is also that of its consumer group. The open topics share one broker. */
-export async function openTopic(partitions = 2) {
+/**
+ * Creates an empty topic, whose name is also that of its consumer group. The open topics share one broker.
+ *
+ * @param rttMs if set, the consumer connects through a proxy that delays each fetch by this time, and counts its bytes
+ */
+export async function openTopic(partitions, rttMs) {
   const { KafkaCluster } = await import('../../test/kafka/support/kafka-server.ts');
   if (openTopics === 0) {
     // The tests may have compiled the client without optimization.
@@ -26,7 +30,11 @@ export async function openTopic(partitions = 2) {
     cluster = await KafkaCluster.start();
   }
   const topic = `bench-${++openTopics}`;
-  const close = async () => --openTopics === 0 && cluster.stop();
+  const proxy = rttMs === undefined ? undefined : await startProxy(rttMs);
+  const close = async () => {
+    await proxy?.stop();
+    if (--openTopics === 0) await cluster.stop();
+  };
   await withPeer(peer => peer.createTopic(topic, partitions)).catch(async error => {
     await close();
     throw error;
@@ -34,7 +42,9 @@ export async function openTopic(partitions = 2) {
   Object.assign(kafkaVersions, versions());
 
   return {
-    address: { brokers: cluster.brokers, topic },
+    address: { brokers: proxy ? Object.values(proxy.connection) : cluster.brokers, topic },
+
+    fetchedBytes: () => proxy.fetchedBytes,
 
     /** By default, it fills the partitions evenly. Each message has its own key. */
     publish: (count, messageAt, { partitionAt = n => n % partitions, perRequest = 1000, ...options } = {}) =>
@@ -58,6 +68,14 @@ export async function openTopic(partitions = 2) {
 
     close,
   };
+}
+
+async function startProxy(rttMs) {
+  const { apiKeys, KafkaProxy } = await import('../../test/kafka/support/kafka-proxy.ts');
+  const proxy = await KafkaProxy.start(cluster.nodes[0].port);
+  proxy.delaysMs.set(apiKeys.fetch, rttMs);
+
+  return proxy;
 }
 
 /** An open KafkaJS connection runs a timer every millisecond, so none stays open during a measurement. */

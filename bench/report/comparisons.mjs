@@ -60,6 +60,13 @@ const kafkaFigures = [
     'ours, 8 backlogs of 1 MB records',
     'longest wait, s',
   ],
+  [
+    'The same beside 50 backlogs, with handlers of 200 ms',
+    'kafka-backlog',
+    'ours, 50 backlogs, handlers of 200 ms',
+    'longest wait, s',
+  ],
+  ['Fetched ÷ handled bytes of a backlog in 8 partitions', 'kafka-fetched', 'ours, 8 partitions', 'fetched ÷ handled'],
   ['Peak RSS with 256 partitions and backlogs, MB', 'kafka-backlog', 'ours, 255 backlogs of 2 kB records', 'RSS, MB'],
 ];
 

@@ -54,7 +54,7 @@ export function withDatabase(server, shape, work) {
   return openers[shape.database](server, shape, work);
 }
 
-function withPostgresql(server, { rttMs, isPooled, needsNats, needsKafka, partitions }, work) {
+function withPostgresql(server, { rttMs, isPooled, needsNats, needsKafka, partitions, brokerRttMs }, work) {
   return inFreshDatabase(server.url, 'bench', async url => {
     const cleanUps = [];
     const connect = async () => {
@@ -68,7 +68,7 @@ function withPostgresql(server, { rttMs, isPooled, needsNats, needsKafka, partit
     try {
       const nats = needsNats ? await NatsServer.start(NatsServer.find()) : undefined;
       if (nats) cleanUps.push(() => nats.stop());
-      const topic = needsKafka ? await openTopic(partitions) : undefined;
+      const topic = needsKafka ? await openTopic(partitions ?? 2, brokerRttMs) : undefined;
       if (topic) cleanUps.push(() => topic.close());
       const brokers = { natsUrl: nats?.url, kafkaAddress: topic?.address };
       for (const role of roles) {

@@ -46,7 +46,7 @@ export function open({ orm, kafkaAddress: { brokers, topic }, failingId }) {
       }),
 
     /** Resolves when the first record has been handled. */
-    async beginBacklog(quietTopic) {
+    async beginBacklog({ quietTopic, handlerMs }) {
       const first = Promise.withResolvers();
       backlog = { done: 0, quiet: Promise.withResolvers() };
       let sentAt;
@@ -54,9 +54,10 @@ export function open({ orm, kafkaAddress: { brokers, topic }, failingId }) {
       backlog.consumer = await broker.consume(
         jobs,
         { group: topic, topics: [topic, quietTopic], filter },
-        (_, { id }) => {
+        async (_, { id }) => {
           if (id.startsWith('quiet-')) backlog.quiet.resolve(Date.now() - sentAt);
           else first.resolve(backlog.done++);
+          if (handlerMs) await sleep(handlerMs);
         },
       );
       await first.promise;
@@ -69,6 +70,8 @@ export function open({ orm, kafkaAddress: { brokers, topic }, failingId }) {
       await backlog.consumer.stop();
       return { done: backlog.done, rssMB: (process.resourceUsage().maxRSS * 1024) / 1e6 };
     },
+
+    drain: count => consume(count, {}, () => {}),
 
     sampleMemory({ count }) {
       const sampler = heapSampler(count);
