@@ -70,7 +70,8 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false, undoe
   const Payment = function (_: string, id: string) {
     return Object.assign(new Note(), { id, text: 'paid' });
   };
-  const code = ['handleBooking', 'handleUndo', 'bookingWithdrawn'].map(text => sampleWith('docs/sagas.md', text));
+  const code = ['handleBooking', 'handleUndo'].map(text => sampleWith('docs/sagas.md', text));
+  code.push(sampleWith('docs/reference/workflows.md', 'bookingWithdrawn'));
   const sample = await runSample<Sample>(
     code.join('\n').replace('onCancel: undoBooking,', undoesFailures ? '$& onFailure: giveUp,' : '$&'),
     { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, giveUp, ...systems },

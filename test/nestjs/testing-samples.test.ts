@@ -23,6 +23,7 @@ import { eventually } from '../processes/support/wait.ts';
 import { charge, decorate, openShop, ormModule, Payment, receipt } from './shop.ts';
 
 const page = 'docs/nestjs.md';
+const reference = 'docs/reference/nestjs.md';
 const shop = openShop();
 
 /** Lets the guide's `new Order(id)` create the only entity of this shop. */
@@ -91,6 +92,26 @@ test('the tests of docs/nestjs.md pass twice on one database, without a broker',
   expect(broker.consume).not.toHaveBeenCalled();
 });
 
+test.each([
+  [{ NODE_ENV: 'ci_test', RUN_JOBS: 'false' }, 0],
+  [{ NODE_ENV: 'ci_test' }, 1],
+  [{ NODE_ENV: 'test' }, 1],
+])('with %j, the explicit `start` of docs/nestjs.md starts %d executors', async (env, count) => {
+  const { useFactory } = await runSample<{ useFactory: () => JobsModuleOptions }>(
+    `const given = ${sampleWith(page, 'RUN_JOBS').replace(/^\/\/.*\n/, '')}`,
+    { JobsModule: { forRootAsync: (given: object) => given }, process },
+    'given',
+  );
+  const replaced = jest.replaceProperty(process, 'env', env);
+  const app = await shop
+    .compile({ providers: [OrderService, ReceiptService] }, useFactory())
+    .finally(() => replaced.restore());
+
+  await app.init();
+
+  expect((await app.get(Jobs).health()).checks.executors?.active).toHaveLength(count);
+});
+
 test('the test setup of docs/nestjs.md resets a clock that an earlier test has advanced', async () => {
   const app = await shop.compile({ providers: [OrderService, ReceiptService] });
   const shared = { overrideProvider: () => shared, useValue: () => shared, compile: async () => app };
@@ -117,10 +138,11 @@ test.each([
   ["with a name that keeps the topic's prefix", 'topic.slice(prefix.length)', 'topic', '"failed"'],
   ['with the wrong topic', '`${prefix}order.paid`', "'order.paid'", 'test.order.paid'],
   ['with a payload that the schema refuses', "orderId: '1' }", 'orderId: 1 }', '"dead_lettered"'],
-])('the test of a delivery in docs/nestjs.md, %s', async (_, text, replacement, failure) => {
+])('the test of a delivery in docs/reference/nestjs.md, %s', async (_, text, replacement, failure) => {
   await shop.orm.schema.clear();
   const tests = callbacks();
-  const samples = ['class Payments', 'class Receipts', 'const standIn'].map(each => sampleWith(page, each));
+  const samples = ['class Payments', 'class Receipts'].map(each => sampleWith(page, each));
+  samples.push(sampleWith(reference, 'const standIn'));
   await runSample(samples.join('\n').replace(text, replacement), { ...configuredScope(), test: tests.add });
 
   const result = tests.all[0]!();
@@ -155,7 +177,7 @@ test("the tenant sample of docs/nestjs.md selects a message's tenant and that of
   expect(seen).toEqual(['acme', 'globex'].map(tenant => [{ tenant }, { tenant }]));
 });
 
-test("the tenant test of docs/nestjs.md passes with the guide's `TenantOrders`, and fails with its `Orders`", async () => {
+test("the tenant test of docs/reference/nestjs.md passes with the guide's `TenantOrders`, and fails with its `Orders`", async () => {
   const { Tenants, tenants, options, seen, record } = await tenantSample();
   const { Orders, TenantOrders } = await runSample<Record<'Orders' | 'TenantOrders', Type>>(
     `${sampleWith(page, 'class Orders')}\n${sampleWith(page, 'class TenantOrders')}`,
@@ -191,7 +213,7 @@ test("the tenant test of docs/nestjs.md passes with the guide's `TenantOrders`, 
     await shop.orm.em.fork().nativeDelete(Payment, {});
     const tests = callbacks();
     const imports = { Tenants, TenantOrders: service, MikroORM, RequestContext, Jobs, testJobs, handlersOf, expect };
-    await runSample(sampleWith(page, 'app.get(Tenants)'), { ...imports, app, test: tests.add });
+    await runSample(sampleWith(reference, 'app.get(Tenants)'), { ...imports, app, test: tests.add });
     await tests.all[0]!();
   };
 
@@ -239,7 +261,7 @@ function configuredScope() {
   return {
     ...{ ConsumeMessage, Injectable, JobsModule, Test, defineMessage, expect, kafka, rabbitmq, z, ConfigService },
     MikroOrmModule: { forRoot: ormModule },
-    config: shop.orm,
+    testOrmConfig: shop.orm,
     sendReceipt: receipt,
   };
 }

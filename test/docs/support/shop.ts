@@ -1,5 +1,6 @@
 import type { EntityManager as CoreEntityManager } from '@mikro-orm/core';
 import { defineEntity, MikroORM, p, type EntityManager } from '@mikro-orm/sqlite';
+import type { TestingModule } from '@nestjs/testing';
 import type { ConnectionOptions } from 'bullmq';
 import type { Message } from '../../../src/core/messages/message.ts';
 import {
@@ -7,6 +8,7 @@ import {
   jobEntities,
   Jobs,
   type JobDefinition,
+  type JobMiddleware,
   type JobHandler,
   type RegisteredHandler,
   type TraceContext,
@@ -14,6 +16,7 @@ import {
   type TypedMessage,
   type Unit,
 } from '../../../src/index.ts';
+import type { JobsModuleOptions } from '../../../src/nestjs/index.ts';
 import { createTables, type TestOrm } from '../../support/orm.ts';
 
 // The shop that all documentation samples use. It defines every name that a page uses without defining it.
@@ -138,6 +141,18 @@ export declare class ReceiptService {
 }
 export declare const tenantOf: (message: Message) => string;
 export declare class AppModule {}
+// The NestJS guide defines these, and its reference page uses them.
+export declare const app: TestingModule;
+export declare const testOrmConfig: object;
+export declare const jobsOptions: (config: object) => JobsModuleOptions;
+export declare class Receipts {}
+export declare class Tenants {
+  readonly middleware: Array<JobMiddleware<CoreEntityManager>>;
+  run<T>(em: CoreEntityManager, tenant: string, next: () => T): T;
+}
+export declare class TenantOrders {
+  place(orderId: string): Promise<void>;
+}
 export declare class AdminGuard {
   canActivate(): boolean;
 }
