@@ -285,6 +285,20 @@ describeWithKafka('Kafka consumers', () => {
       },
     );
 
+    test('a burst of one key that exceeds its share is not reported as stuck', async () => {
+      const service = await setting.service();
+      const gate = latch();
+      let held = 0;
+      await service.sendRecords(Array(700).fill({ key: 'hot', value: '' }));
+      const read = () => ({ id: String(held++), name: 'event', version: '1', content: '{}' });
+      await service.start(() => gate.opened, { read });
+      await eventually(() => held >= 500);
+      gate.open();
+
+      await service.untilEffects(700);
+      expect(service.log.troubles).toEqual([]);
+    });
+
     test('no commit passes a buffered record, and the next owner handles it', async () => {
       const service = await setting.service();
       const gate = latch();
@@ -304,6 +318,8 @@ describeWithKafka('Kafka consumers', () => {
     test.each([
       ['the size that suits many partitions', {}],
       ['small fetches', { 'max.partition.fetch.bytes': 1000, 'queued.min.messages': 1 }],
+      // Smaller fetches would each wait for those 5 s, and outlast the test.
+      ['a minimum size', { 'fetch.min.bytes': 100_000, 'fetch.wait.max.ms': 5000 }],
       ['large fetches', { 'max.partition.fetch.bytes': 50_000_000, 'fetch.max.bytes': 50_000_000 }],
     ])('a backlog that exceeds its buffer is read without a gap or a repeat, with %s', async (_, config) => {
       const service = await setting.service(64);

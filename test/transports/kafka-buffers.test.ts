@@ -105,6 +105,19 @@ describe('under a client that always prefers the same partitions', () => {
 
       expect(quiet.handed).toBe(quiet.end);
     }));
+
+  test('once the sizes of more large records than fit are known, a quiet record passes them', () =>
+    forSeeds(10, random => {
+      const count = random.integer(70, 200);
+      const member = new Member([...Array(count).fill(MiB), 300], Infinity);
+      const quiet = Object.assign(member.all.at(-1)!, { end: 0 });
+      for (let n = count + random.integer(0, 100); n >= 0; n--) member.step();
+
+      quiet.end = 1;
+      for (let n = 0; n < 2; n++) member.step();
+
+      expect(quiet.handed).toBe(1);
+    }));
 });
 
 describe('a buffer', () => {

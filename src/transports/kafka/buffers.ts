@@ -6,19 +6,22 @@ export type Entry = RawRecord | (Partition & { readonly offset: number });
 /** The partitions of a member share this much, up to a limit for each. */
 const sharedBytes = 32 * 2 ** 20;
 const maxShareBytes = 8 * 2 ** 20;
-/** A record can exceed its partition's share. From the first total on, the partitions pause until the second. */
+/** Partitions whose last record exceeded their share take turns to fill this much. */
+const oversizedBytes = 24 * 2 ** 20;
+/** A record's size is unknown before it arrives. From the first total on, the partitions pause until the second. */
 const overflowBytes = 64 * 2 ** 20;
 const relievedBytes = 52 * 2 ** 20;
 /** Those that were fetched longest ago keep running, because after a pause the client asks for the same ones first. */
 const sparedCount = 4;
-/** What the objects of an entry take. */
-const overheadBytes = 512;
+/** About what the objects of an entry take on the heap. */
+const overheadBytes = 320;
 const maxPollCount = 500;
 
 /** What was fetched of one assigned partition, and not yet handed to the consumer. */
 export class PartitionBuffer {
   readonly entries: Entry[] = [];
   bytes = 0;
+  lastBytes = 0;
   /** The offset at which the client continues, or 0 before the first fetch. */
   next = 0;
   /** Whether the client has paused the partition, and when that last changed. */
@@ -29,10 +32,7 @@ export class PartitionBuffer {
   lastTaken = 0;
 }
 
-/**
- * Decides which partition hands over the next record, and which ones pause. Only a full buffer pauses its partition, so
- * a backlog doesn't delay the fetches of the others.
- */
+/** Decides which partition hands over the next record, and which ones pause. A backlog pauses only its own partition. */
 export class Buffers {
   #added = 0;
   #taken = 0;
@@ -51,7 +51,7 @@ export class Buffers {
       buffer.bytes -= bytesOf(entries.pop()!);
     }
 
-    const bytes = bytesOf(entry);
+    const bytes = (buffer.lastBytes = bytesOf(entry));
     entries.push(entry);
     buffer.bytes += bytes;
     buffer.next = entry.offset + Number(isRecord(entry));
@@ -60,12 +60,12 @@ export class Buffers {
   }
 
   /**
-   * Chooses alternately the partition that has waited longest, so that none starves, and the one with the fewest entries,
-   * so that a short burst passes the backlogs.
+   * Chooses alternately the partition that has waited longest, so that none starves, and the running one with the fewest
+   * entries, so that a short burst passes the backlogs.
    */
   choose(ready: readonly PartitionBuffer[]): PartitionBuffer {
     const isByWait = this.#taken % 2 === 0;
-    const rankOf = ({ lastTaken, entries }: PartitionBuffer) => (isByWait ? lastTaken : entries.length);
+    const rankOf = (it: PartitionBuffer) => (isByWait ? it.lastTaken : it.entries.length * (it.isPaused ? 1e6 : 1));
 
     return ready.reduce((best, each) => (rankOf(each) < rankOf(best) ? each : best));
   }
@@ -83,14 +83,18 @@ export class Buffers {
     const share = shareOf(all.length);
     const total = all.reduce((sum, { buffer }) => sum + buffer.bytes, 0);
     this.#isOverflowing = total >= (this.#isOverflowing ? relievedBytes : overflowBytes);
-    const running = this.#isOverflowing ? all.filter(({ buffer }) => !buffer.isPaused) : [];
-    const excess = new Set(running.sort((a, b) => a.buffer.lastAdded - b.buffer.lastAdded).slice(sparedCount));
+    const oversized = all.flatMap(({ buffer }) => (buffer.lastBytes > share ? buffer : []));
+    let room = oversized.reduce((left, it) => left - (it.bytes || (it.isPaused ? 0 : it.lastBytes)), oversizedBytes);
+    let spared = 0;
+    const isDue = ({ isPaused, bytes, lastBytes }: PartitionBuffer): boolean => {
+      if (!isPaused) return (this.#isOverflowing && ++spared > sparedCount) || bytes >= share;
 
-    // A pause discards the partition's running fetch, so it lasts until most of the buffer is free.
-    return all.filter(each => {
-      const { isPaused, bytes } = each.buffer;
-      return isPaused ? bytes < share / 4 && !this.#isOverflowing : bytes >= share || excess.has(each);
-    });
+      // A pause discards the partition's running fetch, so it lasts until most of the buffer is free.
+      if (bytes >= share / 4 || this.#isOverflowing) return false;
+      return lastBytes <= share || (room -= lastBytes) > -lastBytes;
+    };
+
+    return [...all].sort((a, b) => a.buffer.lastAdded - b.buffer.lastAdded).filter(({ buffer }) => isDue(buffer));
   }
 }
 
@@ -106,7 +110,6 @@ function bytesOf(entry: Entry): number {
   if (!isRecord(entry)) return overheadBytes;
 
   const { key, value, headers = [] } = entry;
-  let bytes = overheadBytes + (key?.length ?? 0) + (value?.length ?? 0);
-  for (const header of headers) bytes += overheadBytes / 2 + (Object.values(header)[0]?.length ?? 0);
-  return bytes;
+  const ofHeaders = headers.reduce((sum, each) => sum + overheadBytes + (Object.values(each)[0]?.length ?? 0), 0);
+  return overheadBytes + (key?.length ?? 0) + (value?.length ?? 0) + ofHeaders;
 }
