@@ -120,6 +120,18 @@ describe('under a client that always prefers the same partitions', () => {
     }));
 });
 
+test('the large records of blocked partitions keep no other partition paused', () => {
+  const buffers = new Buffers();
+  const all = Array.from({ length: 32 }, (_, n) => ({ buffer: new PartitionBuffer(), isOverShare: n < 3 }));
+  for (const { buffer } of all.slice(0, 4)) {
+    buffers.add(buffer, record(0, 9 * MiB));
+    buffer.isPaused = true;
+  }
+  buffers.take(all[3]!.buffer);
+
+  expect(buffers.dueToggles(all)).toEqual([all[3]]);
+});
+
 describe('a buffer', () => {
   function after(...entries: Entry[]) {
     const [buffers, buffer] = [new Buffers(), new PartitionBuffer()];

@@ -21,6 +21,7 @@ const maxPollCount = 500;
 export class PartitionBuffer {
   readonly entries: Entry[] = [];
   bytes = 0;
+  /** The size of the last entry that it received. */
   lastBytes = 0;
   /** The offset at which the client continues, or 0 before the first fetch. */
   next = 0;
@@ -32,7 +33,7 @@ export class PartitionBuffer {
   lastTaken = 0;
 }
 
-/** Decides which partition hands over the next record, and which ones pause. A backlog pauses only its own partition. */
+/** Decides which partition hands over the next record, and which ones pause. */
 export class Buffers {
   #added = 0;
   #taken = 0;
@@ -79,11 +80,12 @@ export class Buffers {
   }
 
   /** Returns the partitions that must pause or resume. */
-  dueToggles<T extends { readonly buffer: PartitionBuffer }>(all: readonly T[]): T[] {
+  dueToggles<T extends { readonly buffer: PartitionBuffer; readonly isOverShare?: boolean }>(all: readonly T[]): T[] {
     const share = shareOf(all.length);
     const total = all.reduce((sum, { buffer }) => sum + buffer.bytes, 0);
     this.#isOverflowing = total >= (this.#isOverflowing ? relievedBytes : overflowBytes);
-    const oversized = all.flatMap(({ buffer }) => (buffer.lastBytes > share ? buffer : []));
+    // The buffer of a partition with a failing key doesn't drain, so the others must not wait for its room.
+    const oversized = all.flatMap(it => (it.buffer.lastBytes > share && !it.isOverShare ? it.buffer : []));
     let room = oversized.reduce((left, it) => left - (it.bytes || (it.isPaused ? 0 : it.lastBytes)), oversizedBytes);
     let spared = 0;
     const isDue = ({ isPaused, bytes, lastBytes }: PartitionBuffer): boolean => {
