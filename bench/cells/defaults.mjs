@@ -12,7 +12,7 @@ export const defaultCells = {
   drain: {
     title: 'Default drain',
     description:
-      'In each turn, an executor starts on a backlog of 2,000 empty jobs with random ids, and runs ten at once. Every process has loaded MikroORM, as the application would.',
+      'In each turn, a running executor gets a backlog of 2,000 empty jobs with random ids, and runs ten at once. Every process has loaded MikroORM, as the application would.',
     shape: { hasOwnIds: true, hasApplication: true },
     variants: tenAtOnce,
     seconds: 50,
@@ -147,7 +147,7 @@ export const defaultCells = {
   sqlite: {
     title: 'SQLite',
     description:
-      'In each turn, an executor starts on a backlog of 1,500 empty jobs. plainjob has no concurrency option.',
+      'In each turn, a running executor gets a backlog of 1,500 empty jobs. plainjob has no concurrency option.',
     variants: ['ours', 'plainjob'].map(system => variant(system, 'default', { database: 'sqlite' })),
     seconds: 20,
     ...pairedDrain(1500),

@@ -20,25 +20,33 @@ export async function drainBacklog(rig, keep, count, options) {
 }
 
 /**
- * The parts of a paired cell in which each turn starts an executor on a backlog of `count` jobs. The rate leaves out the
- * first quarter, during which the executor opens its connections and prepares its statements.
+ * The parts of a paired cell in which each turn runs a backlog of `count` jobs. The rate leaves out the first quarter,
+ * during which the server plans the statements again.
+ *
+ * The executor stays up between turns. V8 discards the optimized code of one that has stopped, and compiling it again
+ * would take half of a turn's CPU time in Node.
  */
 export function pairedDrain(count, options) {
-  const drain = async (rig, jobs = count) => {
-    await rig.add(jobs);
-    // A small sample keeps the pause between two turns short.
-    await rig.sql('set default_statistics_target = 10');
-    await vacuumJobs(rig, { analyzes: true });
-    const leadIn = rig.scaled(jobs / 4);
-    const drained = await rig.drain(jobs, { limitMs: Infinity, isWholeBacklog: true, leadIn, ...options });
-    if (drained.done !== rig.scaled(jobs)) throw new Error(`${rig.scaled(jobs)} jobs ran ${drained.done} times.`);
+  const leadInOf = rig => rig.scaled(count / 4);
+  const drain = async rig => {
+    const drained = await rig.drainHeld(count, async () => {
+      await rig.add(count);
+      // A small sample keeps the pause between two turns short.
+      await rig.sql('set default_statistics_target = 10');
+      await vacuumJobs(rig, { analyzes: true });
+    });
+    if (drained.done !== rig.scaled(count)) throw new Error(`${rig.scaled(count)} jobs ran ${drained.done} times.`);
 
     const [{ done, leadInEnd, lastEnd }] = drained.reports;
-    const rate = (1000 * (done - leadIn)) / (lastEnd - leadInEnd);
+    const rate = (1000 * (done - leadInOf(rig))) / (lastEnd - leadInEnd);
     return { ...rateAndCpu({ ...drained, rate }), statements: drained.statements };
   };
+  const warmUp = async rig => {
+    await rig.startWorkers({ leadIn: leadInOf(rig), ...options });
+    for (let turn = 0; turn < 8; turn++) await drain(rig);
+  };
 
-  return { warmUp: rig => drain(rig, 3 * count), turns: [drain] };
+  return { warmUp, turns: [drain] };
 }
 
 const jobTables = {

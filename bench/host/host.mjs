@@ -14,6 +14,8 @@ const instances = [];
 let shape;
 let application;
 let tally;
+/** While it is set, handlers wait for it before they begin. */
+let gate;
 let readMemory = () => ({});
 
 const commands = {
@@ -101,6 +103,13 @@ const commands = {
   reset() {
     tally = { done: 0, busyMs: 0, starts: {}, runs: [], byExecutor: instances.map(() => 0), cpu: ownCpu() };
   },
+  hold() {
+    gate = Promise.withResolvers();
+  },
+  resume() {
+    gate.resolve();
+    gate = undefined;
+  },
   done: () => tally.done,
   report: () => ({ ...tally, cpu: ownCpu() - tally.cpu, ...readMemory() }),
 
@@ -112,6 +121,7 @@ const commands = {
 /** `inJobTransaction` runs SQL in the transaction that also completes the job, if the system has one. */
 function handler(orm, index, { sleepMs, writes, fails, recordsRuns, leadIn }) {
   return async ({ n, key }, inJobTransaction) => {
+    if (gate) await gate.promise;
     const started = now();
     tally.firstStart ??= started;
     if (tally.done < maxRecordedStarts) tally.starts[n] = started;

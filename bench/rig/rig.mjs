@@ -151,6 +151,18 @@ export class Rig {
       : result;
   }
 
+  /** Holds the handlers of workers that have been started, while `prepare` adds `count` jobs. Then measures their drain. */
+  async drainHeld(count, prepare) {
+    await this.#all('hold');
+    await prepare();
+
+    return this.measure(async () => {
+      await this.#all('resume');
+      await this.#expect(this.scaled(count));
+      while ((await this.call('unfinished')) > 0) await sleep(5);
+    });
+  }
+
   /** Adds jobs and runs all of them as fast as the system can, which leaves their history behind. */
   async pass(count) {
     await this.add(count);
