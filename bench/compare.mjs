@@ -10,8 +10,10 @@ import { cancelling } from './cells/cancelling.mjs';
 import { inBatches } from './cells/pipeline.mjs';
 import { pairedDrain } from './cells/steps.mjs';
 import { ours } from './cells/variants.mjs';
+import { measureDelays } from './database/delay-proxy.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
 import { changesOf, minRounds } from './report/changes.mjs';
+import { delaySentences } from './report/report.mjs';
 import { format, quartiles, table } from './report/table.mjs';
 import { runPaired } from './rig/run-cell.mjs';
 
@@ -53,6 +55,8 @@ for (const name of names) {
   const lines = changes.map(each => [each.figure, ...each.medians.map(format), quartiles(each.ratios), each.verdict]);
   console.log(`\n### ${name}, ${changes[0].ratios.length} rounds\n`);
   console.log(table(['figure', against, 'now', 'now ÷ earlier: median [quartiles]', 'result'], lines, 1));
+  for (const sentence of delaySentences(await measureDelays([{ ...cell.shape, ...current }])))
+    console.log(`\n${sentence}`);
   if (options.scale === 1 && changes.some(({ isRegression }) => isRegression)) process.exitCode = 1;
 }
 

@@ -2,6 +2,7 @@
 import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { installMikroOrm } from '../scripts/install-mikro-orm.mjs';
+import { measureDelays } from './database/delay-proxy.mjs';
 import { mysqlVersions } from './database/mysql.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
 import { environmentOf } from './measure/environment.mjs';
@@ -78,10 +79,12 @@ async function measure(measurements) {
   if (measurements.some(({ variants }) => variants.some(({ mikroOrm }) => mikroOrm === 6))) {
     installMikroOrm('6');
   }
+  const shapes = measurements.flatMap(({ cell, variants }) => variants.map(each => ({ ...cell.shape, ...each })));
+  const delays = await measureDelays(shapes);
   const server = await startCountingServer();
 
   try {
-    const run = { id: new Date().toISOString(), scale: options.scale, ...(await environmentOf(server)) };
+    const run = { id: new Date().toISOString(), scale: options.scale, ...(await environmentOf(server)), delays };
     for (const [index, { cell, variants, repeat }] of measurements.entries()) {
       const rows = await (cell.turns
         ? runPaired(cell, variants, options)

@@ -1,7 +1,7 @@
 import { conditionTargets, mainTargets } from '../targets.mjs';
 import { judge } from './judge.mjs';
 import { measurements } from './measurements.mjs';
-import { quartiles, spread, table } from './table.mjs';
+import { format, quartiles, spread, table } from './table.mjs';
 
 /** The terminal's report, which ends with the verdicts. */
 export function report(results) {
@@ -10,7 +10,7 @@ export function report(results) {
 
 /** The machine, the versions, and how quiet the machine was, for each run that contributed. */
 export function conditions({ runs, rows }) {
-  const lines = runs.flatMap(({ id, version, commit, scale, machine, versions }) => {
+  const lines = runs.flatMap(({ id, version, commit, scale, machine, versions, delays }) => {
     const ofRun = rows.filter(({ run }) => run === id);
     if (ofRun.length === 0) return [];
     const names = [...new Set(ofRun.map(({ cell }) => `\`${cell}\``))];
@@ -20,6 +20,7 @@ export function conditions({ runs, rows }) {
       `- Measured on ${id.slice(0, 10)} at commit ${commit}${version ? ` (${version})` : ''}${scale === 1 ? '' : `, at scale ${scale}`}`,
       ofRun.length > rows.length / 2 ? '.' : ` (only ${names.join(', ')}).`,
       ` ${machine}.`,
+      ...delaySentences(delays).map(sentence => ` ${sentence}`),
       others.length === 0 ? '' : ` Other programs used ${spread(others)} % of the CPU.`,
       `\n  ${Object.entries(versions)
         .map(version => version.join(' '))
@@ -28,6 +29,12 @@ export function conditions({ runs, rows }) {
   });
 
   return lines.join('').trimEnd();
+}
+
+/** What the delay proxy really added. Without a delay, there is no sentence. */
+export function delaySentences(delays = []) {
+  const parts = delays.map(([rttMs, addedMs]) => `${format(addedMs)} ms for ${rttMs} ms`);
+  return parts.length === 0 ? [] : [`The delay proxy added ${new Intl.ListFormat('en-GB').format(parts)}.`];
 }
 
 export function verdicts(rows) {

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { cellNamed } from '../cells.mjs';
 import { settings } from '../settings.mjs';
 import {
   batchHeap,
@@ -13,7 +14,7 @@ import {
   unpaired,
 } from './comparisons.mjs';
 import { measurements } from './measurements.mjs';
-import { conditions, verdicts } from './report.mjs';
+import { conditions, delaySentences, verdicts } from './report.mjs';
 import { table } from './table.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
@@ -25,11 +26,10 @@ export function writePages(results) {
   writeBetweenMarkers('bench/results.md', 'figures', sections);
   writeBetweenMarkers('bench/results.md', 'batches', [batchSizes(rows), ...batchHeap(rows)]);
 
-  const setupOf = marker =>
-    setups(
-      runs,
-      rows.filter(({ cell }) => cellsOf[marker].includes(cell)),
-    );
+  const setupOf = marker => {
+    const shown = rows.filter(({ cell }) => cellsOf[marker].includes(cell));
+    return [...setups(runs, shown), ...delaySentences(delaysOf(runs, shown))];
+  };
   const write = (marker, ...parts) => writeBetweenMarkers('docs/benchmarks.md', marker, [...parts, ...setupOf(marker)]);
   write('overview', overview(rows));
   write('kafka', ...kafkaTables(rows));
@@ -60,6 +60,17 @@ function setups(runs, rows) {
   return [...versionsBySetup].map(
     ([setup, versions]) => `Version${versions.size > 1 ? 's' : ''} ${[...versions].join(' and ')} on ${setup}.`,
   );
+}
+
+/** The delays that these rows were measured with. Of several runs with the same `rttMs`, the last one counts. */
+function delaysOf(runs, rows) {
+  const delays = rows.flatMap(({ run, cell, variant }) => {
+    const { shape, variants } = cellNamed(cell);
+    const { rttMs } = { ...shape, ...variants.find(({ name }) => name === variant) };
+    return runs.find(({ id }) => id === run).delays?.filter(([asked]) => asked === rttMs) ?? [];
+  });
+
+  return [...new Map(delays)].sort(([a], [b]) => a - b);
 }
 
 function settingsTable() {
