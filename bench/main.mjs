@@ -5,14 +5,14 @@ import { installMikroOrm } from '../scripts/install-mikro-orm.mjs';
 import { measureDelays } from './database/delay-proxy.mjs';
 import { mysqlVersions } from './database/mysql.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
-import { environmentOf } from './measure/environment.mjs';
+import { environmentOf, version } from './measure/environment.mjs';
 import { kafkaVersions } from './messaging/kafka-topic.mjs';
 import { planOf } from './plan.mjs';
 import { judge } from './report/judge.mjs';
 import { report } from './report/report.mjs';
 import { format, quartiles } from './report/table.mjs';
 import { writePages } from './report/write-pages.mjs';
-import { readResults, saveResults, withRow } from './results-file.mjs';
+import { ofVersion, readResults, saveResults, withRow } from './results-file.mjs';
 import { runPaired, runVariant } from './rig/run-cell.mjs';
 import { startCountingServer } from './rig/with-database.mjs';
 import { minRepeats, minRounds, targets } from './targets.mjs';
@@ -22,7 +22,8 @@ const scratch = path.join(import.meta.dirname, 'results', 'latest.jsonl');
 
 const options = parseOptions();
 const file = options.results ?? (options.write || options.report ? published : scratch);
-let results = file === scratch && !options.missing ? { runs: [], rows: [] } : readResults(file);
+const stored = file === scratch && !options.missing ? { runs: [], rows: [] } : readResults(file);
+let results = options.report ? ofVersion(stored) : ofVersion(stored, version);
 const plan = planOf(options);
 
 if (!options.report) await measure(options.missing ? withoutCompleteCells(plan) : plan);

@@ -16,6 +16,12 @@ export function readResults(file) {
   return { runs: lines.filter(line => line.cell === undefined), rows: lines.filter(line => line.cell !== undefined) };
 }
 
+/** Drops what was measured for other versions of the library. By default, it keeps that of the last run. */
+export function ofVersion({ runs, rows }, version = runs.at(-1)?.version) {
+  const kept = runs.filter(run => run.version === version);
+  return { runs: kept, rows: rows.filter(row => kept.some(({ id }) => id === row.run)) };
+}
+
 /** Replaces the file atomically, so that an interruption can't corrupt it. */
 export function saveResults(file, { runs, rows }) {
   fs.mkdirSync(path.dirname(file), { recursive: true });

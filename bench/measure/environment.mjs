@@ -6,6 +6,8 @@ import { versionOf } from '../database/databases.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 
+export const { version } = read('package.json');
+
 /** On what, and with which versions, a benchmark runs. */
 export async function environmentOf(server) {
   const { dependencies } = read('bench/package.json');
@@ -13,7 +15,7 @@ export async function environmentOf(server) {
 
   return {
     commit: spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root, encoding: 'utf8' }).stdout?.trim(),
-    version: read('package.json').version,
+    version,
     machine: `${os.cpus().length} cores, ${os.cpus()[0].model}, ${Math.round(os.totalmem() / 2 ** 30)} GB`,
     versions: {
       Node: process.versions.node,
