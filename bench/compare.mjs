@@ -7,9 +7,9 @@ import { parseArgs } from 'node:util';
 import { buildOf } from './builds.mjs';
 import { cellNamed } from './cells.mjs';
 import { cancelling } from './cells/cancelling.mjs';
-import { inBatches } from './cells/pipeline.mjs';
+import { inBatches, withPool } from './cells/pipeline.mjs';
 import { pairedDrain } from './cells/steps.mjs';
-import { ours } from './cells/variants.mjs';
+import { variant } from './cells/variants.mjs';
 import { measureDelays } from './database/delay-proxy.mjs';
 import { positiveInteger, positiveNumber } from './flags.mjs';
 import { changesOf, minRounds } from './report/changes.mjs';
@@ -19,6 +19,11 @@ import { runPaired } from './rig/run-cell.mjs';
 
 const shared = ['pipeline', 'drain', 'sqlite', 'latency', 'stage', 'submit', 'bulk'];
 const batched = { ...inBatches('ours', 50), name: 'ours' };
+const drainOn = (database, count, options) => ({
+  variants: [variant('ours', 'default', { database })],
+  seconds: 60,
+  ...pairedDrain(count, options),
+});
 const distant = { ...cellNamed('kafka').shape, partitions: 1, brokerRttMs: 20, recordBytes: 10_000 };
 /** They need Java, so only `--only` selects them. */
 const onKafka = {
@@ -29,12 +34,18 @@ const onKafka = {
   'kafka-distant-batches': { ...cellNamed('kafka'), shape: distant, variants: [{ ...batched, perTurn: 3000 }] },
 };
 /** They need those servers, so only `--only` selects them. */
-const onMysql = { 'cancel-mysql': cancelling('mysql'), 'cancel-mariadb': cancelling('mariadb') };
+const onMysql = {
+  'drain-mysql': drainOn('mysql', 1000),
+  'transactional-mysql': drainOn('mysql', 300, { writes: 'atomically' }),
+  'cancel-mysql': cancelling('mysql'),
+  'cancel-mariadb': cancelling('mariadb'),
+};
 const optional = { ...onKafka, ...onMysql };
 const cells = {
   ...Object.fromEntries(shared.map(name => [name, cellNamed(name)])),
   batches: { ...cellNamed('pipeline'), variants: [batched] },
-  transactional: { variants: [ours], seconds: 60, ...pairedDrain(300, { writes: 'atomically' }) },
+  'pipeline-2ms': { ...cellNamed('pipeline-2ms'), variants: [{ ...withPool(12, 2), name: 'ours' }] },
+  transactional: drainOn('postgresql', 300, { writes: 'atomically' }),
   cancel: cancelling('postgresql'),
   'cancel-sqlite': cancelling('sqlite'),
   ...optional,
@@ -55,8 +66,8 @@ for (const name of names) {
   const lines = changes.map(each => [each.figure, ...each.medians.map(format), quartiles(each.ratios), each.verdict]);
   console.log(`\n### ${name}, ${changes[0].ratios.length} rounds\n`);
   console.log(table(['figure', against, 'now', 'now ÷ earlier: median [quartiles]', 'result'], lines, 1));
-  for (const sentence of delaySentences(await measureDelays([{ ...cell.shape, ...current }])))
-    console.log(`\n${sentence}`);
+  const delays = await measureDelays([{ ...cell.shape, ...current }]);
+  for (const sentence of delaySentences(delays)) console.log(`\n${sentence}`);
   if (options.scale === 1 && changes.some(({ isRegression }) => isRegression)) process.exitCode = 1;
 }
 

@@ -30,11 +30,18 @@ export const phases = [
 /** Ratios to the best peer on the same database. A missed `must` is reported, but fails a run only if it `isEnforced`. */
 export const mainTargets = [
   target('Consume a message', 'pipeline', 'consume: messages/s', rate, 0.95, 1.3, byHand),
-  target('Consume a message at 2 ms', 'pipeline-2ms', 'consume: messages/s', rate, 0.9, 1.2, byHand),
   target('Node CPU per consumed message', 'pipeline', 'consume: Node CPU, µs', cost, 1.5, 1, byHand),
   target("Run the message's job", 'pipeline', 'run: jobs/s', rate, 0.9, 1.2, byHand),
   target('From NATS to the effect', 'pipeline', 'broker: messages/s', rate, undefined, undefined, byHand),
-  ...batchTargets('pipeline', 50, { singles: [5, 12], batches: [0.5, 1] }),
+  ...phases.map(([phase, figure]) => target(`${phase} at 1 ms`, 'pipeline-1ms', figure, rate, undefined, undefined, byHand)),
+  target('Consume at 2 ms', 'pipeline-2ms', 'consume: messages/s', rate, 1, 1.15, byHand),
+  target('Run at 2 ms', 'pipeline-2ms', 'run: jobs/s', rate, 1.05, 1.2, byHand),
+  target('From NATS to the effect at 2 ms', 'pipeline-2ms', 'broker: messages/s', rate, 1, undefined, byHand),
+  ...['1', '2'].flatMap(ms => phases.map(([phase, figure]) =>
+    target(`${phase} at ${ms} ms`, `pipeline-${ms}ms`, figure, rate, undefined, undefined, { baseline: 'graphile-worker' }))),
+  target("From NATS to the effect at 1 ms, MikroORM's default pool", 'pipeline-1ms', 'broker: messages/s', rate, undefined, undefined, { ours: 'ours, default pool', baseline: 'pg-boss, default pool' }),
+  ...batchTargets('pipeline', 50, { singles: [6, 9], batches: [0.55, 0.85] }),
+  ...batchTargets('pipeline-1ms', 50, { place: ' at 1 ms' }),
   ...batchTargets('batch-sizes', 10),
   ...batchTargets('batch-sizes', 200),
   target('A lone message with batch handlers', 'lone-message', 'lone message: p50, ms', latency, 0.9, 1, { ...batched, baseline: 'ours' }),
@@ -43,14 +50,14 @@ export const mainTargets = [
   target('From Kafka to the effect at 2 ms', 'kafka-2ms', 'broker: messages/s', rate, 1.1, 1.6, byHand),
   target('From Kafka to the effect, batches of 50 ÷ single messages', 'kafka', 'broker: messages/s', rate, 6, 12, { ...batched, ...byHand }),
   target('From Kafka to the effect, batches of 50 ÷ batches', 'kafka', 'broker: messages/s', rate, undefined, undefined, { ...batched, baseline: 'pg-boss, batches of 50' }),
-  target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.35, 1.8),
+  target('Default drain, ten jobs at once, own ids', 'drain', 'jobs/s', rate, 1.6, 1.8),
   target('Default drain at 2 ms', 'drain-2ms', 'jobs/s', rate, 1.4, 1.75),
   target('Node CPU per job in the default drain', 'drain', 'Node CPU, µs', cost, 1, 0.6, { isPeer: peer => peer.system === 'pg-boss' }),
   target('Default drain on MikroORM 6', 'backlog', 'jobs/s', rate, 0.9, 1, { ours: 'ours, MikroORM 6', baseline: 'ours' }),
   target('Twenty queues of two slots', 'queues', 'jobs/s', rate, 0.6, 0.9, { ours: 'ours, 2 slots per queue', baseline: 'ours, 40 shared slots' }),
   target('Burst after a quiet period', 'burst', 'jobs/s', rate, 1.2, 2),
   target('Backlog of 200 definitions', 'definitions', 'jobs/s', rate, 0.95, 1.2),
-  target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.5, 0.7),
+  target('Start of a job staged in another process', 'latency', 'p50, ms', latency, 0.6, 0.7),
   target('Start of a staged job at 2 ms', 'latency-2ms', 'p50, ms', latency, 0.8, 1),
   target('Server CPU at five jobs a second', 'low-rate', 'server CPU, µs', cost, 1.1, 0.8),
   target('Round trips until a staged job starts', 'round-trips', 'round trips', count, 2.3, 2, advisory),
@@ -139,18 +146,22 @@ export const conditionTargets = [
 
 export const targets = [...mainTargets, ...conditionTargets];
 
-/** Both ratios of each phase: to single messages and to batches with pg-boss. Their limits are `[must, goal]`. */
-function batchTargets(cell, size, { singles = [], batches = [] } = {}) {
+/** Both ratios of each phase: to single messages and to batches with pg-boss. The limits, `[must, goal]`, are for the whole pipeline. */
+function batchTargets(cell, size, { singles = [], batches = [], place = '' } = {}) {
   const note = `batches of ${size}`;
   const baselines = [
     ['single messages', 'pg-boss', singles],
     ['batches', `pg-boss, ${note}`, batches],
   ];
 
-  return baselines.flatMap(([divisor, baseline, [must, goal]]) =>
-    phases.map(([phase, figure]) =>
-      target(`${phase}, ${note} ÷ ${divisor}`, cell, figure, rate, must, goal, { ours: `ours, ${note}`, baseline }),
-    ),
+  return baselines.flatMap(([divisor, baseline, limits]) =>
+    phases.map(([phase, figure]) => {
+      const [must, goal] = figure.startsWith('broker') ? limits : [];
+      return target(`${phase}${place}, ${note} ÷ ${divisor}`, cell, figure, rate, must, goal, {
+        ours: `ours, ${note}`,
+        baseline,
+      });
+    }),
   );
 }
 

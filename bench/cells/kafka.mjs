@@ -32,7 +32,7 @@ export const kafkaCells = {
       'The [message pipeline](../docs/benchmarks.md#kafka) on a backlog in two partitions, with 400 single messages or 4,000 batched ones per turn. With pg-boss, the consumer is KafkaJS.',
     shape,
     variants: [...singly, ...['ours', 'pg-boss'].map(system => ({ ...inBatches(system, 50), perTurn: 4000 }))],
-    seconds: 220,
+    seconds: 120,
     ...fromKafka,
   },
 

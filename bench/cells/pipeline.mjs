@@ -4,11 +4,25 @@ import { hasNats } from '../rig/with-database.mjs';
 import { vacuumJobs } from './steps.mjs';
 import { ours, variant } from './variants.mjs';
 
-/** Ten is the default concurrency of our consumers and executors. `perTurn` is the number of messages in a turn. */
-const shape = { adapter: 'pipeline', isProducerOnly: true, hasApplication: true, callers: 10, perTurn: 250 };
-const singly = [variant('graphile-worker', 'default', { needsNats: false }), ours, variant('pg-boss')];
+/**
+ * Ten is the default concurrency of our consumers and executors. `perTurn` is the number of messages in a turn. Each system
+ * has one connection beyond the ORM's `connections`, to listen or to fetch, and so 16 in total.
+ */
+const shape = {
+  adapter: 'pipeline',
+  isProducerOnly: true,
+  hasApplication: true,
+  callers: 10,
+  connections: 15,
+  perTurn: 250,
+};
+const singly = [variant('graphile-worker'), ours, variant('pg-boss')];
+const withDefaultPool = system => variant(system, 'default', { note: 'default pool', connections: 10 });
 const bothInBatches = size => ['ours', 'pg-boss'].map(system => inBatches(system, size));
 const paired = { shape: { ...shape, needsNats: hasNats }, warmUp, check: rig => rig.call('checkEffects') };
+
+export const poolSizes = [10, 16, 24, 32];
+export const distancesMs = [0.5, 1, 2];
 
 export const phases = {
   consume: (rig, options) => rig.run('consume', options),
@@ -27,7 +41,7 @@ export const pipelineCells = {
       ...singly,
       ...bothInBatches(50),
     ],
-    seconds: 220,
+    seconds: 120,
     turns: [consumeAndRun, drainBroker, publishSingly],
   },
 
@@ -63,18 +77,42 @@ export const pipelineCells = {
       variant('ours', 'default', { note: 'wrapper', size: 20, isWrapped: true, perTurn: 500 }),
       variant('pg-boss'),
     ],
-    seconds: 80,
+    seconds: 45,
     turns: [drainBroker],
   },
 
-  'pipeline-2ms': {
-    title: 'Consume a message and run its job at 2 ms',
-    description: 'Single messages, 150 per turn. A proxy adds a round-trip time of 2 ms to the database.',
+  'pipeline-1ms': {
+    title: 'From a message to the effect of its job at 1 ms',
+    description:
+      "The same phases, with 250 single messages or 2,000 batched ones per turn. A proxy adds a round-trip time of 1 ms to the database. With MikroORM's default pool, a system has 11 connections instead of 16.",
     ...paired,
-    shape: { ...shape, rttMs: 2, perTurn: 150 },
+    shape: { ...paired.shape, rttMs: 1 },
+    variants: [...singly, ...['ours', 'pg-boss'].map(withDefaultPool), ...bothInBatches(50)],
+    seconds: 180,
+    turns: [consumeAndRun, drainBroker],
+  },
+
+  'pipeline-2ms': {
+    title: 'From a message to the effect of its job at 2 ms',
+    description: 'Single messages, 250 per turn. A proxy adds a round-trip time of 2 ms to the database.',
+    ...paired,
+    shape: { ...paired.shape, rttMs: 2 },
     variants: singly,
-    seconds: 40,
-    turns: [consumeAndRun],
+    seconds: 90,
+    turns: [consumeAndRun, drainBroker],
+  },
+
+  'pool-sizes': {
+    title: 'Pool size and distance',
+    description:
+      "From NATS to the effect, with 250 single messages per turn. Each row names the size of MikroORM's pool, and the round-trip time that a proxy adds to the database.",
+    ...paired,
+    shape: { ...shape, needsNats: true },
+    variants: distancesMs.flatMap(rttMs => poolSizes.map(size => withPool(size, rttMs))),
+    // Twelve processes warm up at once.
+    limitMs: 600_000,
+    seconds: 120,
+    turns: [drainBroker],
   },
 
   'typed-message': {
@@ -117,6 +155,10 @@ export const pipelineCells = {
 
 export function inBatches(system, size) {
   return variant(system, 'default', { note: `batches of ${size}`, size, perTurn: Math.min(40 * size, 2000) });
+}
+
+export function withPool(connections, rttMs) {
+  return variant('ours', 'default', { note: `pool of ${connections}, ${rttMs} ms`, connections, rttMs });
 }
 
 async function warmUp(rig) {

@@ -9,6 +9,11 @@ const settings = {
   skip_log_bin: '1',
 };
 
+const createPurchase = `
+  create table bench.purchase (
+    id int auto_increment primary key, customer text not null, total double not null, created_at datetime not null
+  )`;
+
 /** The versions of the servers that have run, by name. */
 export const mysqlVersions = {};
 const initialised = new Set();
@@ -23,6 +28,7 @@ export async function inFreshMysql(flavor, parent, work) {
   try {
     await query(server, 'drop database if exists bench');
     await query(server, 'create database bench');
+    await query(server, createPurchase);
     const [{ version }] = await query(server, 'select version() as version');
     mysqlVersions[flavor === 'mysql' ? 'MySQL' : 'MariaDB'] = version.split('-')[0];
 

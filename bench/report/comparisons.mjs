@@ -1,4 +1,5 @@
 // The generated tables of the README and the manual.
+import { distancesMs, poolSizes, withPool } from '../cells/pipeline.mjs';
 import { median, quantile } from '../measure/numbers.mjs';
 import { latency, mainTargets, phases, rate } from '../targets.mjs';
 import { judge, seriesOf } from './judge.mjs';
@@ -13,10 +14,18 @@ const headlined = { isHeadline: true };
 
 /** The paired comparisons. Without a `baseline`, the best peer is the divisor. The README has the headlined ones. */
 const scenarios = [
-  scenario('Consume a message', 'pipeline', consume, byHand),
-  scenario('Consume a message', 'pipeline', consume, graphile),
-  scenario('Run its job', 'pipeline', run, byHand),
-  scenario('Run its job', 'pipeline', run, graphile),
+  scenario("From NATS to the job's effect at 1 ms", 'pipeline-1ms', broker, { ...byHand, ...headlined }),
+  scenario("From NATS to the job's effect at 1 ms", 'pipeline-1ms', broker, { ...graphile, ...headlined }),
+  ...inBatches('pipeline-1ms', 50, ['From NATS to the effect at 1 ms', broker]).map(each => ({ ...each, ...headlined })),
+  scenario("From NATS to the effect at 1 ms, MikroORM's default pool", 'pipeline-1ms', broker, { ours: 'ours, default pool', baseline: 'pg-boss, default pool', peerLabel: 'pg-boss' }),
+  ...againstBoth('Consume a message at 1 ms', 'pipeline-1ms', consume),
+  ...againstBoth('Run its job at 1 ms', 'pipeline-1ms', run),
+  ...againstBoth("From NATS to the job's effect at 2 ms", 'pipeline-2ms', broker),
+  ...againstBoth('Consume a message at 2 ms', 'pipeline-2ms', consume),
+  ...againstBoth('Run its job at 2 ms', 'pipeline-2ms', run),
+  ...againstBoth('Consume a message', 'pipeline', consume),
+  ...againstBoth('Run its job', 'pipeline', run),
+  scenario("From NATS to the job's effect", 'pipeline', broker, graphile),
   scenario("From NATS to the job's effect", 'pipeline', broker, { ...byHand, ...headlined }),
   scenario('The same for a lone message', 'pipeline', lone, { ...byHand, ...latency }),
   scenario('A lone message with batch handlers', 'lone-message', lone, { ours: 'ours, batches of 50', baseline: 'ours', peerLabel: 'ours, without batches', ...latency }),
@@ -24,8 +33,6 @@ const scenarios = [
   ...inBatches('pipeline', 50, phases[2]).map(each => ({ ...each, ...headlined })),
   scenario('From NATS to the effect, [existing handlers](reference/batch-processing.md#existing-handlers) in batches of 20', 'wrapper', broker, { ours: 'ours, wrapper', baseline: 'ours', peerLabel: 'ours, without batches' }),
   scenario('The same', 'wrapper', broker, { ours: 'ours, wrapper', ...byHand, peerLabel: 'pg-boss, singly' }),
-  scenario('Consume a message, 2 ms from the database', 'pipeline-2ms', consume),
-  scenario('Run its job, 2 ms from the database', 'pipeline-2ms', run),
   scenario('Run a backlog of empty jobs', 'drain', 'jobs/s', headlined),
   scenario('The same on SQLite', 'sqlite', 'jobs/s'),
   scenario('Start a job that another process staged', 'latency', 'p50, ms', { ...latency, ...headlined }),
@@ -72,6 +79,7 @@ const kafkaFigures = [
 
 /** The unpaired comparisons. */
 const repeated = [
+  scenario('Run a backlog of empty jobs in a new process', 'backlog', 'jobs/s'),
   ...Object.entries({
     definitions: 'Run a backlog of 200 definitions',
     tuned: 'Run a backlog with tuned settings, keeping finished jobs',
@@ -99,6 +107,7 @@ export const cellsOf = {
   unpaired: repeated.map(({ cell }) => cell),
   features: features.map(([, cell]) => cell),
   snapshot: ['snapshot-messages'],
+  'pool-sizes': ['pool-sizes'],
 };
 
 export function headline(rows) {
@@ -153,6 +162,15 @@ export function heldSnapshot(rows) {
   return table(['buffers per message', 'no snapshot', 'held snapshot'], lines, 1);
 }
 
+export function ratesByPoolSize(rows) {
+  const lines = poolSizes.map(size => [
+    size,
+    ...distancesMs.map(rttMs => medianText(seriesOf(rows, 'pool-sizes', withPool(size, rttMs).name, broker), broker)),
+  ]);
+
+  return table(['pool size', ...distancesMs.map(rttMs => `${rttMs} ms`)], lines, 0);
+}
+
 export function featureCosts(rows) {
   const lines = features.map(([label, cell, figure, withIt, without]) => [
     label,
@@ -164,6 +182,10 @@ export function featureCosts(rows) {
 
 function scenario(label, cell, figure, overrides) {
   return { label, cell, figure, ...rate, ours: 'ours', isPeer: () => true, ...overrides };
+}
+
+function againstBoth(label, cell, figure) {
+  return [byHand, graphile].map(peer => scenario(label, cell, figure, peer));
 }
 
 /** A ratio to single messages would mislead by itself, so it always comes with the ratio to hand-written batches. */
@@ -183,6 +205,7 @@ function detailedTable(listed, rows) {
     medianText(seriesOf(rows, each.cell, each.ours, each.figure), each.figure),
   ]);
 
+  if (lines.length === 0) return 'Not measured for this version.';
   return table(['scenario', 'compared with', 'our speed ÷ theirs', 'we are', 'our median'], lines, 2);
 }
 

@@ -11,6 +11,7 @@ import {
   heldSnapshot,
   kafkaTables,
   overview,
+  ratesByPoolSize,
   unpaired,
 } from './comparisons.mjs';
 import { measurements } from './measurements.mjs';
@@ -36,6 +37,7 @@ export function writePages(results) {
   write('unpaired', unpaired(rows));
   write('features', featureCosts(rows));
   write('snapshot', heldSnapshot(rows));
+  writeBetweenMarkers('docs/connection-pools.md', 'pool-sizes', [ratesByPoolSize(rows), ...setupOf('pool-sizes')]);
   writeBetweenMarkers('README.md', 'figures', [headline(rows), ...setupOf('headline')]);
 }
 
@@ -49,17 +51,16 @@ function writeBetweenMarkers(page, marker, parts) {
   fs.writeFileSync(file, `${before}${[begin, ...parts, end].join('\n\n')}${after}`);
 }
 
-/** One sentence for each machine and servers that contributed a measurement, with the versions that ran there. */
+/** One sentence for each machine and servers that contributed a measurement. */
 function setups(runs, rows) {
-  const versionsBySetup = new Map();
-  for (const { version, machine, versions } of runs.filter(({ id }) => rows.some(({ run }) => run === id))) {
-    const setup = `${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}`;
-    versionsBySetup.set(setup, (versionsBySetup.get(setup) ?? new Set()).add(version));
-  }
+  const sentences = runs
+    .filter(({ id }) => rows.some(({ run }) => run === id))
+    .map(
+      ({ version, machine, versions }) =>
+        `Version ${version} on ${machine}, with Node ${versions.Node} and PostgreSQL ${versions.PostgreSQL}.`,
+    );
 
-  return [...versionsBySetup].map(
-    ([setup, versions]) => `Version${versions.size > 1 ? 's' : ''} ${[...versions].join(' and ')} on ${setup}.`,
-  );
+  return [...new Set(sentences)];
 }
 
 /** The delays that these rows were measured with. Of several runs with the same `rttMs`, the last one counts. */

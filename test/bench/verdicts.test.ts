@@ -35,6 +35,16 @@ describe('the report', () => {
     expect(status).toBe(0);
   });
 
+  test('drops the figures of an earlier version, and prints the delay that the proxy added', () => {
+    const run = { id: 'b', version: '2.0.0', scale: 1, versions: {}, delays: [[1, 1.08]] };
+    const row = { run: 'b', cell: 'pipeline-1ms', variant: 'ours', figures: { 'run: jobs/s': drifting(1) } };
+
+    const { stdout } = report([...drain({ figures: { 'jobs/s': drifting(1) } }), run, row]);
+
+    expect(stdout).toContain('The delay proxy added 1.08 ms for 1 ms.');
+    expect(stdout).not.toContain('Default drain');
+  });
+
   test.each([
     ['a count over its limit', { figures: { statements: [5] } }, 'Failed: Default drain: statements'],
     ['a wrong result', { error: '2000 jobs ran 2001 times.' }, 'Failed cells: drain'],
@@ -53,16 +63,47 @@ test.each([
   expect(headline(drain({ figures: { 'jobs/s': drifting(...ratios) } }))).toContain(`| ${standing} |`);
 });
 
+test('the README leads with the main use at 1 ms, singly and in batches', async () => {
+  const { headline } = await load('report/comparisons.mjs');
+  const rates = {
+    ours: 1,
+    'pg-boss': 2,
+    'graphile-worker': 4,
+    'ours, batches of 50': 10,
+    'pg-boss, batches of 50': 20,
+  };
+  const rows = [...drain({ figures: { 'jobs/s': drifting(1) } }), ...brokerRows('pipeline-1ms', rates)];
+
+  expect(headline(rows).split('\n').slice(2, 6)).toEqual([
+    expect.stringContaining('at 1 ms | pg-boss | 0.50 '),
+    expect.stringContaining('at 1 ms | graphile-worker | 0.25 '),
+    expect.stringContaining('at 1 ms, batches of 50 | pg-boss, singly | 5.00 '),
+    expect.stringContaining('at 1 ms, batches of 50 | pg-boss, batches of 50 | 0.50 '),
+  ]);
+});
+
+test('the table of pool sizes has a row for each size, and a column for each distance', async () => {
+  const { ratesByPoolSize } = await load('report/comparisons.mjs');
+
+  const table = ratesByPoolSize(brokerRows('pool-sizes', { 'ours, pool of 16, 1 ms': 1 }));
+
+  expect(table).toContain('| pool size | 0.5 ms | 1 ms | 2 ms |');
+  expect(table).toContain('| 16 | – | 1,050 messages/s | – |');
+});
+
+test('the delay proxy delays a round trip by at least about its time', async () => {
+  const { measureDelays } = await load('database/delay-proxy.mjs');
+
+  const [[rttMs, addedMs]] = await measureDelays([{}, { rttMs: 20 }]);
+
+  expect(addedMs).toBeGreaterThan(0.75 * rttMs);
+});
+
 test('the manual divides our Kafka batches by hand-written single messages and batches, and names both', async () => {
   const { kafkaTables } = await load('report/comparisons.mjs');
   const rates = { ours: 1, 'pg-boss': 2, 'ours, batches of 50': 10, 'pg-boss, batches of 50': 20 };
-  const rows = Object.entries(rates).map(([variant, rate]) => ({
-    cell: 'kafka',
-    variant,
-    figures: { 'broker: messages/s': drifting(rate) },
-  }));
 
-  const [comparison] = kafkaTables(rows);
+  const [comparison] = kafkaTables(brokerRows('kafka', rates));
 
   expect(comparison).toContain('| Batches of 50 | KafkaJS and pg-boss, singly | 5.00 ');
   expect(comparison).toContain('| Batches of 50 | KafkaJS and pg-boss, batches of 50 | 0.50 ');
@@ -81,6 +122,14 @@ test.each([
 
   expect(changesOf({ [figure]: drifting(1) }, { [figure]: values })).toMatchObject([{ isRegression }]);
 });
+
+function brokerRows(cell: string, rates: Record<string, number>) {
+  return Object.entries(rates).map(([variant, rate]) => ({
+    cell,
+    variant,
+    figures: { 'broker: messages/s': drifting(rate) },
+  }));
+}
 
 function report(rows: object[]) {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-bench-'));

@@ -1,14 +1,17 @@
 import { Logger, run, runMigrations } from 'graphile-worker';
-import pg from 'pg';
-import { consumeByHand, createMessageTables } from './by-hand.mjs';
+import { consumeByHand, createMessageTables, subscribeByHand } from './by-hand.mjs';
 import { bookPayment } from './payments.mjs';
 
 const addJob = "select id from graphile_worker.add_job('receipt', ?::json)";
 
-export function open({ orm, url, callers, onEffects }) {
-  const logError = error => console.error('graphile-worker:', error.message);
-  const pgPool = new pg.Pool({ connectionString: url, idleTimeoutMillis: 0 });
-  pgPool.on('error', logError).on('connect', client => client.on('error', logError));
+/** graphile-worker shares the ORM's pool, so no connection idles while either waits. Its listener holds the extra one. */
+export function ormOptions({ connections }) {
+  return { driverOptions: { max: connections + 1 } };
+}
+
+export async function open({ orm, callers, onEffects }) {
+  const pgPool = await orm.em.getConnection().getNativeClient();
+  const consume = ([id]) => consumeByHand(orm, [id], em => em.execute(addJob, [JSON.stringify({ id })]));
   const options = { pgPool, logger: new Logger(() => () => {}) };
   const receipt = async ({ id }) => {
     await orm.em.fork().transactional(em => bookPayment(em, id));
@@ -20,12 +23,12 @@ export function open({ orm, url, callers, onEffects }) {
       await createMessageTables(orm);
       await runMigrations(options);
     },
-    consume: id => consumeByHand(orm, [id], em => em.execute(addJob, [JSON.stringify({ id })])),
+    consume: id => consume([id]),
+    subscribe: address => subscribeByHand(address, { callers }, consume),
     async startJobs() {
       const runner = await run({ ...options, concurrency: callers, noHandleSignals: true, taskList: { receipt } });
       return () => runner.stop();
     },
     rowsPerMessage: ['inbox', 'outbox'],
-    close: () => pgPool.end(),
   };
 }

@@ -4,7 +4,8 @@ import { consumeByHand, createMessageTables, subscribeByHand, subscribeWithKafka
 import { bookPayment, bookPayments } from './payments.mjs';
 
 export async function open({ orm, url, callers, size, onEffects }) {
-  const pool = { connectionString: url, max: 4, idleTimeoutMillis: 0 };
+  // Only the loop that fetches uses this pool, so a second connection would be idle.
+  const pool = { connectionString: url, max: 1, idleTimeoutMillis: 0 };
   const boss = await new PgBoss({ ...pool, schedule: false, supervise: false }).start();
   const within = em => ({ db: fromKysely(em.getTransactionContext()) });
   const send = (em, [id]) => boss.send('receipt', { id }, { id, ...within(em) });
