@@ -127,7 +127,7 @@ const onMysql = {
       'job-batches/failures',
       'limits/(concurrency|rate)',
       'migrations/(optional-table|other-tools|upgrade)',
-      'outages/(server-sessions|silent-connections|tcp-keepalive)',
+      'outages/(server-sessions|short-jobs|silent-connections|tcp-keepalive)',
       'relay/faults',
       'released/data',
       'steps/(interrupted-steps|lost-checkpoints|on-cancel)',

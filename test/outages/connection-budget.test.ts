@@ -257,6 +257,18 @@ forEachDriver(driver => {
     expect(app.log.of('pool_too_small')).toMatchObject([{ consumer: 'billing', connections: 10, needed: 22 }]);
   });
 
+  test('the log says once that most messages wait for a connection', async () => {
+    const app = await open(driver);
+    const repeat = (count: number) => Promise.all(times(count, app.firstMessage));
+    await app.firstMessage();
+    for (let round = 0; round < 125; round++) await repeat(8);
+    expect(app.log.of('pool_limits_messages')).toEqual([]);
+
+    await repeat(2000);
+
+    expect(app.log.of('pool_limits_messages')).toMatchObject([{ level: 'info', connections: 10 }]);
+  });
+
   test('the pool check adds up the running executors', async () => {
     const app = await open(driver);
     await (await app.start({ concurrency: 8 })).stop();
