@@ -17,7 +17,7 @@ import { failureReasons, type FailureReason } from '../core/job/states.ts';
  */
 export interface DeadLetterGroup {
   /**
-   * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 500 })`. They run a new query,
+   * Selects the group in other calls: `deadLetters.retry({ group: group.id }, { limit: 'all' })`. They run a new query,
    * and exclude jobs that finished after `last`. The id is safe to put in a form or URL: it holds only a hash
    * of `pattern`.
    */

@@ -1,6 +1,7 @@
 import { listAdvice } from '../core/input/list-advice.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import type { Logger } from '../core/basics/logger.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { byFirstLine } from '../core/internal-api/keys.ts';
@@ -11,6 +12,7 @@ import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadStat
 import {
   bulk,
   bulkActor,
+  hasLimitKey,
   knownBulkOptions,
   purgeFinished,
   requeueManyWithDescendants,
@@ -18,6 +20,7 @@ import {
   retryMany,
   type BulkAnswer,
   type BulkOptions,
+  type BulkRules,
 } from './jobs/bulk.ts';
 import type { ChildrenOption } from './jobs/job-control.ts';
 import { checkedFilter, filterFieldsInScope, isListOf, checkUnsetConditions } from './jobs/job-filter.ts';
@@ -61,8 +64,8 @@ export interface DeadLetterFilter extends ScopedDeadLetterFilter {
  * Permanently failed jobs and, if the filter includes them, interrupted and cancelled ones. This is a view of the jobs,
  * not a separate dead-letter queue.
  *
- * Methods that change jobs process the matching ones newest first, until they have changed `limit` of them. Jobs that
- * can't be changed are skipped. With `preview` they only count.
+ * Methods that change jobs select the newest matching ones, until they have changed `limit` of them. Jobs that can't be
+ * changed are skipped. With `preview` they only count. The selected jobs of a limit key are requeued oldest first.
  */
 export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
   /** Lists dead letters in pages, newest first. */
@@ -105,12 +108,12 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         checkUnsetConditions(logger, `deadLetters.${operation}()`, filter);
       }
       if (filter.group === undefined) {
-        return work(found, { jobs, events, lister: jobs, auditFilter: () => found });
+        return work(found, { jobs, events, logger, lister: jobs, auditFilter: () => found });
       }
 
       const group = jobsOfGroup(filter.group);
       const auditFilter = () => ({ ...found, error: group.pattern() });
-      return work(found, { jobs, events, lister: group.in(jobs), auditFilter });
+      return work(found, { jobs, events, logger, lister: group.in(jobs), auditFilter });
     });
   };
 
@@ -138,23 +141,26 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
       });
     },
     retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('retry', filter, async (found, { jobs, events, lister, auditFilter }) => {
+      return on('retry', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
         const { children, ...how } = checkKnown(options, knownRequeueOptions);
         const getActor = bulkActor(jobs, 'retry', auditFilter, options);
         const retry = isWithChildren(children)
           ? requeueManyWithDescendants(jobs, events, 'rest', getActor)
           : retryMany(jobs, events, getActor);
-        return bulk(lister, found, how, retry, page => page.filter(hasAttemptsLeft));
+        return bulk(lister, found, how, retry, {
+          ...keyOrder(logger, 'deadLetters.retry()', options),
+          changeableAmong: page => page.filter(hasAttemptsLeft),
+        });
       });
     },
     resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('resurrect', filter, async (found, { jobs, events, lister, auditFilter }) => {
+      return on('resurrect', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
         const { children, ...how } = checkKnown(options, knownRequeueOptions);
         const getActor = bulkActor(jobs, 'resurrect', auditFilter, options);
         const resurrect = isWithChildren(children)
           ? requeueManyWithDescendants(jobs, events, 'fresh', getActor)
           : resurrectMany(jobs, events, getActor);
-        return bulk(lister, found, how, resurrect);
+        return bulk(lister, found, how, resurrect, keyOrder(logger, 'deadLetters.resurrect()', options));
       });
     },
     purge: (filter: DeadLetterFilter, options: BulkOptions) => {
@@ -166,7 +172,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
 }
 
 /** What each method of `DeadLetters` needs to read, change and audit the jobs that its filter selects. */
-interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
+interface CallContext extends Pick<ControlStores, 'jobs' | 'events' | 'logger'> {
   /** The store's list and search queries. If the filter has a `group`, they return only the jobs of that group. */
   readonly lister: JobLister;
   /** Returns the filter to record in the audit trail, once `lister` has found a job. */
@@ -177,6 +183,27 @@ const mutatingCalls: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', '
 const defaultNewest = 1000;
 const maxNewest = 10_000;
 const knownRequeueOptions = [...knownBulkOptions, 'children'] as const;
+
+/**
+ * Executors start a requeued job as soon as its batch commits, so the older jobs of its key must be requeued first.
+ * With `children` that applies to every job, because its descendants may have keys.
+ */
+function keyOrder(logger: Logger, operation: string, { children }: ChildrenOption): BulkRules {
+  let hasWarned = false;
+
+  return {
+    needsOrder: job => children === true || hasLimitKey(job),
+    onKeysLeft: () => {
+      if (hasWarned) return;
+      hasWarned = true;
+      logger.warn(
+        { event: 'retry_may_reorder', operation },
+        `${operation} selected the newest jobs up to its \`limit\`, and left out older jobs with a limit key. If the keys ` +
+          "are ordered, their jobs can run out of order. Use `limit: 'all'`, or the command line without --limit.",
+      );
+    },
+  };
+}
 
 function hasAttemptsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
   return attemptCount < attemptLimit;

@@ -14,38 +14,41 @@ import {
   type EventEmitter,
 } from '../../core/events/event-stream.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
-import { timeLimited } from '../../core/internal-api/keys.ts';
+import { timeLimited, uncappedLimit } from '../../core/internal-api/keys.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
+import { bulkBatch, BulkPages, type Page, type PageRange } from './bulk-pages.ts';
 import { requeueWithDescendants } from './requeue.ts';
 
 const maxBulk = 1000;
-/** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
-export const bulkBatch = 250;
 export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'preview', 'actor', 'onProgress'];
 
 /**
- * Changes matching jobs in batches, newest first, until `limit` are changed or none is left. Each write checks the
- * filter again, so a job that stopped matching after its page was read stays unchanged.
- * @param changeableAmong returns those of the jobs that, as they were read, can be changed; the others are skipped
+ * Changes the newest matching jobs in batches, until `limit` are changed or none is left. Each write checks the filter
+ * again, so a job that stopped matching after its page was read stays unchanged.
  */
 export async function bulk(
   store: JobLister,
   filter: JobFilter,
   options: BulkOptions,
   change: ChangeMany,
-  changeableAmong: (jobs: JobSnapshot[]) => JobSnapshot[] | Promise<JobSnapshot[]> = jobs => jobs,
+  { changeableAmong = jobs => jobs, needsOrder, onKeysLeft }: BulkRules = {},
 ): Promise<BulkAnswer> {
-  const { limit, preview, onProgress } = checkedBulk(options);
-  const hasTimeout = timeLimited in options;
+  const { preview, onProgress, ...checked } = checkedBulk(options);
+  const limit = uncappedLimitOf(options) ?? checked.limit;
+  const pages = new BulkPages(store, filter, timeLimited in options);
   const totals = { matched: 0, affected: 0 };
   const left: Array<readonly JobKey[]> = [];
 
-  const changeBatch = async (keys: readonly JobKey[]) => {
+  // Oldest first within a batch, so that a parent is requeued before its children.
+  const changeableOf = async (page: Page) => (await changeableAmong(page.map(({ job }) => job))).toReversed();
+
+  const changeBatch = async (jobs: readonly JobKey[]) => {
+    const keys = jobs.slice(0, limit - totals.affected).map(({ scope, id }) => ({ scope, id }));
     const { affected, unchanged } =
       preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
     totals.affected += affected;
@@ -56,17 +59,33 @@ export async function bulk(
     return unchanged;
   };
 
-  let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch), hasTimeout });
-  while (page.length > 0 && totals.affected < limit) {
-    const next = page.slice(0, limit - totals.affected);
-    const changeable = await changeableAmong(next.map(({ job }) => job));
-    totals.matched += next.length;
-    // Oldest first within a batch, so that a parent is requeued before its children.
-    left.unshift(await changeBatch(changeable.map(({ scope, id }) => ({ scope, id })).reverse()));
+  /** Selects `first` and the pages after it up to the limit, and returns them oldest first. */
+  const selectFrom = async (first: Page) => {
+    const selection: Array<Page | PageRange> = [];
+    let room = limit - totals.affected;
+    let hasKeys = false;
 
-    page = page.slice(next.length);
-    if (page.length === 0 && totals.affected < limit) {
-      page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch, hasTimeout });
+    for (let page = first, read = 0; page.length > 0; page = await pages.next(room)) {
+      const changeable = await changeableOf(page);
+      room -= changeable.length;
+      hasKeys ||= changeable.some(hasLimitKey);
+      read += page.length;
+      selection.push(read <= maxBulk ? page : pages.lastRange);
+      await nextTurn();
+    }
+    if (room === 0 && hasKeys && (await changeableOf(await pages.peek())).some(hasLimitKey)) {
+      onKeysLeft?.();
+    }
+
+    return selection.reverse();
+  };
+
+  for (let first; (first = await pages.next(limit - totals.affected)).length > 0;) {
+    const selection = !preview && first.some(({ job }) => needsOrder?.(job)) ? await selectFrom(first) : [first];
+    let index = 0;
+    for await (const page of pages.load(selection)) {
+      totals.matched += page.length;
+      left.splice(index++, 0, await changeBatch(await changeableOf(page)));
     }
   }
 
@@ -77,6 +96,27 @@ export async function bulk(
   }
 
   return totals;
+}
+
+export interface BulkRules {
+  /** Returns those of the jobs that, as they were read, can be changed; the others are skipped. */
+  readonly changeableAmong?: (jobs: JobSnapshot[]) => JobSnapshot[] | Promise<JobSnapshot[]>;
+  /**
+   * Whether a job must not be changed before older ones. From the first page with such a job, the rest of the selection
+   * is read first, and then changed oldest first.
+   */
+  readonly needsOrder?: (job: JobSnapshot) => boolean;
+  /** Called if such a selection has jobs with a limit key, and `limit` leaves out older ones on the next page. */
+  readonly onKeysLeft?: () => void;
+}
+
+/** Whether a key is ordered isn't stored, so any job with a key may be. */
+export function hasLimitKey({ limitKey }: JobSnapshot): boolean {
+  return limitKey !== undefined;
+}
+
+function uncappedLimitOf(options: BulkOptions & { readonly [uncappedLimit]?: number }): number | undefined {
+  return options[uncappedLimit];
 }
 
 /** @throws InvalidOptionError naming the option */
@@ -98,8 +138,9 @@ export interface BulkOptions extends ActorOption {
   /** Who performs the action; stored with the jobs as `changedBy`. Up to 255 characters. */
   readonly actor?: string;
   /**
-   * The maximum number of jobs to change, 1 to 1,000, newest first. Jobs that can't be changed are skipped and don't
-   * count. `'all'` continues until nothing is left, in batches of a few hundred jobs that are committed separately.
+   * The maximum number of jobs to change, 1 to 1,000; the newest are selected. Jobs that can't be changed are skipped
+   * and don't count. `'all'` continues until nothing is left, in batches of a few hundred jobs that are committed
+   * separately.
    */
   readonly limit: number | 'all';
   /** A dry run: counts without changing anything. @default false */
@@ -141,7 +182,8 @@ export function bulkActor(
       return {};
     }
     const { scope = null, ...filter } = auditFilter() as { readonly scope?: string };
-    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others } });
+    const limit = uncappedLimitOf(options) ?? options.limit;
+    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others, limit } });
 
     return { actor, callId: (await noted) ?? undefined };
   };
@@ -195,8 +237,8 @@ export function resurrectMany(store: Store, events: EventEmitter, getActor: Bulk
 }
 
 /**
- * Requeues jobs with the descendants that were cancelled because of them, one job at a time. Jobs without such children
- * are requeued in one batch.
+ * Requeues jobs with the descendants that were cancelled because of them, one job at a time and in the given order.
+ * Consecutive jobs without such children are requeued in one batch.
  *
  * @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does
  */
@@ -214,23 +256,28 @@ export function requeueManyWithDescendants(
   return async (keys, onlyIf) => {
     const how = { budget, ...(await getActor()), onlyIf };
     const childless: JobKey[] = [];
+    const requeueChildless = async () => {
+      // A job may have been requeued with its parent.
+      const batch = childless.splice(0).filter(isRemaining);
+      if (batch.length > 0) {
+        const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
+        batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
+      }
+    };
+
     const remaining = keys.filter(isRemaining);
     const areParents = await store.areParents(remaining);
     for (const [index, key] of remaining.entries()) {
       if (!areParents[index] || (await store.cancelledChildren(key)) === 0) {
         childless.push(key);
       } else {
+        await requeueChildless();
         const { answer, children } = await requeueWithDescendants(store, events, key, how);
         [...(isRequeued(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
       }
     }
 
-    // A job listed before its parent may have been requeued with that parent.
-    const batch = childless.filter(isRemaining);
-    if (batch.length > 0) {
-      const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
-      batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
-    }
+    await requeueChildless();
     const unchanged = keys.filter(isRemaining);
 
     return { affected: keys.length - unchanged.length, unchanged };
@@ -276,9 +323,11 @@ export async function cancelAll(
   const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
   const isNamed = filter.names !== undefined || filter.ids !== undefined;
 
-  return bulk(jobs, active, bulkOptions, cancel, async page => {
-    const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
-    return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
+  return bulk(jobs, active, bulkOptions, cancel, {
+    changeableAmong: async page => {
+      const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
+      return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
+    },
   });
 }
 
