@@ -5,6 +5,7 @@ import {
   type BoundedCount,
   type BulkAnswer,
   type JobKey,
+  type JobSnapshot,
   type JobState,
 } from '../index.ts';
 import type { BulkName } from './components/job/bulk-buttons.ts';
@@ -173,6 +174,43 @@ async function countOf(context: Context, name: BulkName, target: BulkTarget): Pr
 
   const { affected } = await applyBulkAction(context, name, target, { preview: true });
   return { count: affected, isMore: affected === maxBatchSize };
+}
+
+/**
+ * Returns the targets in the order in which to change them. If selected jobs of several scopes share a limit key, a
+ * retry takes them oldest first instead of scope by scope, because the key may be ordered.
+ */
+export async function orderedTargets(
+  { authorized }: Context,
+  { name, targets, selected = [] }: BulkPlan,
+): Promise<readonly BulkTarget[]> {
+  if (name !== 'bulk-retry' || targets.length < 2) {
+    return targets;
+  }
+
+  const jobs: JobSnapshot[] = [];
+  for (const { scope, filter } of targets) {
+    let cursor: string | undefined;
+    do {
+      const page = await authorized.list(scope, filter, { cursor });
+      jobs.push(...page.jobs);
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
+  }
+  const scopeOfKey = new Map(jobs.map(({ limitKey, scope }) => [limitKey, scope]));
+  if (jobs.every(({ limitKey, scope }) => limitKey === undefined || scopeOfKey.get(limitKey) === scope)) {
+    return targets;
+  }
+
+  // `createdAt` has only milliseconds. The form lists the jobs newest first, which breaks the ties.
+  const rowOf = (job: JobKey) => selected.indexOf(encodeJobKey(job));
+  const runs: Array<{ scope: string; ids: string[] }> = [];
+  for (const { scope, id } of jobs.sort((a, b) => +a.createdAt - +b.createdAt || rowOf(b) - rowOf(a))) {
+    if (runs.at(-1)?.scope !== scope) runs.push({ scope, ids: [] });
+    runs.at(-1)!.ids.push(id);
+  }
+
+  return runs.map(({ scope, ids }) => ({ scope, filter: { ...targets[0]!.filter, ids } }));
 }
 
 export async function applyBulkAction(

@@ -1,3 +1,6 @@
+import { keyText } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
+import { uncappedLimit } from '../../core/internal-api/keys.ts';
 import {
   activeStates,
   type BulkAnswer,
@@ -30,6 +33,8 @@ export interface Change {
   readonly examples: readonly string[];
   /** Whether the action deletes the jobs. @default false */
   readonly deletes?: boolean;
+  /** Whether the action requeues the jobs, so that those of a limit key must be changed oldest first. @default false */
+  readonly requeues?: boolean;
   /** The states of the jobs that it can change. */
   readonly states: readonly JobState[];
   /** The subset of `states` that is used without `--state`. @default all */
@@ -69,7 +74,7 @@ function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean)
 /** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(
   invocation: Invocation,
-  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor' | 'valueText'>,
+  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor' | 'valueText' | 'requeues'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
   const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
@@ -93,7 +98,7 @@ export async function changeByIds(
   }
 
   const results = [];
-  for (const [id, job] of found) {
+  for (const [id, job] of change.requeues ? await inKeyOrder(jobs, found) : found) {
     const context = { actor: terminal.actor, values };
     const { result, dependents } = await countingDependents(jobs, id, async () =>
       job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
@@ -115,10 +120,39 @@ export async function changeByIds(
     }
   }
   if (isJson) {
-    stdout.json({ jobs: results });
+    const given = [...found.keys()];
+    stdout.json({ jobs: results.toSorted((a, b) => given.indexOf(a.id) - given.indexOf(b.id)) });
   }
 
   return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
+}
+
+/** Sorts the jobs oldest first if any share a limit key. `list` prints ids in the opposite order. */
+async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapshot | null>) {
+  const known = [...found.values()].filter(job => job !== null);
+  const limitKeys = known.flatMap(({ limitKey }) => limitKey ?? []);
+  if (new Set(limitKeys).size === limitKeys.length) {
+    return found;
+  }
+
+  // `createdAt` has only milliseconds, so the exact order comes from the list.
+  const ranks = new Map<string, number>();
+  for (const some of slicesOf(
+    known.toSorted((a, b) => +b.createdAt - +a.createdAt),
+    1000,
+  )) {
+    const isOneScope = some.every(({ scope }) => scope === some[0]!.scope);
+    const filter = { ids: some.map(({ id }) => id), ...(isOneScope && { scope: some[0]!.scope }) };
+    let cursor: string | undefined;
+    do {
+      const page = await admin.list(filter, { cursor });
+      page.jobs.forEach(job => ranks.set(keyText(job), ranks.size));
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
+  }
+  const rankOf = (job: JobSnapshot | null) => (job && ranks.get(keyText(job))) ?? -1;
+
+  return [...found].sort(([, a], [, b]) => rankOf(b) - rankOf(a));
 }
 
 /** Counts the jobs that `--children` requeues by their events, because a change's result describes only the job `id`. */
@@ -252,7 +286,8 @@ async function changeUpTo(
     const { result, isStopped } = await runUntilStopped<BulkAnswer>(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
-        return change.changeMany(jobs, filter, { ...options, onProgress }, values);
+        const inOneCall = change.requeues && left !== Infinity && { [uncappedLimit]: left };
+        return change.changeMany(jobs, filter, { ...options, ...inOneCall, onProgress }, values);
       },
       progress => {
         printProgress(terminal, total.affected + progress.affected);

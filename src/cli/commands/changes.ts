@@ -42,6 +42,7 @@ const retry: Change = {
   examples: ['retry order-77:charge', 'retry --state interrupted --queue billing'],
   states: deadLetterStates,
   defaultStates: ['failed'],
+  requeues: true,
   previewText: 'would be retried with their remaining attempts',
   changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }).catch(asCompensated),
   resultTexts: {
@@ -69,6 +70,7 @@ const resurrect: Change = {
   ],
   states: deadLetterStates,
   defaultStates: ['failed'],
+  requeues: true,
   previewText: 'would be retried with new attempts',
   changeOne: (jobs, id, { actor, values }) => {
     const redo = values.list('redo');

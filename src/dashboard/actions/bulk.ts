@@ -1,4 +1,11 @@
-import { applyBulkAction, countsOf, planForList, planForSelection, type BulkPlan } from '../bulk-plan.ts';
+import {
+  applyBulkAction,
+  countsOf,
+  orderedTargets,
+  planForList,
+  planForSelection,
+  type BulkPlan,
+} from '../bulk-plan.ts';
 import { parseTimestamp, listFields } from '../queries/job-list.ts';
 import { previewOf } from '../pages/bulk.ts';
 import type { Context } from '../pages/page.ts';
@@ -67,9 +74,9 @@ async function planFromForm(context: Context, name: BulkName, form: URLSearchPar
 }
 
 async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult> {
-  const { name, targets, until, selected, next } = plan;
+  const { name, until, selected, next } = plan;
   let n = 0;
-  for (const target of targets) {
+  for (const target of await orderedTargets(context, plan)) {
     n += (await applyBulkAction(context, name, target)).affected;
   }
   const left = selected === undefined ? await countsOf(context, plan) : { count: 0, isMore: false };

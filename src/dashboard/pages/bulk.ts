@@ -4,7 +4,7 @@ import { withErrorLines } from '../queries/job-errors.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
 import { jobsText, notice, stateBadge, table } from '../components/elements.ts';
-import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
+import { bulkLabels } from '../components/job/bulk-buttons.ts';
 import { confirmationForm, previewedAction } from '../components/confirmation.ts';
 import { filterText } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
@@ -52,20 +52,22 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
       ${list !== undefined && html`<p>${filterText(context, list)}</p>`}
       ${next && notice({ kind: 'plain', text: 'More jobs may match. The search continues after this batch.' })}
       <ul class="bare">
-        ${consequences(name, counts).map(text => html`<li>${text}</li>`)}
+        ${consequences(plan, counts).map(text => html`<li>${text}</li>`)}
       </ul>
       ${await sampleTable(context, plan.targets)} ${confirmation(context, plan, counts, title)}
     </div>`,
   };
 }
 
-function consequences(name: BulkName, { count, byState }: BulkCounts): Content[] {
+function consequences({ name, next }: BulkPlan, { count, isMore, byState }: BulkCounts): Content[] {
   const { cancelled = 0, interrupted = 0, running = 0 } = byState;
 
   switch (name) {
     case 'bulk-retry':
       return [
         'Each job gets as many new attempts as it had when it was enqueued. Dependent jobs that were cancelled as a result are requeued too.',
+        (count > maxBatchSize || isMore || Boolean(next)) &&
+          'Jobs are retried in batches, newest first, so the jobs of an ordered key can run out of order. To keep their order, retry them from the command line.',
         cancelled > 0 && 'Jobs with a failed or cancelled parent are skipped: retry the parent instead.',
         interrupted > 0 &&
           html`<strong>${jobsText(interrupted)} ${interrupted === 1 ? 'was' : 'were'} interrupted:</strong> the work may
