@@ -204,7 +204,7 @@ for (const broker of topicServers) {
         test.each([
           ['the listener stops the consumer itself', 'stop'],
           ['the listener only closes the ORM, and the process ends by itself', 'close'],
-        ])('nothing is logged at SIGTERM if %s', async (_, listener) => {
+        ])('the consumer logs nothing at SIGTERM if %s', async (_, listener) => {
           const child = await signalService('SIGTERM', listener);
 
           expect(await child.exited).toEqual({ code: 0, signal: null });
@@ -215,7 +215,7 @@ for (const broker of topicServers) {
           ['exits at SIGINT', 'SIGINT', 'exit', 0],
           ['exits at SIGQUIT', 'SIGQUIT', 'exit', 0],
           ['raises SIGUSR2 again, as for nodemon', 'SIGUSR2', 'raise', 128 + constants.signals.SIGUSR2],
-          ['exits 25 s after a shutdown of a minute', 'SIGTERM', 'exit slowly', 0],
+          ['exits 9 s after a shutdown of a minute', 'SIGTERM', 'exit slowly', 0],
           ['stops the consumer at SIGHUP', 'SIGHUP', 'stop', 0],
         ] as const)('a running callback commits if the listener %s', async (_, signal, listener, code) => {
           await send(['slow'], null);

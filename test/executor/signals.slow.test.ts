@@ -4,6 +4,7 @@ import { stopOnSignals, type awaitOnSignals } from '../../src/core/loops/stop-on
 import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
+import { Log } from './support/log.ts';
 import { World } from './support/world.ts';
 
 const work = defineJob<object>()({ name: 'work' });
@@ -135,6 +136,30 @@ forEachDriver(driver => {
       expect(await world.job('a')).toMatchObject({ state: 'running' });
     });
 
+    test.each([
+      ['logs one warning for both executors', 'SIGTERM', 'default', 15, ['SIGTERM']],
+      ['logs that warning with `deferListeners` too', 'SIGTERM', 'deferred', 15, ['SIGTERM']],
+      ['logs nothing in the first seconds', 'SIGTERM', 'default', 9, []],
+      ['logs nothing, because the signal may mean a reload', 'SIGHUP', 'default', 60, []],
+    ] as const)('a process whose listener does not exit %s (%s)', async (_, signal, mode, seconds, warned) => {
+      const args = [dbNameOf(world.orm), signal, mode, String(seconds)];
+      const child = spawnNode('test/executor/programs/outlives-signal.ts', args);
+      await child.line('ready');
+
+      child.process.kill(signal);
+      const log = await child.line('warnings').finally(() => child.kill('SIGKILL'));
+
+      expect(JSON.parse(log)).toEqual({ warnings: warned });
+    });
+
+    test('the timer of that warning does not keep the process alive', async () => {
+      const child = spawnNode('test/executor/programs/outlives-signal.ts', [dbNameOf(world.orm), 'SIGTERM', 'close']);
+      await child.line('ready');
+
+      expect(await child.kill('SIGTERM')).toEqual({ code: 0, signal: null });
+      expect(child.stdout()).toContain('{"warnings":[]}');
+    });
+
     test('a signal has its previous behaviour after the listener is removed', async () => {
       const child = await program('taken back');
 
@@ -185,7 +210,8 @@ describe('stopOnSignals', () => {
 
 describe('deferListeners', () => {
   const signal = 'SIGUSR2';
-  const defer = (stopped: Promise<void>) => stopOnSignals({ stop: () => stopped }, [signal], { deferListeners: true });
+  const defer = (stopped: Promise<void>) =>
+    stopOnSignals({ stop: () => stopped }, [signal], { deferListeners: true }, new Log());
   const host = jest.fn();
 
   beforeEach(() => void process.on(signal, host.mockClear()));

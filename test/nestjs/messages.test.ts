@@ -113,6 +113,7 @@ test.each([
   await jest.advanceTimersByTimeAsync(60_000).finally(() => jest.useRealTimers());
 
   expect(logger.of('consumer_stopped_by_signal').map(({ queue }) => queue)).toEqual(queues);
+  expect(logger.of('running_after_signal')).toHaveLength(closes ? 1 : 0);
 });
 
 test('a shutdown logs that it gives up on a consumer after 25 s', async () => {

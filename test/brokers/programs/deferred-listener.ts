@@ -22,11 +22,12 @@ const listeners = {
   },
   async stop() {
     await consumer.stop();
-    mock.timers.tick(60_000);
+    // Past the consumer's warning, but not yet at `running_after_signal`.
+    mock.timers.tick(10_000);
     process.exit(0);
   },
   'exit slowly'() {
-    mock.timers.tick(25_000);
+    mock.timers.tick(9000);
     process.exit(0);
   },
   exit: () => process.exit(0),
