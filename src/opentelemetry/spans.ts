@@ -96,21 +96,58 @@ export function errorClassOf(error: unknown): string {
 
 /**
  * Summarizes an error as its class and the first line of its message. MikroORM and database errors get their class and
- * code instead, because their messages contain row values.
+ * code instead, because their messages contain row values. That also applies where another error quotes them.
  */
 export function errorSummary(error: unknown): string {
   const name = errorClassOf(error);
   try {
     const { message, code } = error as { readonly message?: unknown; readonly code?: unknown };
     if (isDatabaseError(error, code)) {
-      return typeof code === 'string' ? `${name} ${code}` : name;
+      return classAndCode(error);
     }
 
-    const [line = ''] = String(message).split('\n', 1);
+    const [line = ''] = withoutQuotedCauses(error, String(message)).split('\n', 1);
     return message === undefined || line === '' ? name : `${name}: ${line}`.slice(0, maxLength).toWellFormed();
   } catch {
     return name;
   }
+}
+
+function classAndCode(error: unknown): string {
+  const { code } = error as { readonly code?: unknown };
+  return typeof code === 'string' ? `${errorClassOf(error)} ${code}` : errorClassOf(error);
+}
+
+/** An error may shorten the message that it quotes, so only this much of it is searched for. */
+const quotedLength = 40;
+
+/**
+ * Ends the message where it begins to quote a database error, with that error's class and code. The cause of a
+ * `StepFailedError` always counts as one, because it is a stored copy that has lost its class.
+ */
+function withoutQuotedCauses(error: unknown, message: string): string {
+  return causeChain(error).reduce<string>((text, each) => {
+    const { code, cause } = each as { readonly code?: unknown; readonly cause?: unknown };
+    const hidden = code === 'STEP_FAILED' ? cause : isDatabaseError(each, code) ? each : undefined;
+    const quote = (hidden as Error | undefined)?.message;
+    if (!quote) return text;
+
+    const [start = ''] = quote.slice(0, quotedLength).split('\n', 1);
+    const index = text.endsWith(quote) ? text.length - quote.length : start === '' ? -1 : text.indexOf(start);
+    return index === -1 ? text : text.slice(0, index) + classAndCode(hidden);
+  }, message);
+}
+
+const maxCauses = 10;
+
+/** The error, followed by its causes. The limit ends a cycle. */
+function causeChain(error: unknown): unknown[] {
+  const chain = [];
+  for (let each = error; each != null && chain.length <= maxCauses; each = (each as Error).cause) {
+    chain.push(each);
+  }
+
+  return chain;
 }
 
 /** Extracts the class name from an error that is only available as a string. */

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { NotFoundError } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import * as conventions from '@opentelemetry/semantic-conventions/incubating';
@@ -6,7 +7,9 @@ import {
   defineJob,
   Jobs,
   PermanentError,
+  ResultInvalidError,
   SnoozeError,
+  StepFailedError,
   type Executor,
   type RegisteredHandler,
 } from '../../src/index.ts';
@@ -197,6 +200,16 @@ forEachDriver(driver => {
     ]));
   }); // prettier-ignore
 
+  test("a step that has failed permanently is reported without its cause's message", async () => {
+    const order = defineJob<null>()({ name: 'order', steps: ['book'] });
+    await jobs.submit(order.create(null));
+    await run([jobs.handler(order, async job => {
+      await job.step('book', () => Promise.reject(NotFoundError.findOneFailed('Card', secret)), { maxAttempts: 1 });
+    })], 2);
+
+    expect(recording.named('process order').at(-1)!.status.message).toBe('StepFailedError: The step "book" failed: NotFoundError');
+  }); // prettier-ignore
+
   test('spans end for a handler interrupted by a stop and for an attempt that lost its job', async () => {
     await jobs.submit(charge.create(secret));
     const hangs = jobs.handler(charge, job => new Promise((_, reject) => job.signal.addEventListener('abort', () => reject(job.signal.reason as Error))));
@@ -288,4 +301,21 @@ test.each([
   [{ code: 'SQLITE_BUSY' }, 'Error SQLITE_BUSY'],
 ])('only a database error loses its message: %j is summarized as %p', (fields, summary) => {
   expect(errorSummary(Object.assign(new Error('details'), fields))).toBe(summary);
+});
+
+const refused = Object.assign(new Error(`invalid input "secret" ${'x'.repeat(50)}\ndetail`), { code: '22P02' });
+const stepFailed = new StepFailedError('book:secret', 1, refused);
+
+test.each([
+  [stepFailed, 'StepFailedError: The step "book" failed: Error 22P02'],
+  [new Error(stepFailed.message, { cause: stepFailed }), 'Error: The step "book" failed: Error 22P02'],
+  [
+    new ResultInvalidError(`Not stored: ${refused.message}`, { cause: refused }),
+    'ResultInvalidError: Not stored: Error 22P02',
+  ],
+  [new Error(`Shortened: ${refused.message.slice(0, 50)}…`, { cause: refused }), 'Error: Shortened: Error 22P02'],
+  [new Error('Not quoted', { cause: refused }), 'Error: Not quoted'],
+  [new Error('Failed: timeout', { cause: new Error('timeout') }), 'Error: Failed: timeout'],
+])('an error loses the message of a database error that it quotes (%#)', (error, summary) => {
+  expect(errorSummary(error)).toBe(summary);
 });
