@@ -11,7 +11,7 @@ import {
 } from '@opentelemetry/api';
 import type { ReceivedMessage } from '../index.ts';
 import { attributes } from './conventions.ts';
-import { linksTo, spanContextOf, withBaggage } from './propagation.ts';
+import { linksTo, receivingContext, spanContextOf, withBaggage } from './propagation.ts';
 import { beginSpan, endSpanAfter } from './spans.ts';
 
 export type BatchMembers = ReadonlyArray<Pick<ReceivedMessage, 'trace' | 'baggage'>>;
@@ -24,7 +24,7 @@ export function inBatchSpan<T>(
   next: () => Promise<T>,
 ): Promise<T> {
   // The active span and baggage may be those of the first member.
-  const neutral = propagation.deleteBaggage(trace.deleteSpan(context.active()));
+  const neutral = propagation.deleteBaggage(trace.deleteSpan(receivingContext()));
   const root = hasBaggage ? withSharedBaggage(neutral, members) : neutral;
 
   return endSpanAfter(beginBatch(name, members, root), root, next);

@@ -15,7 +15,15 @@ import {
 } from '../index.ts';
 import { Attempts, beginProcessing, endProcessing, inStepSpan, type ProcessingResult } from './attempts.ts';
 import { inBatchSpan, type BatchMembers } from './batches.ts';
-import { currentBaggage, currentTrace, linksTo, untraced, withBaggage } from './propagation.ts';
+import {
+  currentBaggage,
+  currentTrace,
+  inTransport,
+  linksTo,
+  receivingContext,
+  untraced,
+  withBaggage,
+} from './propagation.ts';
 import { attributes, system } from './conventions.ts';
 import { endSpan, errorSummary, withSpan } from './spans.ts';
 import { addGaugeSource, ExecutorLimits, LoadReader, ProblemReader, type GaugeSource, type Load } from './gauges.ts';
@@ -183,7 +191,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
         singleMessageAttributes: { [attributes.messageId]: messages[0]?.id },
         links: linksTo(messages),
         parent: ROOT_CONTEXT,
-        activeContext: untraced,
+        activeContext: inTransport,
         rejectionsIn,
       },
       next,
@@ -198,7 +206,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     { message, consumer, trace, baggage }: ReceivedMessage,
     next: () => Promise<T>,
   ): Promise<T> {
-    const active = withBaggage(context.active(), this.#hasBaggage ? baggage : null);
+    const active = withBaggage(receivingContext(), this.#hasBaggage ? baggage : null);
     const startedAt = performance.now();
     const processing = { destination: consumer, trace, attributes: { [attributes.messageId]: message.id } };
     const span = beginProcessing(processing, active);

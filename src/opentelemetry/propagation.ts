@@ -20,6 +20,16 @@ const suppressed = createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRAC
 /** A context in which nothing is traced, including a driver's queries. */
 export const untraced = ROOT_CONTEXT.setValue(suppressed, true);
 
+const publishing = createContextKey('mikro-orm-jobs publishing');
+
+/** The untraced context of a relay's transport call. */
+export const inTransport = untraced.setValue(publishing, true);
+
+/** The context in which to handle a message. A transport may call `consume()` itself, which must still be traced. */
+export function receivingContext(): Context {
+  return context.active().getValue(publishing) ? ROOT_CONTEXT : context.active();
+}
+
 /** The active span's trace context in the W3C format that jobs and messages store, or undefined if there is none. */
 export function currentTrace(): TraceContext | undefined {
   const current = trace.getSpanContext(context.active());

@@ -188,6 +188,25 @@ forEachDriver(driver => {
     expect(log.of('baggage_truncated')).toHaveLength(1);
   }); // prettier-ignore
 
+  test('a transport that calls consume() itself gets a span, and passes the baggage on to its jobs', async () => {
+    await inBaggage({ tenant: 'acme' }, () => jobs.unitOfWork.execute(async ({ outbox }) => outbox.add(paid)));
+    const heard = new EventRecorder(jobs.events);
+    const publish = async ([message]: readonly OutgoingMessage[]) => {
+      await jobs.unitOfWork.consume(paid, 'billing', ({ stage }) => stage(refund.create({})).then(() => {}), {
+        trace: { baggage: message!.baggage! },
+      });
+    };
+    relay = jobs.relay({ transport: { publish } });
+
+    await relay.start();
+    await heard.until('messages_sent');
+
+    expect(placeOf(recording.one('process billing')).parent).toBeUndefined();
+    expect(await orm.em.fork().execute('select trace_state from durable_job')).toEqual([
+      { trace_state: 'mikro-orm-jobs=tenant"acme' },
+    ]);
+  });
+
   test('a refused message is measured with its error, and the others of its batch as sent', async () => {
     await jobs.unitOfWork.execute(async ({ outbox }) => {
       ['a', 'b', 'refused'].forEach(id => outbox.add({ ...paid, id }, { destination: 'events' }));
