@@ -121,6 +121,7 @@ function giveUpRunning<Em>({ running, interrupted }: ShutdownParts<Em>): void {
   for (const run of [...running]) {
     run.lose();
     run.end();
+    run.lazyEm?.giveUp?.();
     if (!run.isPostponed) interrupted.set(run.token, run);
     running.remove(run);
   }

@@ -59,6 +59,8 @@ export interface TarnPool<Client = object> {
   readonly free?: ReadonlyArray<{ readonly resource: Client }>;
   readonly pendingCreates?: readonly TarnLogin[];
   acquire(): { readonly promise: Promise<Client> };
+  /** Does nothing if the client isn't checked out. */
+  release(client: Client): boolean;
   on(event: 'acquireSuccess' | 'createSuccess', listener: (eventId: number, client: Client) => void): void;
   on(event: 'release', listener: (client: Client) => void): void;
 }

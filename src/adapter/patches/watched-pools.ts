@@ -26,7 +26,7 @@ import {
   type WatchedPool,
 } from '../silence/watched-pool.ts';
 import { beginsTransaction } from '../sql/statement-patterns.ts';
-import { checkoutOf, recordCheckouts, type PooledClient } from './connection-holders.ts';
+import { checkoutOf, isGivenUp, recordCheckouts, type PooledClient } from './connection-holders.ts';
 import { statementsOf } from './mysql-clients.ts';
 import { passwordFunctionOf, withCurrentPassword } from './side-logins.ts';
 
@@ -38,10 +38,11 @@ const watches = new WeakMap<object, AnyWatch | undefined>();
 /** Records who holds the connections of the primary's pool, and watches them for silence. */
 export function watchForSilence(em: EntityManager, pool: object): void {
   const report = silenceReportOf(em.getDriver());
-  const view = viewOf(pool, knexClientOf(em), passwordFunctionOf(em));
+  const view = viewOf(pool, report, knexClientOf(em), passwordFunctionOf(em));
   const watch = view && new SilenceWatch(view, report);
 
   watches.set(pool, watch);
+  report.hasWatch = watch !== undefined;
   followCheckouts(pool, watch);
   for (const replica of replicasOf(em)) {
     const found = replica.getNativeClient?.() ?? Promise.resolve(replica.getKnex?.().client.pool);
@@ -81,7 +82,7 @@ function followCheckouts(pool: object, watch: AnyWatch | undefined): void {
 
 /** The address of a replica usually leads to several servers, so none is asked, and the watch only warns. */
 function watchReplica(pool: object | undefined, report: SilenceReport): void {
-  const view = pool === undefined || watches.has(pool) ? undefined : viewOf(pool, undefined, undefined);
+  const view = pool === undefined || watches.has(pool) ? undefined : viewOf(pool, report, undefined, undefined);
   if (view !== undefined) {
     delete view.ask;
     const watch = new SilenceWatch(view, report);
@@ -93,6 +94,7 @@ function watchReplica(pool: object | undefined, report: SilenceReport): void {
 /** Call it once for each pool, because it adds listeners. */
 function viewOf(
   pool: object,
+  report: SilenceReport,
   knex: KnexClient | undefined,
   password: (() => Promise<unknown>) | undefined,
 ): WatchedPool<object> | undefined {
@@ -100,7 +102,7 @@ function viewOf(
     return undefined;
   }
   if (isThreadPool(pool)) {
-    endDespiteTimeouts(pool);
+    endDespiteLosses(pool, report);
     return threadPoolView(pool, password);
   }
 
@@ -167,10 +169,19 @@ function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | u
   };
 }
 
-/** `mysql2` would fail `orm.close()` for a connection that times out while the pool ends, which `pg` doesn't. */
-function endDespiteTimeouts(pool: ThreadPool): void {
+const lossCodes: readonly unknown[] = ['ETIMEDOUT', 'PROTOCOL_CONNECTION_LOST', 'ECONNRESET'];
+
+/**
+ * `mysql2` would fail `orm.close()` for a connection that is lost while the pool ends, which `pg` doesn't. It also calls
+ * back at the first loss, when the watch may have more sessions to end.
+ */
+function endDespiteLosses(pool: ThreadPool, report: SilenceReport): void {
   const end = pool.end.bind(pool);
-  pool.end = callback => end(callback && (error => callback(error?.code === 'ETIMEDOUT' ? undefined : error)));
+  pool.end = callback =>
+    end(
+      callback &&
+        (error => void report.sessionsEnded.then(() => callback(lossCodes.includes(error?.code) ? undefined : error))),
+    );
 }
 
 /** Tarn hides the client of a login. It gives up on one after 30 s, but `orm.close()` would wait that long. */
@@ -188,6 +199,7 @@ function tarnPoolView(pool: TarnPool<PooledClient>, knex: KnexClient): WatchedPo
       return isThreadClient(connection) ? threadStateOf(connection) : pgStateOf(connection);
     },
     close: (connection, error) => (isLogin(connection) ? connection.reject(error) : closeSocket(connection, error)),
+    reclaim: connection => void (isLogin(connection) || pool.release(connection)),
     dropIfIdle(connection) {
       if (!isLogin(connection) && pool.free!.some(({ resource }) => resource === connection)) {
         closeSocket(connection, timeoutError('The connection was idle while another one fell silent.'));
@@ -238,13 +250,9 @@ function pgStateOf(client: PgClient): ConnectionState | null {
     query instanceof (client.constructor.Query ?? class {}) || query?.state === 'busy' || query?.state === 'done';
   const isLoggingIn = socket !== undefined && client.readyForQuery === undefined;
   const isTransaction = () => inTransaction.get(client) === true || beginsTransaction.test(String(query?.text));
+  const awaits = isLoggingIn ? 'login' : awaitsAnswer ? 'answer' : null;
 
-  return stateOf(
-    socket,
-    query,
-    isLoggingIn ? 'login' : awaitsAnswer ? 'answer' : null,
-    holderOf(client, isTransaction),
-  );
+  return stateOf(socket, query, { awaits, holder: holderOf(client, isTransaction), isGivenUp: isGivenUp(client) });
 }
 
 function threadStateOf(client: ThreadClient): ConnectionState | null {
@@ -256,7 +264,9 @@ function threadStateOf(client: ThreadClient): ConnectionState | null {
   const awaits = client.authorized === false ? 'login' : awaitsAnswer ? 'answer' : null;
   const holder = holderOf(client, () => statements?.isInTransaction === true);
 
-  return client.isValid?.() === false ? null : stateOf(socket, statements?.pending[0], awaits, holder);
+  return client.isValid?.() === false
+    ? null
+    : stateOf(socket, statements?.pending[0], { awaits, holder, isGivenUp: isGivenUp(client) });
 }
 
 function holderOf(client: PooledClient, isTransaction: () => boolean): Holder {
@@ -275,17 +285,16 @@ function holderOf(client: PooledClient, isTransaction: () => boolean): Holder {
 function stateOf(
   socket: DriverSocket | undefined,
   statement: unknown,
-  awaits: ConnectionState['awaits'],
-  holder: Holder,
+  use: Pick<ConnectionState, 'awaits' | 'holder' | 'isGivenUp'>,
 ): ConnectionState | null {
   if (socket?.destroyed) {
     return null;
   }
   if (socket?.bytesRead === undefined) {
-    return { awaits, holder, read: 0, sent: statement, isOpaque: true };
+    return { ...use, read: 0, sent: statement, isOpaque: true };
   }
 
-  return { awaits, holder, read: socket.bytesRead, sent: bytesSentBy(socket), isOpaque: false };
+  return { ...use, read: socket.bytesRead, sent: bytesSentBy(socket), isOpaque: false };
 }
 
 const longestLoginSeconds = 10;

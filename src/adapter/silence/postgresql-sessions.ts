@@ -83,7 +83,7 @@ function sessionsOf(server: PgServer, control: PgClient, all: readonly Activity[
       return found === 'not_working' && own?.is_standby !== 'false' ? 'unknown' : found;
     },
 
-    async end(client) {
+    async end(client, options) {
       if (!isDirect || sessionOf(client) === undefined) {
         return false;
       }
@@ -94,7 +94,7 @@ function sessionsOf(server: PgServer, control: PgClient, all: readonly Activity[
         control,
         `
         select pg_terminate_backend(pid) from pg_stat_activity
-        where pid = ${Number(client.processID)} and ${verdict} = 'not_working'
+        where pid = ${Number(client.processID)} and ${options?.evenIfWorking ? 'true' : `${verdict} = 'not_working'`}
           and ${secondsSince('backend_start')} between ${youngest} and ${oldest}
       `,
       );

@@ -17,6 +17,12 @@ const warnings = {
   session_kept:
     "a connection is lost, but its session and locks can't be ended on the server; still waiting. End the session, " +
     'and allow the database role to end its own',
+  session_left:
+    "the sessions of handlers that the shutdown has given up can't be ended on the server, and may keep their " +
+    'locks until their statements end',
+  hidden_pool:
+    "the shutdown has given up a handler that uses a pool which the library can't reach, so `orm.close()` may wait " +
+    "for its statements and transactions. Set the server's statement or lock timeout",
 } as const;
 
 export const closureReasons = {
@@ -39,6 +45,10 @@ export class SilenceReport implements DatabaseWatch {
   logger: Logger | undefined;
   /** The clock of the watches. It ignores an application's fake timers, and doesn't keep the process alive. */
   nextTick: () => Promise<void> = () => realDelay(1000, undefined, { ref: false });
+  /** Whether the primary's pool is watched. */
+  hasWatch = false;
+  /** Resolves when `orm.close()` has ended the sessions of the handlers that a shutdown has given up. */
+  sessionsEnded: Promise<void> = Promise.resolve();
   readonly #affected = new Set<object>();
   readonly #listeners = new Set<() => void>();
   #stops = 0;
@@ -83,9 +93,17 @@ export class SilenceReport implements DatabaseWatch {
     }
   }
 
-  stillWaiting(reason: WarningReason, connections: number, error: unknown): void {
+  stillWaiting(reason: WarningReason, connections?: number, error?: unknown): void {
     const fields: LogFields = { event: 'database_silent', reason, connections, error };
     this.logger?.warn(fields, warnings[reason]);
+  }
+
+  closingGivenUp(connections: number, seconds: number): void {
+    this.logger?.error(
+      { event: 'stop_incomplete', connections },
+      `\`orm.close()\` has waited ${seconds} s for handlers that the shutdown had given up, so it closes their ` +
+        'connections, which rolls back their open transactions',
+    );
   }
 
   closed(reason: ClosureReason, connections: number, endedSessions: number): void {

@@ -1,5 +1,6 @@
 import { runDetached } from '../../core/loops/async-context.ts';
 import { unlessAborted } from '../../core/loops/waiting.ts';
+import { GivenUpConnections } from './given-up-connections.ts';
 import { closureReasons, type ClosureReason, type SilenceReport, type WarningReason } from './silence-report.ts';
 import {
   timeoutError,
@@ -62,6 +63,8 @@ interface OpenQuestion<Connection> {
 export class SilenceWatch<Connection extends object> {
   readonly #pool: WatchedPool<Connection>;
   readonly #report: SilenceReport;
+  /** Undefined for a pool whose server can't be asked. */
+  readonly #givenUp: GivenUpConnections<Connection> | undefined;
   readonly #silences = new WeakMap<Connection, Silence<Connection>>();
   /** No pool tells for whom it opens a connection, so a login is the library's if the library waits meanwhile. */
   readonly #ownLogins = new WeakSet<Connection>();
@@ -87,6 +90,7 @@ export class SilenceWatch<Connection extends object> {
   constructor(pool: WatchedPool<Connection>, report: SilenceReport) {
     this.#pool = pool;
     this.#report = report;
+    this.#givenUp = pool.ask && new GivenUpConnections(pool, report);
   }
 
   /** Call it when the library or a handler asks for a connection. The watch runs until nothing is pending. */
@@ -114,6 +118,7 @@ export class SilenceWatch<Connection extends object> {
   #tick(): boolean {
     this.#now++;
     this.#updatePhase();
+    if (this.#phase === 'closing') this.#givenUp?.tick();
     const all = this.#lookAtAll();
     const waiting = all.filter(({ state }) => state.awaits !== null);
 

@@ -8,6 +8,8 @@ export interface WatchedPool<Connection> {
   stateOf(connection: Connection): ConnectionState | null;
   /** Fails its statement or login with `error`. Sends nothing. */
   close(connection: Connection, error: Error): void;
+  /** Takes a closed connection away from its holder, if the pool would otherwise wait for its release. */
+  reclaim?(connection: Connection): void;
   /** Closes it unless it is checked out. */
   dropIfIdle(connection: Connection): void;
   /** Opens a connection outside the pool, until `ended` is aborted. Absent if the server can't be asked. */
@@ -18,6 +20,8 @@ export interface ConnectionState {
   /** Null for a stream that waits for its reader. */
   readonly awaits: 'login' | 'answer' | null;
   readonly holder: Holder;
+  /** Whether it is held by a running handler that a shutdown no longer waits for. */
+  readonly isGivenUp?: boolean;
   /** The bytes that have arrived. */
   readonly read: number;
   /** The bytes that have left or, if those are hidden, any value that identifies the current statement. */
@@ -55,7 +59,7 @@ export interface Sessions<Connection> {
    * @returns false if no session is certainly that connection's
    * @throws if the server doesn't allow it
    */
-  end(connection: Connection): Promise<boolean>;
+  end(connection: Connection, options?: { readonly evenIfWorking: boolean }): Promise<boolean>;
 }
 
 /** Whether the server is working on a connection's statement. */

@@ -11,6 +11,8 @@ export interface LazyEm<Em> {
    * the `work` passed to `runLazily` has already rejected.
    */
   handlerEnded?(): void;
+  /** Called when a shutdown stops waiting for the handler. Its connections then must not keep the ORM from closing. */
+  giveUp?(): void;
 }
 
 /**
