@@ -1,5 +1,3 @@
-import { keyText } from '../../core/basics/job-key.ts';
-import { slicesOf } from '../../core/basics/slices.ts';
 import { uncappedLimit } from '../../core/internal-api/keys.ts';
 import {
   activeStates,
@@ -137,20 +135,20 @@ async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapsho
 
   // `createdAt` has only milliseconds, so the exact order comes from the list.
   const ranks = new Map<string, number>();
-  for (const some of slicesOf(
-    known.toSorted((a, b) => +b.createdAt - +a.createdAt),
-    1000,
-  )) {
+  const keyOf = ({ scope, id }: Pick<JobSnapshot, 'scope' | 'id'>) => JSON.stringify([scope, id]);
+  const unranked = known.toSorted((a, b) => +b.createdAt - +a.createdAt);
+  while (unranked.length > 0) {
+    const some = unranked.splice(0, 1000);
     const isOneScope = some.every(({ scope }) => scope === some[0]!.scope);
     const filter = { ids: some.map(({ id }) => id), ...(isOneScope && { scope: some[0]!.scope }) };
     let cursor: string | undefined;
     do {
       const page = await admin.list(filter, { cursor });
-      page.jobs.forEach(job => ranks.set(keyText(job), ranks.size));
+      page.jobs.forEach(job => ranks.set(keyOf(job), ranks.size));
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
   }
-  const rankOf = (job: JobSnapshot | null) => (job && ranks.get(keyText(job))) ?? -1;
+  const rankOf = (job: JobSnapshot | null) => (job && ranks.get(keyOf(job))) ?? -1;
 
   return [...found].sort(([, a], [, b]) => rankOf(b) - rankOf(a));
 }
