@@ -20,7 +20,6 @@ import {
   retryMany,
   type BulkAnswer,
   type BulkOptions,
-  type BulkRules,
 } from './jobs/bulk.ts';
 import type { ChildrenOption } from './jobs/job-control.ts';
 import { checkedFilter, filterFieldsInScope, isListOf, checkUnsetConditions } from './jobs/job-filter.ts';
@@ -144,23 +143,22 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
       return on('retry', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
         const { children, ...how } = checkKnown(options, knownRequeueOptions);
         const getActor = bulkActor(jobs, 'retry', auditFilter, options);
+        const { onOvertaken, ...order } = keyOrder(logger, 'deadLetters.retry()', options);
         const retry = isWithChildren(children)
-          ? requeueManyWithDescendants(jobs, events, 'rest', getActor)
+          ? requeueManyWithDescendants(jobs, events, 'rest', getActor, onOvertaken)
           : retryMany(jobs, events, getActor);
-        return bulk(lister, found, how, retry, {
-          ...keyOrder(logger, 'deadLetters.retry()', options),
-          changeableAmong: page => page.filter(hasAttemptsLeft),
-        });
+        return bulk(lister, found, how, retry, { ...order, changeableAmong: page => page.filter(hasAttemptsLeft) });
       });
     },
     resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
       return on('resurrect', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
         const { children, ...how } = checkKnown(options, knownRequeueOptions);
         const getActor = bulkActor(jobs, 'resurrect', auditFilter, options);
+        const { onOvertaken, ...order } = keyOrder(logger, 'deadLetters.resurrect()', options);
         const resurrect = isWithChildren(children)
-          ? requeueManyWithDescendants(jobs, events, 'fresh', getActor)
+          ? requeueManyWithDescendants(jobs, events, 'fresh', getActor, onOvertaken)
           : resurrectMany(jobs, events, getActor);
-        return bulk(lister, found, how, resurrect, keyOrder(logger, 'deadLetters.resurrect()', options));
+        return bulk(lister, found, how, resurrect, order);
       });
     },
     purge: (filter: DeadLetterFilter, options: BulkOptions) => {
@@ -188,20 +186,25 @@ const knownRequeueOptions = [...knownBulkOptions, 'children'] as const;
  * Executors start a requeued job as soon as its batch commits, so the older jobs of its key must be requeued first.
  * With `children` that applies to every job, because its descendants may have keys.
  */
-function keyOrder(logger: Logger, operation: string, { children }: ChildrenOption): BulkRules {
+function keyOrder(logger: Logger, operation: string, { children }: ChildrenOption) {
   let hasWarned = false;
+  const warn = (message: string) => {
+    if (!hasWarned) logger.warn({ event: 'retry_may_reorder', operation }, `${operation} ${message}`);
+    hasWarned = true;
+  };
 
   return {
-    needsOrder: job => children === true || hasLimitKey(job),
-    onKeysLeft: () => {
-      if (hasWarned) return;
-      hasWarned = true;
-      logger.warn(
-        { event: 'retry_may_reorder', operation },
-        `${operation} selected the newest jobs up to its \`limit\`, and left out older jobs with a limit key. If the keys ` +
-          "are ordered, their jobs can run out of order. Use `limit: 'all'`, or the command line without --limit.",
-      );
-    },
+    needsOrder: (job: JobSnapshot) => children === true || hasLimitKey(job),
+    onKeysLeft: () =>
+      warn(
+        'selected the newest jobs up to its `limit`, and left out older jobs with a limit key. If the keys are ' +
+          "ordered, their jobs can run out of order. Use `limit: 'all'`, or the command line without --limit.",
+      ),
+    onOvertaken: () =>
+      warn(
+        'requeued children with their parent, before other jobs of their limit key. If the key is ordered, its jobs ' +
+          'can run out of order. Pause the queue during such a retry.',
+      ),
   };
 }
 

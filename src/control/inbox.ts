@@ -29,8 +29,7 @@ import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
-import { bulkBatch } from './jobs/bulk-pages.ts';
-import { bulkActor, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { maxTextLength } from './jobs/job-filter.ts';
 import { inboxGroupsOf, listMembers, scopeOfGroup, type InboxGroups } from './message-groups.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';

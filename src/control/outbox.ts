@@ -8,8 +8,7 @@ import { byFinishTime } from '../core/internal-api/message-search.ts';
 import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';
-import { bulkBatch } from './jobs/bulk-pages.ts';
-import { bulkActor, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { checkUnsetConditions } from './jobs/job-filter.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
 

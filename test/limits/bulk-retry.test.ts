@@ -50,7 +50,7 @@ forEachDriver(driver => {
 
     expect(requeued).toEqual(idsUpTo(1300));
     expect(answer).toEqual({ matched: 1300, affected: 1300 });
-    expect(progress).toEqual([50, 300, 550, 800, 1050, 1300]);
+    expect(progress).toEqual([0, 0, 50, 300, 550, 800, 1050, 1300]);
   });
 
   test('a numeric limit selects the newest jobs, and requeues them oldest first', async () => {
@@ -58,6 +58,24 @@ forEachDriver(driver => {
 
     expect(await on.jobs.deadLetters.resurrect(cancelled, { limit: 300 })).toEqual({ matched: 300, affected: 300 });
     expect(requeued).toEqual(idsUpTo(310).slice(10));
+  });
+
+  test('retry() reports progress while it skips jobs without attempts', async () => {
+    const once = defineJob<object>()({ name: 'once', maxAttempts: 1, limit: { key: () => 'b', concurrency: 1 } });
+    await someEntries(1);
+    await on.jobs.submit([once.create({}), once.create({})]);
+    const handler = on.jobs.handler(once, () => Promise.reject(new Error('broken')));
+    const quiet = new Jobs({ orm: on.orm, clock: on.clock, logger: new Log() });
+    await quiet.executor({ handlers: [handler] }).runUntilIdle();
+    const progress: unknown[] = [];
+
+    await on.jobs.deadLetters.retry(cancelled, { limit: 1, onProgress: soFar => progress.push(soFar) });
+
+    expect(progress).toEqual([
+      { matched: 1, affected: 0 },
+      { matched: 2, affected: 0 },
+      { matched: 3, affected: 1 },
+    ]);
   });
 
   test('a limit that leaves older jobs with keys behind logs a warning', async () => {
@@ -83,6 +101,36 @@ forEachDriver(driver => {
     await on.jobs.deadLetters.resurrect({ ...cancelled, names: [post.name] }, { limit: 'all', children: true });
 
     expect(requeued).toEqual(['older', 'parent', 'child']);
+  });
+
+  test.each([
+    ['before an older job of its key logs a warning', ['parent', 'other', 'child'], 1, 1],
+    ['in its turn logs nothing', ['parent', 'child', 'other'], 0, 4],
+  ])('a child that returns %s', async (_, ids, warnings, hoursApart) => {
+    const log = new Log();
+    const jobs = new Jobs({ orm: on.orm, logger: log });
+    for (const id of ids) {
+      const after = id === 'child' ? [{ scope: '', id: 'parent' }] : [];
+      // Creation times only increase, so the clock must pass those of the earlier tests.
+      on.clock.advance(hoursApart * 3_600_000);
+      await on.jobs.submit(post.create({ account: 'a' }, { id, after }));
+    }
+    await on.jobs.cancel('other');
+    await on.jobs.cancel('parent');
+
+    await jobs.deadLetters.resurrect(cancelled, { limit: 'all', children: true });
+
+    expect(log.entries.filter(({ event }) => event === 'retry_may_reorder')).toHaveLength(warnings);
+  });
+
+  test('with `children`, the result counts the selected children that returned with their parent', async () => {
+    const children = idsUpTo(1300).map(id => aSubmission({ id, after: [{ scope: '', id: `parent-${id.at(-1)}` }] }));
+    await on.jobs.submit(Array.from({ length: 10 }, (_, index) => aSubmission({ id: `parent-${index}` })));
+    await deadLetters(children as never);
+
+    const answer = await on.jobs.deadLetters.resurrect(cancelled, { limit: 'all', children: true });
+
+    expect(answer).toEqual({ matched: 1310, affected: 1310 });
   });
 
   test('the command line keeps the order with a --limit above 1,000', async () => {

@@ -21,10 +21,11 @@ import { activeStates, finishedStates, type FinishedState } from '../../core/job
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
-import { bulkBatch, BulkPages, type Page, type PageRange } from './bulk-pages.ts';
-import { requeueWithDescendants } from './requeue.ts';
+import { OvertakenJobs, requeueWithDescendants } from './requeue.ts';
 
 const maxBulk = 1000;
+/** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
+export const bulkBatch = 250;
 export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'preview', 'actor', 'onProgress'];
 
 /**
@@ -40,15 +41,14 @@ export async function bulk(
 ): Promise<BulkAnswer> {
   const { preview, onProgress, ...checked } = checkedBulk(options);
   const limit = uncappedLimitOf(options) ?? checked.limit;
-  const pages = new BulkPages(store, filter, timeLimited in options);
+  const hasTimeout = timeLimited in options;
   const totals = { matched: 0, affected: 0 };
   const left: Array<readonly JobKey[]> = [];
+  /** The batches that wait for older jobs, newest first. */
+  let held = { batches: [] as JobKey[][], count: 0, hasKeys: false };
+  const room = () => limit - totals.affected - held.count;
 
-  // Oldest first within a batch, so that a parent is requeued before its children.
-  const changeableOf = async (page: Page) => (await changeableAmong(page.map(({ job }) => job))).toReversed();
-
-  const changeBatch = async (jobs: readonly JobKey[]) => {
-    const keys = jobs.slice(0, limit - totals.affected).map(({ scope, id }) => ({ scope, id }));
+  const changeBatch = async (keys: readonly JobKey[]) => {
     const { affected, unchanged } =
       preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
     totals.affected += affected;
@@ -59,33 +59,31 @@ export async function bulk(
     return unchanged;
   };
 
-  /** Selects `first` and the pages after it up to the limit, and returns them oldest first. */
-  const selectFrom = async (first: Page) => {
-    const selection: Array<Page | PageRange> = [];
-    let room = limit - totals.affected;
-    let hasKeys = false;
-
-    for (let page = first, read = 0; page.length > 0; page = await pages.next(room)) {
-      const changeable = await changeableOf(page);
-      room -= changeable.length;
-      hasKeys ||= changeable.some(hasLimitKey);
-      read += page.length;
-      selection.push(read <= maxBulk ? page : pages.lastRange);
-      await nextTurn();
+  let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch), hasTimeout });
+  while (page.length > 0 && room() > 0) {
+    const next = page.slice(0, room());
+    const changeable = await changeableAmong(next.map(({ job }) => job));
+    totals.matched += next.length;
+    // Oldest first within a batch, so that a parent is requeued before its children.
+    const keys = changeable.map(({ scope, id }) => ({ scope, id })).reverse();
+    if (!preview && changeable.some(job => held.count > 0 || needsOrder?.(job))) {
+      held.batches.push(keys);
+      held.count += keys.length;
+      held.hasKeys ||= changeable.some(hasLimitKey);
+      // A long read reports progress too, so that the caller can interrupt it.
+      await (held.count > maxBulk ? changeBatch([]) : nextTurn());
+    } else {
+      left.unshift(await changeBatch(keys));
     }
-    if (room === 0 && hasKeys && (await changeableOf(await pages.peek())).some(hasLimitKey)) {
-      onKeysLeft?.();
+
+    page = page.slice(next.length);
+    if (page.length === 0 && totals.affected < limit) {
+      page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch, hasTimeout });
     }
-
-    return selection.reverse();
-  };
-
-  for (let first; (first = await pages.next(limit - totals.affected)).length > 0;) {
-    const selection = !preview && first.some(({ job }) => needsOrder?.(job)) ? await selectFrom(first) : [first];
-    let index = 0;
-    for await (const page of pages.load(selection)) {
-      totals.matched += page.length;
-      left.splice(index++, 0, await changeBatch(await changeableOf(page)));
+    if (page.length === 0 || room() === 0) {
+      if (held.hasKeys && (await changeableAmong(page.map(({ job }) => job))).some(hasLimitKey)) onKeysLeft?.();
+      for (const [index, batch] of held.batches.reverse().entries()) left.splice(index, 0, await changeBatch(batch));
+      held = { batches: [], count: 0, hasKeys: false };
     }
   }
 
@@ -98,7 +96,7 @@ export async function bulk(
   return totals;
 }
 
-export interface BulkRules {
+interface BulkRules {
   /** Returns those of the jobs that, as they were read, can be changed; the others are skipped. */
   readonly changeableAmong?: (jobs: JobSnapshot[]) => JobSnapshot[] | Promise<JobSnapshot[]>;
   /**
@@ -241,13 +239,16 @@ export function resurrectMany(store: Store, events: EventEmitter, getActor: Bulk
  * Consecutive jobs without such children are requeued in one batch.
  *
  * @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does
+ * @param onOvertaken called if a job is requeued after a descendant that has its limit key and may be newer
  */
 export function requeueManyWithDescendants(
   store: Store,
   events: EventEmitter,
   budget: 'rest' | 'fresh',
   getActor: BulkActor,
+  onOvertaken: () => void,
 ): ChangeMany {
+  const overtaken = new OvertakenJobs(store, onOvertaken);
   const requeueBatch = (budget === 'rest' ? retryMany : resurrectMany)(store, events, getActor);
   const requeued = new Set<string>();
   const nameOf = ({ scope, id }: JobKey) => JSON.stringify([scope, id]);
@@ -260,6 +261,7 @@ export function requeueManyWithDescendants(
       // A job may have been requeued with its parent.
       const batch = childless.splice(0).filter(isRemaining);
       if (batch.length > 0) {
+        await overtaken.check(batch);
         const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
         batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
       }
@@ -273,6 +275,7 @@ export function requeueManyWithDescendants(
       } else {
         await requeueChildless();
         const { answer, children } = await requeueWithDescendants(store, events, key, how);
+        await overtaken.check([key], children);
         [...(isRequeued(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
       }
     }
