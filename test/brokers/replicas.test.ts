@@ -2,11 +2,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { constants } from 'node:os';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
+import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
 import { eventually } from '../processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, drivers, dropOrm, openOrm, type TestOrm } from '../support/orm.ts';
 import { LoadBalancer } from './support/load-balancer.ts';
 import { brokerAt, sourceAt } from './support/topic-clients.ts';
 import { topicServers, type TopicServer } from './support/topics.ts';
@@ -41,6 +42,28 @@ for (const broker of topicServers) {
     afterAll(async () => {
       await dropOrm(orm);
       await server.stop();
+    });
+
+    test.each(['stop', 'close'])('a running callback commits if both end at once, and %s() is first', async first => {
+      const own = await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm) });
+      const [running, closing] = [latch(), latch()];
+      const ownJobs = new Jobs({ orm: own, logger: new Log(), notifications: false });
+      const source = sourceAt(server.url, queue) as never;
+      const consumer = await brokerAt(server.url, new Log()).consume(ownJobs, source, async () => {
+        running.open();
+        await closing.opened;
+        // A closing pool gives out no connection.
+        await own.em.getConnection().execute('select 1');
+      });
+      await send(['slow'], null);
+      await running.opened;
+
+      const ended = Promise.all(first === 'stop' ? [consumer.stop(), own.close()] : [own.close(), consumer.stop()]);
+      await namesIn('processed');
+      closing.open();
+      await ended;
+
+      expect(await namesIn('processed')).toEqual(['slow']);
     });
 
     describe.each([
