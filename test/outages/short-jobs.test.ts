@@ -221,6 +221,62 @@ forEachDriver(driver => {
       expect([await app.count('queued'), app.seen.released]).toEqual([20, 0]);
     });
 
+    test.each(['an ordered key', 'a limit per key', 'a limit of the queue', 'a staged job'] as const)(
+      'is not sent if that frees or adds an urgent job, by %s',
+      async cause => {
+        const app = await open(driver);
+        const key = ({ lane }: { lane: number }) => `lane-${lane}`;
+        const urgent = defineJob<{ lane: number; left: number }>()({
+          name: 'urgent',
+          queue: 'urgent',
+          ...(cause === 'an ordered key' && { limit: { key, ordered: true } }),
+          ...(cause === 'a limit per key' && { limit: { key, concurrency: 1 } }),
+        });
+        const create = (lane: number, left: number) => urgent.create({ lane, left }, { priority: 9 });
+        const isStaged = cause === 'a staged job';
+        if (cause === 'a limit of the queue') await app.jobs.queues.limit('urgent', 2);
+        await app.jobs.submit(times(isStaged ? 2 : 60, index => create(index % 2, isStaged ? 29 : 0)));
+        await app.submit(report, 5);
+        let done = 0;
+        const handler = app.jobs.handler(urgent, async job => {
+          const { lane, left } = job.payload;
+          await job.transactional(async em => {
+            if (left > 0) await app.jobs.stage(em, create(lane, left - 1));
+            // Holds the COMMIT for the round trips of two queries, in which an early claim would be answered.
+            const beforeTransactionCommit = async () => void [await app.count('queued'), await app.count('queued')];
+            em.getEventManager().registerSubscriber({ beforeTransactionCommit });
+          });
+          done++;
+        });
+        let doneBeforeReport: number | undefined;
+        const low = app.jobs.handler(report, async () => void (doneBeforeReport ??= done));
+        const executor = app.jobs.executor({ handlers: [handler, low], queues: ['urgent', 'default'], concurrency: 2 });
+        cleanups.push(() => executor.stop());
+
+        await executor.start();
+
+        await app.drained();
+        expect(doneBeforeReport).toBeGreaterThanOrEqual(30);
+      },
+    );
+
+    test('is not sent beside a long job', async () => {
+      const app = await open(driver);
+      const [long, gate] = times(2, app.gate);
+      await app.submit(report, 1, { before: long!.hold }, 3);
+      await app.submit(receipt, 20, {}, 2);
+      await app.submit(receipt, 3, { afterCommit: gate!.hold }, 1);
+      await app.submit(receipt, 20);
+      const executor = await app.start({ concurrency: 4 });
+      await eventually(() => gate!.waiting === 3);
+
+      const stopped = executor.stop();
+      [long!, gate!].forEach(each => each.open());
+      await stopped;
+
+      expect([await app.count('queued'), app.seen.released]).toEqual([20, 0]);
+    });
+
     test('is not sent with one slot, so a job can pause its queue for the next', async () => {
       const app = await inBacklog(({ jobs }) => ({ afterCommit: () => jobs.queues.pause('default') }), 1);
 

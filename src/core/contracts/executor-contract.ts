@@ -1,7 +1,9 @@
 // What an executor calls. These types have no optional members: `executor/complete-host.ts` supplies those that a
 // store or an environment lacks.
+import type { Attempt } from './attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from './executor-environment.ts';
 import type { ExpiringStore } from './expiry.ts';
+import type { JobStore } from './job-store.ts';
 import type { PrunesLimitKeys } from './limits.ts';
 import type { RecurringStore } from './recurring-store.ts';
 import type { StepEnvironment } from './step-environment.ts';
@@ -63,4 +65,16 @@ export interface CompleteEnvironment<Em>
     BatchEnvironment<Em> {
   /** Whether `stepMode` and `resolvesTo` may be called. */
   readonly runsSteps: boolean;
+  /**
+   * @param onQuietCommit called just before the COMMIT, unless that adds jobs, or lets others start. An environment may
+   *   ignore it
+   */
+  transactional<T>(
+    em: Em,
+    work: (em: Em) => Promise<T>,
+    settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
+    cut: AbortSignal,
+    attempt?: Attempt,
+    onQuietCommit?: () => void,
+  ): Promise<T>;
 }
