@@ -243,7 +243,8 @@ forEachDriver(driver => {
           await job.transactional(async em => {
             if (left > 0) await app.jobs.stage(em, create(lane, left - 1));
             // Holds the COMMIT for the round trips of two queries, in which an early claim would be answered.
-            const beforeTransactionCommit = async () => void [await app.count('queued'), await app.count('queued')];
+            const beforeTransactionCommit = async () =>
+              void [await em.execute('select 1'), await em.execute('select 1')];
             em.getEventManager().registerSubscriber({ beforeTransactionCommit });
           });
           done++;
