@@ -208,7 +208,7 @@ forEachDriver(driver => {
     test('is not sent for a definition whose handlers continue after their commit', async () => {
       const app = await open(driver);
       const gate = app.gate();
-      await app.submit(receipt, 20, { afterCommit: () => app.clock.advance(6) }, 2);
+      await app.submit(receipt, 20, { afterCommit: () => app.count('queued') }, 2);
       await app.submit(receipt, 4, { afterCommit: gate.hold }, 1);
       await app.submit(receipt, 20);
       const executor = await app.start({ concurrency: 4 });

@@ -2,8 +2,6 @@ import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts'
 
 /** A message waits for at most about this long for a connection that a handler has borrowed. */
 const longestShort = microsOfMs(250);
-/** How long a handler may continue after its commit, for its slot to count as free with that commit. */
-const longestTail = microsOfMs(5);
 const streakNeeded = 10;
 
 /** How many attempts of a definition in a row were short, and how many of those also ended with their commit. */
@@ -14,7 +12,7 @@ interface Streaks {
 
 interface TimedAttempt {
   readonly attempt: { readonly startedAt: Micros };
-  readonly committedAt: Micros | null;
+  readonly hasJustCommitted: boolean | null;
 }
 
 /**
@@ -65,7 +63,8 @@ export class ShortAttempts {
     this.#ending.delete(run);
 
     streaks.short = now - run.attempt.startedAt < longestShort ? streaks.short + 1 : 0;
-    if (run.committedAt !== null) streaks.prompt = now - run.committedAt < longestTail ? streaks.prompt + 1 : 0;
+    // A handler that waits for anything after its commit may be adding a job, which an early claim would miss.
+    if (run.hasJustCommitted !== null) streaks.prompt = run.hasJustCommitted ? streaks.prompt + 1 : 0;
   }
 
   /** Claimed jobs have waited in vain for the slots of the ending attempts. */
