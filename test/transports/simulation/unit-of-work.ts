@@ -37,7 +37,9 @@ export function unitOfWorkOn(
   logger: Logger,
 ): HandlesMessages<never>['unitOfWork'] {
   const options = resolveUnitOfWorkOptions({ maxFailures });
+  const driver = { close() {}, reconnect() {} };
   const dependencies = {
+    em: { getDriver: () => driver },
     dialect: { hasOneWriter: false },
     session: { withAcquireTimeout: () => connections, openCalls: {} },
     budget: new ConnectionBudget({ size: async () => poolSize, isInHandler: () => false }),
