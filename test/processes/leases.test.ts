@@ -162,7 +162,12 @@ forEachDriver(driver => {
       const stopped = await start('stopped');
       await only().jobs.submit(held.create({}, { id: 'held', onInterrupt: 'hold' }));
       await stopped.line('began held 1');
-      stopped.process.kill('SIGSTOP');
+      // The test holds SQLite's write lock meanwhile, because a process that is suspended with it blocks all others.
+      const em = only().orm.em.fork();
+      await em.transactional(async locking => {
+        await locking.execute('delete from effect where 1 = 0');
+        stopped.process.kill('SIGSTOP');
+      });
       await start('other');
       await eventually(async () => (await only().jobs.scope('').get('held'))!.state === 'interrupted');
 
