@@ -1,4 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
+import { serverUrl } from '../support/orm.ts';
 import { randomNumbers } from '../support/random.ts';
 import type { Command, Report } from './app/worker.ts';
 import { pause } from './pause.ts';
@@ -7,6 +9,7 @@ import { WorkerProcess, type Release } from './worker-process.ts';
 /** Used in turn. A default lease expires after 83 s at the latest. */
 const frozenMs = [100_000, 15_000];
 const betweenFreezesMs = 60_000;
+const betweenSilencesMs = 120_000;
 /** The time in which a thawed process tries to finish the jobs that it has lost. */
 const thawedMs = 10_000;
 /** No fault of the soak explains these log events. */
@@ -21,12 +24,19 @@ const forbiddenEvents = [
   'message_stopped',
   'message_rejected',
   'on_cancel_unreadable',
+  'replay_may_overlap',
   'replay_source_ambiguous',
   'topic_recreated',
 ];
 const programmingError = /^(Type|Range|Reference|Syntax|Step|NoResult)Error|syntax error|ConstraintViolation/;
 
-/** The application's processes. After the last deployment, the first is never killed or frozen. */
+interface Faults {
+  readonly kills: number;
+  readonly freeze: boolean;
+  readonly silence: boolean;
+}
+
+/** The application's processes. After the last deployment, the first is never killed, frozen or silenced. */
 export class Fleet {
   readonly counts = { starts: 0, attempts: 0, kills: 0, idleKills: 0, freezes: 0, disturbedReplays: 0 };
   /** How often each warning and error was logged. */
@@ -34,13 +44,14 @@ export class Fleet {
   readonly problems: string[] = [];
   readonly startedDefinitions = new Set<string>();
   readonly killedExecutors = new Set<string | null>();
-  /** The keys of the live messages that a freeze has kept running without their lock, as the library has logged. */
-  readonly unprotectedKeys = new Set<string>();
+  /** For each silence, how long its process took to work again. */
+  readonly recoverySeconds: number[] = [];
   /** The first process's answer to the last `measure`. */
   heapMiB = 0;
   readonly #random: () => number;
   readonly #workers: WorkerProcess[] = [];
   #nextFreezeAt = 0;
+  #nextSilenceAt = 0;
 
   constructor(seed: number) {
     this.#random = randomNumbers(seed);
@@ -71,11 +82,12 @@ export class Fleet {
     }
   }
 
-  /** Aborts `over` after this number of kills. */
-  async disturb(kills: number, freezes: boolean, over: AbortController): Promise<void> {
+  /** Aborts `over` after `kills` kills. */
+  async disturb({ kills, freeze, silence }: Faults, over: AbortController): Promise<void> {
     const disturbSlot = async (slot: number) => {
       while (!over.signal.aborted) {
-        if (freezes && performance.now() >= this.#nextFreezeAt) await this.#freeze(this.#workers[slot]!, over.signal);
+        if (freeze && performance.now() >= this.#nextFreezeAt) await this.#freeze(this.#workers[slot]!, over.signal);
+        else if (silence && performance.now() >= this.#nextSilenceAt) await this.#silence(slot);
         await this.#killAndReplace(slot, over.signal);
         if (this.counts.kills >= kills) over.abort();
       }
@@ -98,18 +110,45 @@ export class Fleet {
     await delay(thawedMs);
   }
 
+  /** Runs the slot's process behind a proxy that forgets its open connections, as a NAT or a failover does. */
+  async #silence(slot: number): Promise<void> {
+    const { release } = this.#workers[slot]!;
+    if (release.driver === 'sqlite') return;
+    this.#nextSilenceAt = Infinity;
+
+    const proxy = await PostgresProxy.start(serverUrl(release.driver));
+    await this.#replace(slot, {
+      ...release,
+      databaseUrl: Object.assign(new URL(proxy.target), { port: proxy.port }).href,
+    });
+    const worker = this.#workers[slot]!;
+    await delay(1000);
+    await worker.untilWorking();
+    // Waiting for a request ensures that a connection is open, even during a restart of the database.
+    await new Promise(resolve => (proxy.onRequest = resolve));
+    proxy.forget();
+
+    this.recoverySeconds.push(await worker.recoverFromSilence());
+    await this.#replace(slot, release);
+    await proxy.stop();
+    this.#nextSilenceAt = performance.now() + betweenSilencesMs;
+  }
+
   async #killAndReplace(slot: number, over: AbortSignal): Promise<void> {
     const worker = this.#workers[slot]!;
     // The lifetime includes the start, so that a run takes about as long on a fast machine as on a slow one.
     const leftMs = worker.spawnedAt + 1500 + this.#random() * 3000 - performance.now();
     await pause(Math.max(leftMs, 200 + this.#random() * 800), over);
     await worker.untilWorking();
-    if (over.aborted) return;
+    if (!over.aborted) await this.#replace(slot, worker.release);
+  }
 
+  async #replace(slot: number, release: Release): Promise<void> {
+    const worker = this.#workers[slot]!;
     await worker.stop('SIGKILL');
     this.counts[worker.isWorking ? 'kills' : 'idleKills']++;
     this.killedExecutors.add(worker.executorId);
-    await this.#start(slot, worker.release);
+    await this.#start(slot, release);
   }
 
   #start(slot: number, release: Release): Promise<void> {
@@ -127,11 +166,6 @@ export class Fleet {
   #handleReport(worker: WorkerProcess, report: Report): void {
     if (report.type === 'heap') this.heapMiB = report.mib;
     if (report.type === 'log') this.#countEvent(report.event, report.error);
-    if (report.type === 'log' && report.event === 'replay_may_overlap') {
-      // Without a key, the event blames the application's role or `requestContext`.
-      if (report.key === undefined) this.#addProblem('a process could not lock its keys against replays');
-      else if (worker.wasFrozen) this.unprotectedKeys.add(report.key);
-    }
     if (report.type === 'replay') {
       this.sendToFirst('live', report.subject);
       if (worker !== this.#workers[0]) this.counts.disturbedReplays++;

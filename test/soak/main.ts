@@ -106,7 +106,7 @@ async function soak(): Promise<number> {
   if (options.minutes !== null) setTimeout(() => over.abort(), options.minutes * 60_000).unref();
 
   await Promise.all([
-    fleet.disturb(options.kills, options.freeze, over),
+    fleet.disturb(options, over),
     options['restart-database'] ? server?.restartUntil(over.signal) : null,
     options['restart-broker'] ? broker?.restartUntil(over.signal) : null,
     burstUntil(over.signal),
@@ -169,6 +169,7 @@ async function report(minutes: number): Promise<void> {
   console.log({
     events: fleet.events,
     ...fleet.counts,
+    recoverySeconds: fleet.recoverySeconds,
     ...monitor.interruptions,
     databaseRestarts: server?.restarts,
     brokerRestarts: broker?.restarts,

@@ -14,6 +14,7 @@ const { values } = parseArgs({
     from: { type: 'string', default: '1.5.0' },
     upgrade: { type: 'boolean', default: true },
     freeze: { type: 'boolean', default: true },
+    silence: { type: 'boolean', default: true },
     'restart-database': { type: 'boolean', default: true },
     'restart-broker': { type: 'boolean', default: true },
     seed: { type: 'string', default: String(Date.now() % 2 ** 32) },
@@ -30,7 +31,7 @@ const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolea
   '1.2.0': { commit: '113ca467', hasNewFeatures: true, hasKafka: false },
   '1.3.0': { commit: 'ab4af04b', hasNewFeatures: true, hasKafka: false },
   '1.4.0': { commit: 'cd7b86ac', hasNewFeatures: true, hasKafka: true },
-  '1.5.0': { commit: 'f865a0a9', hasNewFeatures: true, hasKafka: true },
+  '1.5.0': { commit: '6eaecc3c', hasNewFeatures: true, hasKafka: true },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);

@@ -2,10 +2,13 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { spawnNode, type Child } from '../support/child.ts';
+import { urlVariables } from '../support/mysql.ts';
 import type { Command, Report, WorkerSettings } from './app/worker.ts';
 
 export interface Release extends WorkerSettings {
   readonly program: string;
+  /** Replaces the database server's own address. */
+  readonly databaseUrl?: string;
 }
 
 /** Longer than a frozen process can hold a lock that a start or a shutdown needs. */
@@ -13,7 +16,7 @@ const patienceMs = 180_000;
 
 /** A process of the application, and what it has reported about itself. */
 export class WorkerProcess {
-  state: 'starting' | 'ready' | 'frozen' | 'stopping' | 'exited' = 'starting';
+  state: 'starting' | 'ready' | 'frozen' | 'silenced' | 'stopping' | 'exited' = 'starting';
   executorId: string | null = null;
   wasFrozen = false;
   readonly release: Release;
@@ -22,12 +25,17 @@ export class WorkerProcess {
   readonly #onProblem: (problem: string) => void;
   #runningAttempts = 0;
   #runningCallbacks = 0;
+  #hasClosedConnections = false;
 
   constructor(release: Release, onReport: (report: Report) => void, onProblem: (problem: string) => void) {
-    const env = { NODE_COMPILE_CACHE: path.join(path.dirname(release.program), 'compiled') };
+    const { program, databaseUrl } = release;
+    const env: Record<string, string> = { NODE_COMPILE_CACHE: path.join(path.dirname(program), 'compiled') };
+    if (databaseUrl !== undefined) {
+      for (const name of ['TEST_PG_URL', ...Object.values(urlVariables)]) env[name] = databaseUrl;
+    }
     this.release = release;
     this.#onProblem = onProblem;
-    this.#child = spawnNode(release.program, [JSON.stringify(release)], env);
+    this.#child = spawnNode(program, [JSON.stringify(release)], env);
 
     // A command can race with the exit, which is reported below.
     this.#child.process.stdin!.on('error', () => {});
@@ -75,6 +83,23 @@ export class WorkerProcess {
     if (this.#child.process.kill('SIGCONT')) this.state = 'ready';
   }
 
+  /**
+   * Waits until the process has closed silent connections, has no attempt left, and works again. It gets no requests
+   * meanwhile, because the application's own statements have no timeout.
+   *
+   * @returns the seconds that this took
+   */
+  async recoverFromSilence(): Promise<number> {
+    const began = performance.now();
+    if (this.state === 'ready') this.state = 'silenced';
+
+    await this.#until('close its silent connections', () => this.#hasClosedConnections);
+    await this.#until('end its attempts after a silence', () => this.#runningAttempts === 0);
+    await this.#until('work after a silence', () => this.#runningAttempts > 0);
+
+    return Math.round((performance.now() - began) / 1000);
+  }
+
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     if (this.state === 'exited') return;
     this.state = 'stopping';
@@ -86,6 +111,7 @@ export class WorkerProcess {
 
   #track(report: Report): void {
     if (report.type === 'ready' && this.state === 'starting') this.state = 'ready';
+    if (report.type === 'log' && report.event === 'connections_closed') this.#hasClosedConnections = true;
     if (report.type === 'ended') this.#runningAttempts--;
     if (report.type === 'callback began') this.#runningCallbacks++;
     if (report.type === 'callback ended') this.#runningCallbacks--;

@@ -37,7 +37,7 @@ export type Report =
   | { readonly type: 'replay'; readonly subject: string }
   | { readonly type: 'heap'; readonly mib: number }
   | { readonly type: 'overlap'; readonly key: string; readonly pid: number }
-  | { readonly type: 'log'; readonly event: string; readonly error?: string; readonly key?: string };
+  | { readonly type: 'log'; readonly event: string; readonly error?: string };
 
 /** Further commands are dropped, so that requests don't pile up in the heap during an outage. */
 const maxPendingCommands = 20;
@@ -186,15 +186,10 @@ function reportAttempt(event: JobsEvent): void {
   if (event.event === 'attempt_settled' || event.event === 'attempt_lost') report({ type: 'ended' });
 }
 
-function log({ event, error, messageId, key }: LogFields): void {
+function log({ event, error, messageId }: LogFields): void {
   if (event === 'message_rejected' && isPlannedDeadLetter(messageId)) return log({ event: 'planned_rejection' });
 
-  report({
-    type: 'log',
-    event,
-    error: error instanceof Error ? String(error) : undefined,
-    key: key as string | undefined,
-  });
+  report({ type: 'log', event, error: error instanceof Error ? String(error) : undefined });
 }
 
 function report(line: Report): void {

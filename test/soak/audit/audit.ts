@@ -39,7 +39,7 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
     ...violationsIn(journal, id => rulesOf(id)),
     ...keyOrderProblems(ledger, broker),
     ...sharingProblems(sharedTransactions),
-    ...lostUpdates(ledger, await em.execute<Balance[]>('select * from balance'), fleet.unprotectedKeys),
+    ...lostUpdates(ledger, await em.execute<Balance[]>('select * from balance')),
   ];
   if (hasBroker && replays.besideLiveTraffic === 0) problems.push('no replay ran while its key had a live message');
   if (isLong) {

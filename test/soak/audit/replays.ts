@@ -28,11 +28,7 @@ export function replayCounts(ledger: readonly Entry[]) {
 }
 
 /** Each replay and each live message adds one to the balance of its key. */
-export function lostUpdates(
-  ledger: readonly Entry[],
-  balances: readonly Balance[],
-  unprotectedKeys: ReadonlySet<string>,
-): string[] {
+export function lostUpdates(ledger: readonly Entry[], balances: readonly Balance[]): string[] {
   const deposits = new Map<string, number>();
   for (const { type, kind, subject } of ledger) {
     if (type !== 'booked' || (kind !== 'replayed' && kind !== 'live')) continue;
@@ -41,6 +37,6 @@ export function lostUpdates(
   }
 
   return balances
-    .filter(({ id, total }) => total !== (deposits.get(id) ?? 0) && !unprotectedKeys.has(id))
+    .filter(({ id, total }) => total !== (deposits.get(id) ?? 0))
     .map(({ id, total }) => `${id} lost an update: its balance is ${total} after ${deposits.get(id) ?? 0} deposits`);
 }
