@@ -3,6 +3,7 @@ import {
   Module,
   type DynamicModule,
   type OnApplicationBootstrap,
+  type OnApplicationShutdown,
   type OnModuleDestroy,
   type OnModuleInit,
 } from '@nestjs/common';
@@ -45,12 +46,12 @@ const resumeAfterMs = 5000;
  * Starts the runners (the background services of each ORM's `Jobs`) after the rest of the application has started, and
  * stops them before anything else stops.
  */
-class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
+class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown, Services {
   readonly #runners: JobsRunner[] = [];
   readonly #http: HttpAdapterHost;
   readonly #bootstrapped = new Set<object>();
   #started: Promise<void> | null = null;
-  #isClosed = false;
+  #state: 'open' | 'closing' | 'closed' = 'open';
   /** Set by the first failed `listen()`. */
   #resumption: NodeJS.Timeout | undefined;
 
@@ -86,19 +87,24 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     if (this.#bootstrapped.add(module).size < 2) return;
 
     this.#bootstrapped.clear();
-    this.#isClosed = false;
+    // A closed testing module can be initialized again, but a signal can also arrive during the bootstrap.
+    if (this.#state === 'closed') this.#state = 'open';
     await startAfterListen(this.#http.httpAdapter, this);
   }
 
   async onModuleDestroy(): Promise<void> {
-    this.#isClosed = true;
+    this.#state = 'closing';
     clearTimeout(this.#resumption);
     this.#started = null;
     await this.#stop();
   }
 
+  onApplicationShutdown(): void {
+    this.#state = 'closed';
+  }
+
   async start(): Promise<void> {
-    if (!this.#isClosed) {
+    if (this.#state === 'open') {
       await (this.#started ??= this.#start());
     }
   }
@@ -110,7 +116,7 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     this.#started = null;
     const running = this.#runners.filter(runner => runner.isEnabled);
     await Promise.all(running.map(runner => runner.suspend(resumeAfterMs)));
-    if (running.length > 0 && !this.#isClosed) {
+    if (running.length > 0 && this.#state === 'open') {
       const resume = () => void this.start().catch((error: unknown) => running[0]!.logFailedStart(error));
       this.#resumption = setTimeout(resume, resumeAfterMs);
     }

@@ -210,6 +210,34 @@ test('an application that is closed before its port opens starts nothing', async
   expect(broker.log).toEqual([]);
 });
 
+test.each(['onModuleInit', 'onApplicationBootstrap'])(
+  'an application whose shutdown begins during its `%s` hook starts nothing',
+  async hook => {
+    const [broker, logger] = [new Broker(), new Log()];
+    const [booting, destroyed, booted] = [latch(), latch(), latch()];
+    const slowHooks = {
+      [hook]: () => (booting.open(), destroyed.opened),
+      beforeApplicationShutdown: () => (destroyed.open(), booted.opened),
+    };
+    const module = {
+      ...appModule({ broker, logger }),
+      providers: [Billing, { provide: 'hooks', useValue: slowHooks }],
+    };
+    const app = await NestFactory.create(module, { logger: false });
+    opened.push(app);
+
+    const initialized = app.init();
+    await booting.opened;
+    const closed = app.close();
+    await initialized;
+    booted.open();
+    await closed;
+
+    expect(logger.of('executor_started')).toEqual([]);
+    expect(broker.log).toEqual([]);
+  },
+);
+
 test('an application that is created from an initialized testing module stops what that has started', async () => {
   const broker = new Broker();
   const module = await shop.start([Billing], { broker });
@@ -219,4 +247,16 @@ test('an application that is created from an initialized testing module stops wh
   await app.close();
 
   expect(broker.log).toEqual(['consuming', 'stopped']);
+});
+
+test('an application that is created from a closed testing module starts again', async () => {
+  const broker = new Broker();
+  const module = await shop.start([Billing], { broker });
+  await module.close();
+  const app = module.createNestApplication({ logger: false });
+  opened.push(app);
+
+  await app.init();
+
+  expect(broker.log).toEqual(['consuming', 'stopped', 'consuming']);
 });
