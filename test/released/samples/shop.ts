@@ -1,5 +1,6 @@
 import type { EntityManager as CoreEntityManager } from '@mikro-orm/core';
 import { defineEntity, MikroORM, p, type EntityManager } from '@mikro-orm/sqlite';
+import type { TestingModule } from '@nestjs/testing';
 import type { ConnectionOptions } from 'bullmq';
 import { z } from 'zod';
 import {
@@ -9,6 +10,7 @@ import {
   PermanentError,
   type JobDefinition,
   type JobHandler,
+  type JobMiddleware,
   type Message,
   type RegisteredHandler,
   type TraceContext,
@@ -16,6 +18,7 @@ import {
   type TypedMessage,
   type Unit,
 } from '../../../src/index.ts';
+import type { JobsModuleOptions } from '../../../src/nestjs/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { createTables, type TestOrm } from '../../support/orm.ts';
 
@@ -137,6 +140,21 @@ export interface BeforeApplicationShutdown {
   beforeApplicationShutdown(): unknown;
 }
 export declare class AppModule {}
+export declare const app: TestingModule;
+export declare const testOrmConfig: object;
+export declare const jobsOptions: (config: object) => JobsModuleOptions;
+export declare class Receipts {}
+export declare class Tenants {
+  readonly middleware: Array<JobMiddleware<CoreEntityManager>>;
+  run<T>(em: CoreEntityManager, tenant: string, next: () => T): T;
+}
+export declare class TenantOrders {
+  place(orderId: string): Promise<void>;
+}
+export declare class Account {
+  id: string;
+  balance: number;
+}
 export declare class AdminGuard {
   canActivate(): boolean;
 }
