@@ -387,6 +387,23 @@ describe('a shutdown', () => {
     expect(lost.closedAt).toBe(5);
   });
 
+  test("stops waiting for a silent server to end a given-up handler's session, whenever the ORM closes", async () => {
+    const hangsAt = [];
+    for (let second = 0; second <= 40; second++) {
+      pool = new ModelPool();
+      pool.add('transaction', { isGivenUp: true });
+      pool.server = 'silent';
+      pool.beginStop();
+      await pool.pass(second);
+
+      pool.isEnding = true;
+      await pool.pass(10);
+      if (await Promise.race([pool.report.sessionsEnded, Promise.resolve('pending')])) hangsAt.push(second);
+    }
+
+    expect(hangsAt).toEqual([]);
+  });
+
   test("doesn't warn of a statement that has only just begun", async () => {
     pool.add('library', { verdict: 'unknown' });
     pool.isEnding = true;

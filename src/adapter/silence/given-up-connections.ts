@@ -15,10 +15,16 @@ export class GivenUpConnections<Connection> {
   readonly #report: SilenceReport;
   readonly #expired = new AbortController();
   #waited = 0;
+  #isWaiting = false;
 
   constructor(pool: WatchedPool<Connection>, report: SilenceReport) {
     this.#pool = pool;
     this.#report = report;
+  }
+
+  /** Whether it waits for the server. Only `tick()` limits that wait, even if the connections have closed meanwhile. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
   }
 
   /** Call it each second while the pool is closing. It hands out no more connections then, so one round is enough. */
@@ -39,10 +45,12 @@ export class GivenUpConnections<Connection> {
     this.#report.closingGivenUp(held.length, grace);
 
     // The server notices a closed socket only when the statement ends, and keeps the locks until then.
+    this.#isWaiting = true;
     const result = await unlessAborted(this.#endSessions(held, ended.signal), this.#expired.signal).then(
       haveEnded => ({ haveEnded, error: undefined }),
       (error: unknown) => ({ haveEnded: false, error }),
     );
+    this.#isWaiting = false;
     if (!result.haveEnded) this.#report.stillWaiting('session_left', held.length, result.error);
     ended.abort();
 

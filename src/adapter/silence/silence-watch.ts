@@ -132,6 +132,7 @@ export class SilenceWatch<Connection extends object> {
 
     return (
       this.#question !== null ||
+      this.#givenUp?.isWaiting === true ||
       (this.#checkouts > 0 && this.#phase !== 'closing') ||
       all.some(({ state }) => state.awaits !== null || state.holder !== 'application')
     );

@@ -16,6 +16,7 @@ export interface Connection {
   read: number;
   sent: number;
   isOpaque: boolean;
+  isGivenUp?: boolean;
   /** What the server says about it. */
   verdict: Verdict;
   closedAt?: number;
@@ -31,7 +32,6 @@ export class ModelPool implements WatchedPool<Connection> {
   readonly log = new Log();
   readonly report = Object.assign(new SilenceReport(), { logger: this.log });
   readonly ticks = new ManualTicks(this.report);
-  readonly watch = new SilenceWatch(this, this.report);
   readonly all: Connection[] = [];
   /** When each question began. */
   readonly questions: number[] = [];
@@ -91,8 +91,8 @@ export class ModelPool implements WatchedPool<Connection> {
     return this.all;
   }
 
-  stateOf({ awaits, holder, read, sent, isOpaque, closedAt }: Connection): ConnectionState | null {
-    return closedAt === undefined ? { awaits, holder, read, sent, isOpaque } : null;
+  stateOf({ awaits, holder, read, sent, isOpaque, isGivenUp = false, closedAt }: Connection): ConnectionState | null {
+    return closedAt === undefined ? { awaits, holder, read, sent, isOpaque, isGivenUp } : null;
   }
 
   close(connection: Connection, error: Error): void {
@@ -126,4 +126,7 @@ export class ModelPool implements WatchedPool<Connection> {
       isRefusal: given => given === error && server === 'refusing',
     };
   };
+
+  /** Last, because its constructor reads `ask`. */
+  readonly watch = new SilenceWatch(this, this.report);
 }
