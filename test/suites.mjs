@@ -264,7 +264,11 @@ export const suites = {
   },
   'mysql-v6': { mikroOrm: '6', maxWorkers, drivers: 'mysql,mariadb', files: repeatedOnMysql, repeated: split },
   // Jest fails a file that defines no test, so all databases are listed, and the titles select.
-  'mysql-all': { drivers: allDrivers, testNamePattern: 'mysql|mariadb' },
+  'mysql-all': {
+    drivers: allDrivers,
+    testNamePattern: 'mysql|mariadb',
+    testPathIgnorePatterns: [...everything.testPathIgnorePatterns, '<rootDir>/test/servers/'],
+  },
   kafka: {
     maxWorkers: 4, // its files wait for Kafka's timeouts
     drivers: allDrivers,
