@@ -40,7 +40,13 @@ function everythingOn(broker: QueueBroker, name: string): Role {
         : null;
     },
     broker,
-    breakBroker,
+    breakBroker: async (cell, outage) => {
+      // Time doesn't stand still for Kafka, so the deletion would take records that are sent, but not yet consumed.
+      if (broker === kafka && outage === 'queue deleted') {
+        await cell.until('Progress: the first items', 240, async () => (await cell.itemsIn('pending')).length === 0);
+      }
+      return breakBroker(cell, outage);
+    },
     create: app => create(app, broker),
 
     add: async (cell, ids, flaw) => {
