@@ -3,7 +3,6 @@ import {
   Module,
   type DynamicModule,
   type OnApplicationBootstrap,
-  type OnApplicationShutdown,
   type OnModuleDestroy,
   type OnModuleInit,
 } from '@nestjs/common';
@@ -46,12 +45,13 @@ const resumeAfterMs = 5000;
  * Starts the runners (the background services of each ORM's `Jobs`) after the rest of the application has started, and
  * stops them before anything else stops.
  */
-class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown, Services {
+class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
   readonly #runners: JobsRunner[] = [];
   readonly #http: HttpAdapterHost;
   readonly #bootstrapped = new Set<object>();
+  #firstModule: object | undefined;
   #started: Promise<void> | null = null;
-  #state: 'open' | 'closing' | 'closed' = 'open';
+  #isClosed = false;
   /** Set by the first failed `listen()`. */
   #resumption: NodeJS.Timeout | undefined;
 
@@ -73,10 +73,16 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
 
   /** Runs before anything starts, so that configuration errors surface first. */
   onModuleInit(): void {
+    this.onInitOf(JobsStartModule);
     // Nest repeats the hooks for an application that is created from an initialized testing module.
     if (this.#started === null) {
       this.#runners.forEach(runner => runner.prepare());
     }
+  }
+
+  /** A closed testing module can be initialized again. Only the first hook reopens it, because a shutdown may follow. */
+  onInitOf(module: object): void {
+    if (module === (this.#firstModule ??= module)) this.#isClosed = false;
   }
 
   async onApplicationBootstrap(): Promise<void> {
@@ -87,24 +93,18 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     if (this.#bootstrapped.add(module).size < 2) return;
 
     this.#bootstrapped.clear();
-    // A closed testing module can be initialized again, but a signal can also arrive during the bootstrap.
-    if (this.#state === 'closed') this.#state = 'open';
     await startAfterListen(this.#http.httpAdapter, this);
   }
 
   async onModuleDestroy(): Promise<void> {
-    this.#state = 'closing';
+    this.#isClosed = true;
     clearTimeout(this.#resumption);
     this.#started = null;
     await this.#stop();
   }
 
-  onApplicationShutdown(): void {
-    this.#state = 'closed';
-  }
-
   async start(): Promise<void> {
-    if (this.#state === 'open') {
+    if (!this.#isClosed) {
       await (this.#started ??= this.#start());
     }
   }
@@ -116,7 +116,7 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     this.#started = null;
     const running = this.#runners.filter(runner => runner.isEnabled);
     await Promise.all(running.map(runner => runner.suspend(resumeAfterMs)));
-    if (running.length > 0 && this.#state === 'open') {
+    if (running.length > 0 && !this.#isClosed) {
       const resume = () => void this.start().catch((error: unknown) => running[0]!.logFailedStart(error));
       this.#resumption = setTimeout(resume, resumeAfterMs);
     }
@@ -190,11 +190,15 @@ Module({
   providers: [
     {
       provide: 'JobsStopFirst',
-      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnApplicationBootstrap & OnModuleDestroy => {
+      useFactory: (
+        modules: ModulesContainer,
+        lifecycle: Lifecycle,
+      ): OnModuleInit & OnApplicationBootstrap & OnModuleDestroy => {
         // Nest 12.8 sorts by `hooksPriority` first. It raises that of `JobsStartModule`, from which a global module
         // injects, so the two modules change ends. The lowest priority starts last, and is destroyed first.
         setOrder(modules, JobsStopModule, { distance: Infinity, hooksPriority: -1 });
         return {
+          onModuleInit: () => lifecycle.onInitOf(JobsStopModule),
           onApplicationBootstrap: () => lifecycle.onBootstrapOf(JobsStopModule),
           onModuleDestroy: () => lifecycle.onModuleDestroy(),
         };

@@ -210,33 +210,31 @@ test('an application that is closed before its port opens starts nothing', async
   expect(broker.log).toEqual([]);
 });
 
-test.each(['onModuleInit', 'onApplicationBootstrap'])(
-  'an application whose shutdown begins during its `%s` hook starts nothing',
-  async hook => {
-    const [broker, logger] = [new Broker(), new Log()];
-    const [booting, destroyed, booted] = [latch(), latch(), latch()];
-    const slowHooks = {
-      [hook]: () => (booting.open(), destroyed.opened),
-      beforeApplicationShutdown: () => (destroyed.open(), booted.opened),
-    };
-    const module = {
-      ...appModule({ broker, logger }),
-      providers: [Billing, { provide: 'hooks', useValue: slowHooks }],
-    };
-    const app = await NestFactory.create(module, { logger: false });
-    opened.push(app);
+test.each([
+  ['onModuleInit', 'is still shutting down'],
+  ['onModuleInit', 'has shut down'],
+  ['onApplicationBootstrap', 'is still shutting down'],
+  ['onApplicationBootstrap', 'has shut down'],
+])('an application that is closed during its `%s` hook, and %s after it, starts nothing', async (hook, progress) => {
+  const [broker, logger] = [new Broker(), new Log()];
+  const [booting, resumed] = [latch(), latch()];
+  const slowHooks = {
+    [hook]: () => (booting.open(), resumed.opened),
+    beforeApplicationShutdown: () => progress === 'has shut down' || (resumed.open(), initialized),
+  };
+  const module = { ...appModule({ broker, logger }), providers: [Billing, { provide: 'hooks', useValue: slowHooks }] };
+  const app = await NestFactory.create(module, { logger: false });
+  opened.push(app);
 
-    const initialized = app.init();
-    await booting.opened;
-    const closed = app.close();
-    await initialized;
-    booted.open();
-    await closed;
+  const initialized: Promise<unknown> = app.init();
+  await booting.opened;
+  await app.close();
+  resumed.open();
+  await initialized;
 
-    expect(logger.of('executor_started')).toEqual([]);
-    expect(broker.log).toEqual([]);
-  },
-);
+  expect(logger.of('executor_started')).toEqual([]);
+  expect(broker.log).toEqual([]);
+});
 
 test('an application that is created from an initialized testing module stops what that has started', async () => {
   const broker = new Broker();
