@@ -38,6 +38,12 @@ class JobsStartModule {}
 
 class JobsStopModule {}
 
+/**
+ * Marks the beginning of an initialization, so that a shutdown during any later hook prevents the start. Nothing injects
+ * from it, because Nest 12.8 would then replace its priority.
+ */
+class JobsInitModule {}
+
 /** How long a process whose `listen()` has failed gets to exit before it runs jobs anyway. */
 const resumeAfterMs = 5000;
 
@@ -49,7 +55,6 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
   readonly #runners: JobsRunner[] = [];
   readonly #http: HttpAdapterHost;
   readonly #bootstrapped = new Set<object>();
-  #firstModule: object | undefined;
   #started: Promise<void> | null = null;
   #isClosed = false;
   /** Set by the first failed `listen()`. */
@@ -73,16 +78,15 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
 
   /** Runs before anything starts, so that configuration errors surface first. */
   onModuleInit(): void {
-    this.onInitOf(JobsStartModule);
     // Nest repeats the hooks for an application that is created from an initialized testing module.
     if (this.#started === null) {
       this.#runners.forEach(runner => runner.prepare());
     }
   }
 
-  /** A closed testing module can be initialized again. Only the first hook reopens it, because a shutdown may follow. */
-  onInitOf(module: object): void {
-    if (module === (this.#firstModule ??= module)) this.#isClosed = false;
+  /** A closed testing module can be initialized again. */
+  reopen(): void {
+    this.#isClosed = false;
   }
 
   async onApplicationBootstrap(): Promise<void> {
@@ -151,7 +155,7 @@ function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsM
   return {
     module: JobsModule,
     global: true,
-    imports: [...imports, JobsStartModule, JobsStopModule],
+    imports: [...imports, JobsInitModule, JobsStartModule, JobsStopModule],
     providers: [
       { provide: optionsToken, useFactory: useFactory as (...injected: unknown[]) => unknown, inject },
       {
@@ -190,15 +194,11 @@ Module({
   providers: [
     {
       provide: 'JobsStopFirst',
-      useFactory: (
-        modules: ModulesContainer,
-        lifecycle: Lifecycle,
-      ): OnModuleInit & OnApplicationBootstrap & OnModuleDestroy => {
+      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnApplicationBootstrap & OnModuleDestroy => {
         // Nest 12.8 sorts by `hooksPriority` first. It raises that of `JobsStartModule`, from which a global module
         // injects, so the two modules change ends. The lowest priority starts last, and is destroyed first.
         setOrder(modules, JobsStopModule, { distance: Infinity, hooksPriority: -1 });
         return {
-          onModuleInit: () => lifecycle.onInitOf(JobsStopModule),
           onApplicationBootstrap: () => lifecycle.onBootstrapOf(JobsStopModule),
           onModuleDestroy: () => lifecycle.onModuleDestroy(),
         };
@@ -207,6 +207,20 @@ Module({
     },
   ],
 })(JobsStopModule);
+
+Module({
+  imports: [JobsStartModule],
+  providers: [
+    {
+      provide: 'JobsInitFirst',
+      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnModuleInit => {
+        setOrder(modules, JobsInitModule, { distance: Infinity, hooksPriority: Infinity });
+        return { onModuleInit: () => lifecycle.reopen() };
+      },
+      inject: [ModulesContainer, Lifecycle],
+    },
+  ],
+})(JobsInitModule);
 
 function setOrder(modules: ModulesContainer, type: object, order: { distance: number; hooksPriority?: number }): void {
   for (const module of modules.values()) {

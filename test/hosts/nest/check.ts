@@ -1,16 +1,18 @@
 import 'reflect-metadata';
 import { MikroORM } from '@mikro-orm/core';
+import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Jobs } from 'mikro-orm-jobs';
 import { JobsHealth } from 'mikro-orm-jobs/nestjs';
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import path from 'node:path';
 import { checkDatabaseAway } from './database-away.js';
 import { checkEntityManagers } from './entity-managers.js';
 import { checkPages } from './pages.js';
 import { appModule, Billing, happened, orms, withOrm, type Place } from './shop.js';
+import { createApplication } from './version.js';
 
 void (async () => {
   await checkStart();
@@ -22,6 +24,7 @@ void (async () => {
     await checkOrder('nested', hook);
   }
   for (const hook of ['onModuleInit', 'onApplicationBootstrap']) await checkFailedStart(hook);
+  await checkCloseDuringInit();
   for (const way of ['hooks', 'none']) await checkSignal(way);
 
   // Nothing is left that keeps the process alive.
@@ -70,6 +73,31 @@ async function checkFailedStart(throwing: string): Promise<void> {
   await assert.rejects(open('first', throwing), { message: `thrown by ${throwing}` });
   await orms.at(-1)!.close();
   assert.ok(!happened.includes('executor_started'), happened.join());
+}
+
+/** Nest 12.8 initializes such a global module before the one that starts the executors. */
+async function checkCloseDuringInit(): Promise<void> {
+  happened.length = 0;
+  const events = new EventEmitter();
+  // The HTTP server stays open until the initialization has ended, because Fastify would fail it.
+  const hooks = {
+    onModuleInit: () => Promise.all([once(events, 'destroyed'), events.emit('initializing')]),
+    beforeApplicationShutdown: () => Promise.all([once(events, 'initialized'), events.emit('destroyed')]),
+  };
+  const early = { module: class EarlyModule {}, global: true, providers: [{ provide: 'hooks', useValue: hooks }] };
+  @Module({ imports: [early, appModule('last')] })
+  class RootModule {}
+  const app = await createApplication(RootModule);
+
+  const closed = once(events, 'initializing').then(() => app.close());
+  await app.init();
+  events.emit('initialized');
+  await closed;
+
+  assert.deepEqual(
+    happened.filter(entry => /^executor_|start_failed/.test(entry)),
+    [],
+  );
 }
 
 /** A job that is running when the signal arrives still succeeds. */

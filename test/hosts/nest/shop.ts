@@ -103,7 +103,7 @@ export const ofDatabase = {
 /** Those of the applications that were started last. */
 export const orms: MikroORM[] = [];
 
-const note = ({ event }: LogFields) => void (event.startsWith('executor_') && happened.push(event));
+const note = ({ event }: LogFields) => void (/^executor_|^start_failed/.test(event) && happened.push(event));
 
 export type Place = 'first' | 'last' | 'nested';
 
