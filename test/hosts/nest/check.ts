@@ -79,10 +79,11 @@ async function checkFailedStart(throwing: string): Promise<void> {
 async function checkCloseDuringInit(): Promise<void> {
   happened.length = 0;
   const events = new EventEmitter();
+  const signalAndWait = (sent: string, awaited: string) => (events.emit(sent), once(events, awaited));
   // The HTTP server stays open until the initialization has ended, because Fastify would fail it.
   const hooks = {
-    onModuleInit: () => Promise.all([once(events, 'destroyed'), events.emit('initializing')]),
-    beforeApplicationShutdown: () => Promise.all([once(events, 'initialized'), events.emit('destroyed')]),
+    onModuleInit: () => signalAndWait('initializing', 'destroyed'),
+    beforeApplicationShutdown: () => signalAndWait('destroyed', 'initialized'),
   };
   const early = { module: class EarlyModule {}, global: true, providers: [{ provide: 'hooks', useValue: hooks }] };
   @Module({ imports: [early, appModule('last')] })
