@@ -45,10 +45,15 @@ export const faults: Fault[] = [
       const worker = await cell.spawnUntilWrite();
       const promote = await cell.instance.replicate!();
       const replicated = cell.starts.length;
+      const claimed = await runningAttempts(cell);
       worker.resume(cell.now);
       await cell.pass(10);
 
-      cell.starts.slice(replicated).forEach(start => cell.forgottenStarts.add(start));
+      // The worker may have been blocked between a claim and its start. The replica has all of such an attempt while it runs.
+      const surviving = (await runningAttempts(cell)).filter(attempt => claimed.includes(attempt));
+      for (const start of cell.starts.slice(replicated)) {
+        if (!surviving.includes(`${start.id} ${start.attempt}`)) cell.forgottenStarts.add(start);
+      }
       await worker.block();
       await crash(cell, worker, promote);
     },
@@ -155,6 +160,13 @@ async function startWorkload(cell: Cell, seconds: number): Promise<Worker> {
   await cell.pass(seconds);
 
   return worker;
+}
+
+async function runningAttempts(cell: Cell): Promise<string[]> {
+  const attempts = await cell.sql<{ job_id: string; ordinal: number }>(
+    `select job_id, ordinal from durable_job_attempt where state = 'running'`,
+  );
+  return attempts.map(({ job_id, ordinal }) => `${job_id} ${ordinal}`);
 }
 
 /** Crashes the server while the worker is blocked, and keeps it down for ten seconds. */
