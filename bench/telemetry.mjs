@@ -6,11 +6,12 @@
 import { MikroORM } from '@mikro-orm/sqlite';
 import { metrics } from '@opentelemetry/api';
 import { InMemoryMetricExporter, MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics';
-import { BatchSpanProcessor, NodeTracerProvider, TraceIdRatioBasedSampler } from '@opentelemetry/sdk-trace-node';
+import { BatchSpanProcessor, TraceIdRatioBasedSampler } from '@opentelemetry/sdk-trace';
 import { execFileSync } from 'node:child_process';
 import os from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { registerTracing } from '../test/opentelemetry/support/register-tracing.ts';
 import { defineJob, jobEntities, Jobs } from './dist/index.mjs';
 import { openTelemetry } from './dist/opentelemetry.mjs';
 import { median } from './measure/numbers.mjs';
@@ -48,7 +49,7 @@ async function microsForJob(setting, count) {
   if (setting.endsWith('traced')) {
     const exporter = { export: (_, done) => done({ code: 0 }), shutdown: async () => {} };
     const sampler = new TraceIdRatioBasedSampler(setting.startsWith('1 %') ? 0.01 : 1);
-    new NodeTracerProvider({ sampler, spanProcessors: [new BatchSpanProcessor(exporter)] }).register();
+    registerTracing({ sampler, spanProcessors: [new BatchSpanProcessor({ exporter })] });
     const reader = new PeriodicExportingMetricReader({ exporter: new InMemoryMetricExporter(0) });
     metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }));
   }

@@ -2,7 +2,7 @@
 //   npm run check -- hosts [<part of a scenario's name>…]
 // The whole check leaves out the scenarios with `isVariant`, whose subject another one covers too.
 // A scenario with `isOnRequest` runs only if it is named.
-import { exec, execFile } from 'node:child_process';
+import { exec, execFile, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -19,9 +19,10 @@ import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
 import { v8Flags } from '../test/support/v8-flags.ts';
+import { condaPrograms } from './conda-programs.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
-/** The PATH without `node_modules/.bin`, so that `node` is the system's version. */
+/** The PATH without `node_modules/.bin`, whose programs an application doesn't have. */
 const systemPath = process.env.PATH.split(path.delimiter)
   .filter(folder => !folder.includes('node_modules'))
   .join(path.delimiter);
@@ -44,7 +45,8 @@ const recipes = {
 
 /**
  * Each scenario's commands run in its application's folder. `servers` maps an environment variable to the function that starts the
- * server whose URL it gets. Scenarios with the same function share the server. The slowest scenarios come first.
+ * server whose URL it gets. Scenarios with the same function share the server. `node` returns the folder of another Node
+ * than this one. The slowest scenarios come first.
  */
 const scenarios = [
   {
@@ -87,7 +89,7 @@ const scenarios = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
     runs: ['npm start', 'npm test', 'npm run command-line', 'npm run kafka-missing'],
-    env: { PATH: systemPath }, // tests Node 20, which MikroORM 6 supports, if that is the system's version
+    node: oldestNode,
   },
   {
     name: 'tarball with Kafka, from CommonJS',
@@ -260,7 +262,7 @@ await inTemporaryFolder(async folder => {
   }
 
   function shell(scenario, command, { timeout = 600_000, urls }) {
-    const env = { ...environment(), GIT_URL, DATABASE_URL: undefined, ...urls, ...scenario.env };
+    const env = { ...environment(scenario.node?.()), GIT_URL, DATABASE_URL: undefined, ...urls, ...scenario.env };
     return promisify(exec)(command, { cwd: folderOf(scenario), env, timeout, maxBuffer: 1 << 28 });
   }
 
@@ -276,6 +278,11 @@ async function forEachScenario(atATime, handle) {
   };
 
   await Promise.all(Array.from({ length: atATime }, work));
+}
+
+/** The oldest Node that the package supports. Without micromamba, the scenario runs on this one. */
+function oldestNode() {
+  return spawnSync('micromamba', ['--version']).status === 0 ? condaPrograms('nodejs-20', 'nodejs=20.19') : undefined;
 }
 
 function startBroker(Server) {
@@ -306,10 +313,10 @@ function createRepository(folder) {
 }
 
 /** The environment without the variables that npm and `npm run check` set. */
-function environment() {
+function environment(nodeFolder = path.dirname(process.execPath)) {
   const isOwn = ([name]) => !/^(npm_(?!config_)|NODE_OPTIONS$|MIKRO_ORM_|TEST_)/.test(name);
   const npmOptions = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false' };
-  const PATH = path.dirname(process.execPath) + path.delimiter + systemPath;
+  const PATH = nodeFolder + path.delimiter + systemPath;
 
   return { ...Object.fromEntries(Object.entries(process.env).filter(isOwn)), PATH, ...npmOptions };
 }

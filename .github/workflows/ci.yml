@@ -21,17 +21,17 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          # MikroORM 7 needs Node 22, so on 20 only the MikroORM 6 sample application runs. The rest uses the Node in package.json.
-          - { node: 20, postgresql: 13, pinned: true }
-          - { node: 22, postgresql: 15 }
-          - { node: 24, postgresql: 17 }
-          - { node: 24, postgresql: 18 }
+          # MikroORM 7 needs Node 22. Each run also tests the MikroORM 6 sample application on Node 20.
+          - { node: 22, postgresql: 13 }
+          - { node: 24, postgresql: 15 }
+          - { node: 26, postgresql: 17 }
+          - { node: 26, postgresql: 18 }
     # As root on Debian, .ci/run installs MariaDB, NATS, Redis, Java and the browser. `--init` reaps the children of killed processes.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --init --shm-size 1g
     env:
-      CI_NODE: ${{ !matrix.pinned && matrix.node || '' }}
+      CI_NODE: ${{ matrix.node }}
       CI_POSTGRESQL: ${{ matrix.postgresql }}
     steps:
       - uses: actions/checkout@v4

@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 1g
     steps:
       - uses: actions/checkout@v4
@@ -34,4 +34,4 @@ jobs:
       - run: npm test -- --suite oldest
       - run: npm test -- --suite mysql-v6
       - run: npm run check -- hosts
-      - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster node-26 typescript-7
+      - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster node-22 node-24 typescript-7

@@ -7,27 +7,27 @@ import {
 } from '@opentelemetry/sdk-metrics';
 import {
   InMemorySpanExporter,
-  NodeTracerProvider,
   SimpleSpanProcessor,
   type ReadableSpan,
   type Sampler,
   type SpanProcessor,
-} from '@opentelemetry/sdk-trace-node';
+  type TracerProvider,
+} from '@opentelemetry/sdk-trace';
+import { registerTracing } from './register-tracing.ts';
 
 /** The real SDK, registered for the process, with in-memory exporters. */
 export class Recording {
   readonly #exporter = new InMemorySpanExporter();
   readonly #counter = new StartCounter();
   readonly #metrics = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
-  readonly #tracers: NodeTracerProvider;
+  readonly #tracers: TracerProvider;
   readonly #meters: MeterProvider;
 
   constructor(options: { readonly sampler?: Sampler } = {}) {
-    this.#tracers = new NodeTracerProvider({
+    this.#tracers = registerTracing({
       ...options,
-      spanProcessors: [this.#counter, new SimpleSpanProcessor(this.#exporter)],
+      spanProcessors: [this.#counter, new SimpleSpanProcessor({ exporter: this.#exporter })],
     });
-    this.#tracers.register();
     const reader = new PeriodicExportingMetricReader({ exporter: this.#metrics, exportIntervalMillis: 3_600_000 });
     this.#meters = new MeterProvider({ readers: [reader] });
     metrics.setGlobalMeterProvider(this.#meters);

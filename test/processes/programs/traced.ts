@@ -1,7 +1,8 @@
 import { context, trace } from '@opentelemetry/api';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { openTelemetry } from '../../../src/opentelemetry/index.ts';
+import { registerTracing } from '../../opentelemetry/support/register-tracing.ts';
 import { closeOrm, openOrm, type Driver } from '../../support/orm.ts';
 import { runUntilTerminated, shortLease } from './run-until-terminated.ts';
 
@@ -9,7 +10,7 @@ import { runUntilTerminated, shortLease } from './run-until-terminated.ts';
 // `receipt`, and `receipt`; its first `charge` hangs if it is told so. Each prints the spans that it would send, as lines of JSON.
 const [driver, dbName, role] = process.argv.slice(2) as [Driver, string, 'web' | 'worker' | 'hanging'];
 const exporter = new InMemorySpanExporter();
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+registerTracing({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
 
 const orm = await openOrm(driver, jobEntities, { dbName, pool: { min: 0, max: 10 } });
 const jobs = new Jobs({ orm, telemetry: openTelemetry(), logger: { info: () => {}, warn: () => {}, error: () => {} } });
