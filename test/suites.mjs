@@ -73,7 +73,7 @@ const ofMikroOrm = without(
 
 /** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
 const ofMajor = [
-  ...containing(ofMikroOrm, /\bmikroOrmMajor\b/),
+  ...containing(ofMikroOrm, /\b(mikroOrmMajor|siblingSavepointsOverlap)\b/),
   ...without(filesAt('adapter/[^/]+'), withoutDatabase),
   ...filesAt(
     'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',

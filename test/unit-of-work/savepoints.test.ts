@@ -1,7 +1,8 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { TransactionPropagation, type TransactionOptions } from '@mikro-orm/core';
 import type { Jobs, Unit } from '../../src/index.ts';
-import { forEachDriver, isMysql, mikroOrmMajor } from '../support/orm.ts';
+import { forEachDriver, isMysql } from '../support/orm.ts';
+import { siblingSavepointsOverlap } from '../support/sibling-savepoints.ts';
 import { forSeeds } from '../support/property.ts';
 import { fail, ignorePlanned, plainJob, useApplication } from './application.ts';
 import { aMessage, gate, Payment, stored, type Em } from './world.ts';
@@ -114,8 +115,8 @@ forEachDriver(driver => {
       });
     });
 
-    // knex runs sibling savepoints one after the other, and on MySQL the rollback itself fails.
-    if (mikroOrmMajor === 7 && !isMysql(driver)) {
+    // On MySQL, the rollback itself fails.
+    if (siblingSavepointsOverlap && !isMysql(driver)) {
       test("don't commit if a sibling's rollback has undone their savepoint", async () => {
         const sibling = () => unit.em.transactional(inOrder([app.chargeFee, add('a')]));
 

@@ -3,7 +3,8 @@ import type { EntityManager as Em } from '@mikro-orm/core';
 import { defineJob, Job, SavepointConflictError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { Log } from '../../executor/support/log.ts';
-import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
+import { forEachDriver } from '../../support/orm.ts';
+import { siblingSavepointsOverlap } from '../../support/sibling-savepoints.ts';
 import { aMessage, gate } from '../../unit-of-work/world.ts';
 import { idsIn, jobIds, orderIds, sentDuring, useHost } from './host.ts';
 import { anOrder, Order } from './order.ts';
@@ -189,8 +190,7 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(expected);
   });
 
-  // knex opens a savepoint only after its sibling has ended.
-  if (mikroOrmMajor === 7) {
+  if (siblingSavepointsOverlap) {
     test.each<[string, Work, Work]>([
       ['also undid', nothing, stage('a')],
       ['did not undo', stage('a'), nothing],
