@@ -2,7 +2,7 @@
 //   npm run check -- hosts [<part of a scenario's name>…]
 // The whole check leaves out the scenarios with `isVariant`, whose subject another one covers too.
 // A scenario with `isOnRequest` runs only if it is named.
-import { exec, execFile, spawnSync } from 'node:child_process';
+import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -89,7 +89,7 @@ const scenarios = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
     runs: ['npm start', 'npm test', 'npm run command-line', 'npm run kafka-missing'],
-    node: oldestNode,
+    node: () => condaPrograms('nodejs-20', 'nodejs=20.19'), // the oldest that the package supports
   },
   {
     name: 'tarball with Kafka, from CommonJS',
@@ -278,11 +278,6 @@ async function forEachScenario(atATime, handle) {
   };
 
   await Promise.all(Array.from({ length: atATime }, work));
-}
-
-/** The oldest Node that the package supports. Without micromamba, the scenario runs on this one. */
-function oldestNode() {
-  return spawnSync('micromamba', ['--version']).status === 0 ? condaPrograms('nodejs-20', 'nodejs=20.19') : undefined;
 }
 
 function startBroker(Server) {
