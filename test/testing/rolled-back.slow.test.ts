@@ -270,6 +270,24 @@ forEachDriver(driver => {
     });
   });
 
+  test("a failing transactional() writes no pending change of job.em, even with MikroORM 7.3's flush before savepoints", async () => {
+    const { jobs, kit } = shop;
+
+    await shop.rolledBack(async em => {
+      await jobs.stage(em, step.create({ label: 'pending' }));
+      const handler = jobs.handler(step, async job => {
+        job.em.create(Entry, { id: 'pending', text: '' });
+        await job.transactional(() => Promise.reject(new Error('no')));
+      });
+
+      em.config.set('flushBeforeNestedTransaction' as never, true as never);
+      await kit
+        .drain({ em, handlers: [handler] })
+        .finally(() => em.config.set('flushBeforeNestedTransaction' as never, false as never));
+      expect(await em.count(Entry)).toBe(0);
+    });
+  });
+
   test('a failing transactional() is rolled back and the rest of the transaction is not', async () => {
     const { jobs, kit } = shop;
 

@@ -1,4 +1,4 @@
-import { TransactionContext, type EntityManager } from '@mikro-orm/core';
+import { TransactionContext, TransactionEventBroadcaster, type EntityManager } from '@mikro-orm/core';
 import { AmbientTransactionError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { SettableClock } from '../../core/basics/clock.ts';
@@ -185,12 +185,19 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
   }
 
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
-    const clean = this.#em.fork({ keepTransactionContext: true });
-    const outcome = await clean.transactional(em => {
-      this.#handlerEm = em as Em;
-      const inContext = () => withContext({ name: em.name, transaction: em }, this.#context, () => work(em as Em));
-      return inSavepoint(em, inContext, this.#settled, abandoned);
-    });
+    const em = this.#em.fork({ keepTransactionContext: true, cloneEventManager: true }) as Em;
+    this.#handlerEm = em;
+    const inContext = () => withContext({ name: em.name, transaction: em }, this.#context, () => work(em));
+    // From MikroORM 7.3 on, `em.transactional()` would wait for the savepoint of an abandoned handler forever.
+    const outcome = await TransactionContext.create(em, () =>
+      em.getConnection().transactional(
+        savepoint => {
+          em.setTransactionContext(savepoint);
+          return inSavepoint(em, inContext, this.#settled, abandoned);
+        },
+        { ctx: em.getTransactionContext(), eventBroadcaster: new TransactionEventBroadcaster(em) },
+      ),
+    );
 
     if (outcome.threw) {
       throw outcome.error;

@@ -17,7 +17,7 @@
 //
 // A transaction that the library opens for a job, step or unit of work goes through all of this too, and
 // `handlers/transaction-boundary.ts` adds its outcome.
-import type { EntityManager, EventSubscriber, TransactionEventArgs } from '@mikro-orm/core';
+import { DriverException, type EntityManager, type EventSubscriber, type TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction } from '../drivers/knex.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
@@ -29,6 +29,7 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import { assertNotAbortedInKysely } from '../transactions/open-transaction.ts';
 import {
   assertNoSavepointConflict,
+  assertSavepointsEnded,
   pendingCalls,
   startSavepointLog,
   throwUnhandled,
@@ -169,7 +170,19 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
     if (record.shared.isJoined) assertNotAbortedInKysely(record.transaction);
   }
 
-  await commit();
+  try {
+    await commit();
+  } catch (error) {
+    throw unconverted(error);
+  }
+}
+
+/** MikroORM 7.3 copies any error of a COMMIT into a `DriverException`, even the library's refusal to send it. */
+function unconverted(error: unknown): unknown {
+  if (!(error instanceof DriverException) || error.code !== 'TRANSACTION_ENDED') return error;
+
+  const { message, stack, cause } = error;
+  return Object.assign(new TransactionEndedError('', cause === undefined ? {} : { cause }), { message, stack });
 }
 
 /**
@@ -200,6 +213,9 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
   // 5. Throw if a savepoint's rollback has undone a call made outside it, as in another branch of a `Promise.all()`, or
   //    has left a call made inside it in place.
   if (shared.savepointLog !== undefined) await assertNoSavepointConflict(transaction);
+
+  // 6. Throw if a nested transaction is still running, as the later branches of a failed `Promise.all()` are.
+  if (shared.isJoined) assertSavepointsEnded(transaction);
 
   if (record.isOpen) record.commitState = 'checked';
 }

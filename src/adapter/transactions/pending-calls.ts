@@ -154,6 +154,21 @@ export function assertNoSavepointConflict(transaction: DriverTransaction): Promi
   return log && serialize(transaction, () => log.assertNoConflict(record));
 }
 
+/** Makes `assertSavepointsEnded` also see those that MikroORM 6 opens before the library's first write. */
+export function logSavepoints(transaction: DriverTransaction): void {
+  logForWrites(recordOf(transaction));
+}
+
+/**
+ * Call this after `assertNoSavepointConflict`, which waits for a savepoint that is being opened.
+ *
+ * @throws SavepointConflictError if a COMMIT would store a part of a nested transaction, such as a row without its job
+ */
+export function assertSavepointsEnded(transaction: DriverTransaction): void {
+  const record = recordOf(transaction);
+  if (record.parent === undefined) record.shared.savepointLog?.assertAllEnded();
+}
+
 /** With Kysely the log starts at the first savepoint. MikroORM 6 emits no event for that, so it starts at the first write. */
 function logForWrites(record: TransactionRecord): SavepointLog | undefined {
   return 'on' in record.transaction ? startSavepointLog(record) : record.shared.savepointLog;

@@ -104,18 +104,21 @@ export class TransactionControlError extends JobsError {
 
 /**
  * A transaction can't commit, because a nested transaction was rolled back while other work ran in parallel with it. The
- * rollback undid a job, a message or an `in(em)` call of that work, or failed to undo one of its own.
+ * rollback undid a job, a message or an `in(em)` call of that work, or failed to undo one of its own. Also thrown if a
+ * nested transaction is still running at the commit, which would store only a part of it.
  */
 export class SavepointConflictError extends JobsError {
   readonly code = 'SAVEPOINT_CONFLICT';
 
-  constructor(subject: string, fate: 'undone' | 'kept') {
-    const cause =
-      fate === 'undone'
-        ? `also undid ${subject}, written in parallel with it`
-        : `did not undo ${subject}, because another nested transaction ran in parallel`;
+  constructor(subject: string, fate: 'undone' | 'kept' | 'running') {
+    const rollback = 'the rollback of a nested transaction (savepoint)';
+    const causes = {
+      undone: `${rollback} also undid ${subject}, written in parallel with it`,
+      kept: `${rollback} did not undo ${subject}, because another nested transaction ran in parallel`,
+      running: `${subject} is still running, as after a caught error of \`Promise.all()\``,
+    };
     super(
-      `The transaction can't commit: the rollback of a nested transaction (savepoint) ${cause}. ` +
+      `The transaction can't commit: ${causes[fate]}. ` +
         'Await each nested `transactional()` before you do anything else in the transaction.',
     );
   }

@@ -1,9 +1,9 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager as Em } from '@mikro-orm/core';
 import { defineJob, Job, SavepointConflictError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { Log } from '../../executor/support/log.ts';
-import { forEachDriver } from '../../support/orm.ts';
+import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
 import { siblingSavepointsOverlap } from '../../support/sibling-savepoints.ts';
 import { aMessage, gate } from '../../unit-of-work/world.ts';
 import { idsIn, jobIds, orderIds, sentDuring, useHost } from './host.ts';
@@ -189,6 +189,71 @@ forEachDriver(driver => {
 
     expect(await jobIds(host)).toEqual(expected);
   });
+
+  describe('a nested transaction that is still running after a caught `Promise.all()`', () => {
+    const refusal = 'a nested transaction (savepoint) is still running';
+
+    /** The second branch has inserted its order, and waits before it stages the order's job. */
+    async function leaveHalfDone(em: Em) {
+      const [inserted, resumed] = [gate(), gate()];
+      const branches = [
+        em.transactional(() => Promise.reject(declined)),
+        em.transactional(async inner => {
+          await branches[0]!.catch(nothing);
+          await inner.insert(Order, anOrder('half'));
+          inserted.resolve();
+          await resumed.promise;
+          await stage('half')(inner);
+        }),
+      ];
+      finish = () => (resumed.resolve(), Promise.allSettled(branches));
+      await Promise.all(branches).catch(nothing);
+      await inserted.promise;
+    }
+    let finish: () => Promise<unknown>;
+
+    afterEach(async () => {
+      await finish();
+      expect(await orderIds(host)).toEqual([]);
+    });
+
+    test('fails a commit with a job', async () => {
+      await expect(transaction(em => stage('a')(em).then(() => leaveHalfDone(em)))).rejects.toThrow(refusal);
+    });
+
+    test('fails a unit of work', async () => {
+      await expect(host.jobs.unitOfWork.execute(({ em }) => leaveHalfDone(em))).rejects.toThrow(refusal);
+    });
+
+    test('fails job.transactional()', async () => {
+      const { job } = await host.jobs.submit(flow.create({}));
+      await testJobs(host.jobs).drain({ handlers: [host.jobs.handler(flow, job => job.transactional(leaveHalfDone))] });
+
+      expect(JSON.stringify(await host.jobs.attempts(job.id))).toContain(refusal);
+    });
+  });
+
+  test('a transaction that has not called the library commits beside a running nested one, as in MikroORM', async () => {
+    let nested!: Awaited<ReturnType<typeof openNested>>;
+    await transaction(async em => {
+      await em.insert(Order, anOrder('order'));
+      nested = await openNested(em);
+    });
+    await nested.commit().catch(nothing);
+
+    expect(await orderIds(host)).toEqual(['order']);
+  });
+
+  if (mikroOrmMajor === 7) {
+    test("a savepoint of the application's own needs no release", async () => {
+      await transaction(async em => {
+        await em.transactional(stage('a'));
+        await em.getTransactionContext().savepoint('own').execute();
+      });
+
+      expect(await jobIds(host)).toEqual(['a']);
+    });
+  }
 
   if (siblingSavepointsOverlap) {
     test.each<[string, Work, Work]>([
