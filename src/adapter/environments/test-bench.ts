@@ -195,7 +195,7 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
           em.setTransactionContext(savepoint);
           return inSavepoint(em, inContext, this.#settled, abandoned);
         },
-        { ctx: em.getTransactionContext(), eventBroadcaster: new TransactionEventBroadcaster(em) },
+        { ctx: em.getTransactionContext<unknown>(), eventBroadcaster: new TransactionEventBroadcaster(em) },
       ),
     );
 
