@@ -124,7 +124,8 @@ test('`listen()` resolves if a later bootstrap hook waits for a job', async () =
   const seeder = { module: Seeder, providers: [{ provide: 'seed', useValue: { onApplicationBootstrap } }] };
   const module = await shop.compile({ imports: [seeder], providers: [Billing] }, { start: true });
   // Stands in for anything that waits between the module's hook and the port, such as a Fastify plugin.
-  [...module.get(ModulesContainer).values()].find(({ metatype }) => metatype === Seeder)!.distance = -2;
+  const last = [...module.get(ModulesContainer).values()].find(({ metatype }) => metatype === Seeder)!;
+  Object.assign(last, { distance: -2, hooksPriority: -2 });
   const app = module.createNestApplication({ logger: false });
 
   await app.listen(0, '127.0.0.1');
