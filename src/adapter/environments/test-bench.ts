@@ -25,6 +25,7 @@ import {
   hasOpenTransaction,
   stagingTransaction,
 } from '../transactions/open-transaction.ts';
+import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { warnIfFlushedLater } from '../handlers/rolled-back-changes.ts';
 import { settledTransaction } from '../handlers/settled-transaction.ts';
@@ -185,7 +186,11 @@ class TransactionEnvironment<Em extends EntityManager> implements ExecutorEnviro
   }
 
   async run<T>(work: (em: Em) => Promise<T>, abandoned?: AbortSignal): Promise<T> {
-    const em = this.#em.fork({ keepTransactionContext: true, cloneEventManager: true }) as Em;
+    const em = this.#em.fork({
+      keepTransactionContext: true,
+      cloneEventManager: true,
+      disableTransactions: false,
+    }) as Em;
     this.#handlerEm = em;
     const inContext = () => withContext({ name: em.name, transaction: em }, this.#context, () => work(em));
     // From MikroORM 7.3 on, `em.transactional()` would wait for the savepoint of an abandoned handler forever.
@@ -301,6 +306,8 @@ async function inSavepoint<T>(
   } else if (abortError !== null) {
     throw outcome.threw ? outcome.error : abortError;
   }
+  // In an executor, no transaction surrounds those that the handler has left running, so they fail no commit.
+  recordOf(em.getTransactionContext<DriverTransaction>()!).nested?.clear();
 
   return outcome;
 }

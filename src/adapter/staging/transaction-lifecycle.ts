@@ -28,8 +28,8 @@ import { interceptCommands, wrapConnection } from '../patches/transaction-comman
 import type { SqlDialect } from '../sql/dialect.ts';
 import { assertNotAbortedInKysely } from '../transactions/open-transaction.ts';
 import {
+  assertNestedEnded,
   assertNoSavepointConflict,
-  assertSavepointsEnded,
   pendingCalls,
   startSavepointLog,
   throwUnhandled,
@@ -134,14 +134,16 @@ function beforeSavepoint(em: EntityManager, parent: TransactionRecord): void {
 /** Links the savepoint to its parent, and makes it refuse writes after its rollback, which the parent would commit. */
 async function afterSavepoint(em: EntityManager, savepoint: TransactionRecord): Promise<void> {
   savepoint.parent = parents.get(em);
+  if (savepoint.parent !== undefined) (savepoint.parent.nested ??= new Map()).set(savepoint, em);
   interceptCommands(savepoint);
   await refuseAfterRollback(savepoint);
 }
 
-/** Waits for calls that weren't awaited, and fails the release if one in this savepoint has an unhandled rejection. */
-async function beforeRelease({ transaction }: TransactionRecord): Promise<void> {
-  await pendingCalls(transaction);
-  await throwUnhandled(transaction);
+/** Waits for calls that weren't awaited. An unhandled rejection or a running nested transaction fails the release. */
+async function beforeRelease(savepoint: TransactionRecord): Promise<void> {
+  await pendingCalls(savepoint.transaction);
+  await throwUnhandled(savepoint.transaction);
+  assertNestedEnded(savepoint);
 }
 
 /** A release commits nothing, so events and notifications stay in the record until the outermost commit. */
@@ -175,6 +177,7 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
   } catch (error) {
     throw unconverted(error);
   }
+  record.parent?.nested?.delete(record);
 }
 
 /** MikroORM 7.3 copies any error of a COMMIT into a `DriverException`, even the library's refusal to send it. */
@@ -215,7 +218,7 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
   if (shared.savepointLog !== undefined) await assertNoSavepointConflict(transaction);
 
   // 6. Throw if a nested transaction is still running, as the later branches of a failed `Promise.all()` are.
-  if (shared.isJoined) assertSavepointsEnded(transaction);
+  assertNestedEnded(record);
 
   if (record.isOpen) record.commitState = 'checked';
 }
@@ -246,9 +249,13 @@ async function afterCommit(em: EntityManager, record: TransactionRecord): Promis
 }
 
 /** Tells `aroundCommit` that the rollback was asked for. MikroORM emits no event if Kysely has rolled back already. */
-function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>): Promise<void> {
+async function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>): Promise<void> {
   record.isRollbackRequested = true;
-  return rollBack();
+  try {
+    await rollBack();
+  } finally {
+    record.parent?.nested?.delete(record);
+  }
 }
 
 /** For transactions and savepoints. A statement sent after the rollback would autocommit, or join another transaction. */

@@ -1,3 +1,4 @@
+import { SavepointConflictError } from '../../core/basics/errors.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { SavepointLog, type EffectsOf } from './savepoint-log.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './transaction-record.ts';
@@ -154,19 +155,26 @@ export function assertNoSavepointConflict(transaction: DriverTransaction): Promi
   return log && serialize(transaction, () => log.assertNoConflict(record));
 }
 
-/** Makes `assertSavepointsEnded` also see those that MikroORM 6 opens before the library's first write. */
-export function logSavepoints(transaction: DriverTransaction): void {
-  logForWrites(recordOf(transaction));
+/** Applies `assertNestedEnded` to a transaction of the library's own from its beginning, and not from its first write. */
+export function joinEarly(transaction: DriverTransaction): void {
+  const record = recordOf(transaction);
+  record.shared.isJoined = true;
+  logForWrites(record);
 }
 
 /**
- * Call this after `assertNoSavepointConflict`, which waits for a savepoint that is being opened.
+ * A transaction that never called the library keeps MikroORM's behaviour.
  *
- * @throws SavepointConflictError if a COMMIT would store a part of a nested transaction, such as a row without its job
+ * @throws SavepointConflictError if a commit or release would keep a part of a nested transaction, such as a row without its job
  */
-export function assertSavepointsEnded(transaction: DriverTransaction): void {
-  const record = recordOf(transaction);
-  if (record.parent === undefined) record.shared.savepointLog?.assertAllEnded();
+export function assertNestedEnded({ shared, nested }: TransactionRecord): void {
+  if (!shared.isJoined) return;
+
+  // If a subscriber throws at the start of a savepoint, no EntityManager gets it, and MikroORM never ends it.
+  const isRunning = nested && [...nested].some(([{ transaction }, em]) => em.getTransactionContext() === transaction);
+  if (isRunning || shared.savepointLog?.hasRunningKnexSavepoint) {
+    throw new SavepointConflictError('a nested transaction (savepoint)', 'running');
+  }
 }
 
 /** With Kysely the log starts at the first savepoint. MikroORM 6 emits no event for that, so it starts at the first write. */

@@ -26,8 +26,6 @@ interface Call {
 }
 
 const knexSavepoint = startingWith(/(release |rollback to |)savepoint (trx\d+)/);
-/** The names that MikroORM and knex use. An application need not release a savepoint that it has created itself. */
-const ofNestedTransaction = /^trx\d+$/;
 const writingVerb = new RegExp(
   `${startingWith(/(insert|update|delete)\s/).source}|([()]|\\*/)\\s*(insert|update|delete)\\s`,
   'i',
@@ -42,8 +40,8 @@ const libraryTable = /["`]durable_/;
  */
 export class SavepointLog {
   readonly #savepoints: Array<{ readonly name: string; readonly writesBefore: number }> = [];
-  /** The savepoints of nested transactions that haven't ended. The database also keeps one that was rolled back to. */
-  readonly #unended: string[] = [];
+  /** The savepoints of knex that haven't ended. The database's stack also keeps one that was rolled back to. */
+  readonly #runningInKnex: string[] = [];
   readonly #calls: Call[] = [];
   /** The call of each write that hasn't been undone, in the order of execution. */
   readonly #writes: Call[] = [];
@@ -61,19 +59,16 @@ export class SavepointLog {
 
   begin(name: string): void {
     this.#savepoints.push({ name, writesBefore: this.#writes.length });
-    if (ofNestedTransaction.test(name)) this.#unended.push(name);
     if (this.#ongoing !== undefined) this.#writes.push(this.#ongoing);
   }
 
   release(name: string): void {
-    this.#end(name);
     this.#savepoints.length = Math.max(this.#indexOf(name), 0);
   }
 
   /** An unknown savepoint is older than the log, and so than all of its writes. */
   rollBackTo(name: string): void {
     this.#hasRollback = true;
-    this.#end(name);
     this.#savepoints.length = this.#indexOf(name) + 1;
     for (const call of this.#writes.splice(this.#savepoints.at(-1)?.writesBefore ?? 0)) {
       call.undoneAt ??= this.#calls.length;
@@ -146,14 +141,8 @@ export class SavepointLog {
     }
   }
 
-  assertAllEnded(): void {
-    if (this.#unended.length > 0) throw new SavepointConflictError('a nested transaction (savepoint)', 'running');
-  }
-
-  /** The savepoints inside it end with it. */
-  #end(name: string): void {
-    const index = this.#unended.lastIndexOf(name);
-    if (index !== -1) this.#unended.length = index;
+  get hasRunningKnexSavepoint(): boolean {
+    return this.#runningInKnex.length > 0;
   }
 
   /** MikroORM 7 gives siblings the same name, and the database takes the latest. */
@@ -169,10 +158,13 @@ export class SavepointLog {
       }
     } else if (verb === '') {
       this.begin(name);
-    } else if (/release/i.test(verb)) {
-      this.release(name);
+      this.#runningInKnex.push(name);
     } else {
-      this.rollBackTo(name);
+      if (/release/i.test(verb)) this.release(name);
+      else this.rollBackTo(name);
+
+      const index = this.#runningInKnex.indexOf(name);
+      if (index !== -1) this.#runningInKnex.length = index;
     }
   }
 }

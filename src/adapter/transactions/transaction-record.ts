@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { Publication } from '../../core/messages/publication.ts';
@@ -32,6 +33,8 @@ export class TransactionRecord {
   readonly transaction: DriverTransaction;
   /** The parent of a savepoint. Kysely doesn't know it, so there it is taken from MikroORM's events. */
   parent: TransactionRecord | undefined;
+  /** MikroORM 7: the savepoints in it that haven't ended, each with the EntityManager that it was opened for. */
+  nested: Map<TransactionRecord, EntityManager> | undefined;
   /** The library sends no more statements in it. Reset if the library rejects the application's `em.rollback()`. */
   isClosed = false;
   /** MikroORM was asked to roll it back, as opposed to a rollback by Kysely or the database. */
@@ -90,7 +93,7 @@ export class TransactionRecord {
 
 /** The part of the record that a transaction shares with its savepoints, which have its connection and its commit. */
 class SharedState {
-  /** The library has sent a statement in the transaction. */
+  /** The library has opened the transaction, or sent a statement in it. */
   isJoined = false;
   /** The last call that `serialize` has queued. */
   lastCall: Promise<unknown> | undefined;

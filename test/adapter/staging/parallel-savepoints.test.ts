@@ -225,6 +225,15 @@ forEachDriver(driver => {
       await expect(host.jobs.unitOfWork.execute(({ em }) => leaveHalfDone(em))).rejects.toThrow(refusal);
     });
 
+    // MikroORM 7.3 waits for it, and knex has no event for the release.
+    if (siblingSavepointsOverlap) {
+      test('fails the nested transaction around it', async () => {
+        await expect(host.jobs.unitOfWork.execute(({ em }) => em.transactional(leaveHalfDone))).rejects.toThrow(
+          refusal,
+        );
+      });
+    }
+
     test('fails job.transactional()', async () => {
       const { job } = await host.jobs.submit(flow.create({}));
       await testJobs(host.jobs).drain({ handlers: [host.jobs.handler(flow, job => job.transactional(leaveHalfDone))] });
@@ -244,7 +253,32 @@ forEachDriver(driver => {
     expect(await orderIds(host)).toEqual(['order']);
   });
 
+  test('parallel siblings that all succeed commit', async () => {
+    await transaction(em => Promise.all(['a', 'b'].map(id => em.transactional(stage(id)))));
+
+    expect(await jobIds(host)).toEqual(['a', 'b']);
+  });
+
+  test('a savepoint without events, as the migrator opens, lets the transaction commit', async () => {
+    await transaction(async em => {
+      await em.transactional(stage('a'));
+      await em.getConnection().transactional(nothing, { ctx: em.getTransactionContext<unknown>() });
+    });
+
+    expect(await jobIds(host)).toEqual(['a']);
+  });
+
   if (mikroOrmMajor === 7) {
+    test('a savepoint whose start a subscriber has refused lets the transaction commit', async () => {
+      await transaction(async em => {
+        await stage('a')(em);
+        em.getEventManager().registerSubscriber({ afterTransactionStart: () => Promise.reject(declined) });
+        await expect(em.transactional(nothing)).rejects.toBe(declined);
+      });
+
+      expect(await jobIds(host)).toEqual(['a']);
+    });
+
     test("a savepoint of the application's own needs no release", async () => {
       await transaction(async em => {
         await em.transactional(stage('a'));
