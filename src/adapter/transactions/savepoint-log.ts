@@ -163,8 +163,8 @@ export class SavepointLog {
       if (/release/i.test(verb)) this.release(name);
       else this.rollBackTo(name);
 
-      const index = this.#runningInKnex.indexOf(name);
-      if (index !== -1) this.#runningInKnex.length = index;
+      // An unknown savepoint is older than the log, and so than all that are running.
+      this.#runningInKnex.length = Math.max(this.#runningInKnex.indexOf(name), 0);
     }
   }
 }

@@ -259,6 +259,19 @@ forEachDriver(driver => {
     expect(await jobIds(host)).toEqual(['a', 'b']);
   });
 
+  test('a savepoint that fails to open after a failed statement ends with its parent', async () => {
+    await transaction(async em => {
+      const failing = em.transactional(async inner => {
+        await stage('a')(inner);
+        await (inner as typeof host.orm.em).execute('select missing').finally(() => inner.transactional(nothing));
+      });
+      await expect(failing).rejects.toThrow();
+      await stage('b')(em);
+    });
+
+    expect(await jobIds(host)).toEqual(['b']);
+  });
+
   test('a savepoint without events, as the migrator opens, lets the transaction commit', async () => {
     await transaction(async em => {
       await em.transactional(stage('a'));
