@@ -1,10 +1,9 @@
-import { Message, Transport } from "./types-7bU_OyIX.cjs";
 import { Queue } from "bullmq";
-interface BullmqOptions {
+import { Message, Transport } from "./types-e93dab67.cjs";
+export interface BullmqOptions {
     readonly queue: Pick<Queue, "addBulk">;
 }
-interface BullmqMessage extends Message {
+export interface BullmqMessage extends Message {
     readonly correlationId?: string;
 }
-declare function bullmq(options: BullmqOptions): Transport;
-export { BullmqMessage, BullmqOptions, bullmq };
+export declare function bullmq(options: BullmqOptions): Transport;

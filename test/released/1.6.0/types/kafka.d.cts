@@ -1,6 +1,6 @@
-import { Broker } from "./broker-DZtCEqfR.cjs";
-import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-CwC-jhXt.cjs";
-import { KafkaConfig, Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-7bU_OyIX.cjs";
+import { Broker } from "./broker-7ec826f8.cjs";
+import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-e32cb1a5.cjs";
+import { KafkaConfig, Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-e93dab67.cjs";
 interface KafkaRecord {
     readonly topic: string;
     readonly partition: number;
@@ -24,6 +24,6 @@ interface KafkaConsumerOptions extends ConsumerOptions<KafkaRecord> {
     readonly keepDeadLetters?: boolean;
     readonly config?: KafkaConfig;
 }
-type Kafka = Broker<KafkaConsumerOptions>;
-declare function kafka(options: KafkaOptions): Kafka;
-export { type HandleMessage, type HandlesMessages, Kafka, type KafkaConsumerOptions, type KafkaOptions, type KafkaRecord, MissingPackageError, type RunningConsumer, type WriteResult, kafka };
+export type Kafka = Broker<KafkaConsumerOptions>;
+export declare function kafka(options: KafkaOptions): Kafka;
+export { type HandleMessage, type HandlesMessages, type KafkaConsumerOptions, type KafkaOptions, type KafkaRecord, MissingPackageError, type RunningConsumer, type WriteResult };

@@ -1,6 +1,6 @@
-import { lockJobTables } from "./types-7bU_OyIX.cjs";
 import { MigrationObject } from "@mikro-orm/core";
 import { Migration } from "@mikro-orm/migrations";
+import { lockJobTables } from "./types-e93dab67.cjs";
 type Dialect = "postgresql" | "mysql" | "sqlite";
 type Statements = Partial<Record<Dialect, (schema?: string) => string[]>>;
 declare abstract class JobMigration extends Migration {
@@ -8,53 +8,53 @@ declare abstract class JobMigration extends Migration {
     constructor(...args: ConstructorParameters<typeof Migration>);
     protected addFor(statements: Statements): void;
 }
-declare class Migration20261130000000_durable_jobs extends JobMigration {
+export declare class Migration20261130000000_durable_jobs extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000001_durable_dependencies_queues_recurring extends JobMigration {
+export declare class Migration20261130000001_durable_dependencies_queues_recurring extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000002_durable_idempotency extends JobMigration {
+export declare class Migration20261130000002_durable_idempotency extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000003_durable_relay extends JobMigration {
+export declare class Migration20261130000003_durable_relay extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000004_durable_keep extends JobMigration {
+export declare class Migration20261130000004_durable_keep extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000005_durable_audit extends JobMigration {
+export declare class Migration20261130000005_durable_audit extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000006_durable_results_dedupe extends JobMigration {
+export declare class Migration20261130000006_durable_results_dedupe extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000007_durable_limits extends JobMigration {
+export declare class Migration20261130000007_durable_limits extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000008_durable_steps extends JobMigration {
+export declare class Migration20261130000008_durable_steps extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000009_durable_mysql extends JobMigration {
+export declare class Migration20261130000009_durable_mysql extends JobMigration {
     up(): void;
     down(): void;
 }
-declare class Migration20261130000010_durable_subjects_logs extends JobMigration {
+export declare class Migration20261130000010_durable_subjects_logs extends JobMigration {
     up(): Promise<void>;
     down(): Promise<void>;
 }
-declare class Migration20261130000011_durable_inbox_content extends JobMigration {
+export declare class Migration20261130000011_durable_inbox_content extends JobMigration {
     up(): void;
     down(): void;
 }
-declare const jobMigrations: MigrationObject[];
-export { Migration20261130000000_durable_jobs, Migration20261130000001_durable_dependencies_queues_recurring, Migration20261130000002_durable_idempotency, Migration20261130000003_durable_relay, Migration20261130000004_durable_keep, Migration20261130000005_durable_audit, Migration20261130000006_durable_results_dedupe, Migration20261130000007_durable_limits, Migration20261130000008_durable_steps, Migration20261130000009_durable_mysql, Migration20261130000010_durable_subjects_logs, Migration20261130000011_durable_inbox_content, jobMigrations, lockJobTables };
+export declare const jobMigrations: MigrationObject[];
+export { lockJobTables };

@@ -1,9 +1,9 @@
-import { Broker } from "./broker-DZtCEqfR.cjs";
-import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-CwC-jhXt.cjs";
-import { Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-7bU_OyIX.cjs";
-import { EntityManager } from "@mikro-orm/core";
+import { Broker } from "./broker-7ec826f8.cjs";
+import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-e32cb1a5.cjs";
+import "@mikro-orm/core";
 import { JsMsg } from "@nats-io/jetstream";
 import { NodeConnectionOptions } from "@nats-io/transport-node";
+import { Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-e93dab67.cjs";
 interface NatsOptions {
     readonly connection: Omit<NodeConnectionOptions, "reconnect" | "waitOnFirstConnect">;
     readonly write?: (message: OutgoingMessage) => WriteResult;
@@ -13,6 +13,6 @@ interface NatsConsumerOptions extends ConsumerOptions<JsMsg> {
     readonly stream: string;
     readonly durable: string;
 }
-type Nats = Broker<NatsConsumerOptions>;
-declare function nats(options: NatsOptions): Nats;
-export { type HandleMessage, type HandlesMessages, MissingPackageError, Nats, type NatsConsumerOptions, type NatsOptions, type RunningConsumer, nats };
+export type Nats = Broker<NatsConsumerOptions>;
+export declare function nats(options: NatsOptions): Nats;
+export { type HandleMessage, type HandlesMessages, MissingPackageError, type NatsConsumerOptions, type NatsOptions, type RunningConsumer };

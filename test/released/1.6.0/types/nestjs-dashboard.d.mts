@@ -1,10 +1,10 @@
-import { DashboardAccess } from "./types-7bU_OyIX.cjs";
-import { DashboardOptions } from "./index-KjwFf04d.mjs";
+import { DashboardAccess } from "./types-e93dab67.cjs";
 import { OnModuleInit } from "@nestjs/common";
+import { DashboardOptions } from "./index-e0719972.mjs";
 interface JobsDashboardOptions extends Partial<Omit<DashboardOptions, "jobs" | "clock">> {
     readonly contextName?: string;
 }
-declare abstract class JobsDashboard implements OnModuleInit {
+export declare abstract class JobsDashboard implements OnModuleInit {
     readonly options: JobsDashboardOptions;
     private readonly jobsModules;
     private jobsDashboard;
@@ -13,4 +13,4 @@ declare abstract class JobsDashboard implements OnModuleInit {
     showJobs(request: object, response: object): Promise<void>;
     private makeJobsDashboard;
 }
-export { type DashboardAccess, JobsDashboard, type JobsDashboardOptions };
+export type { DashboardAccess, JobsDashboardOptions };

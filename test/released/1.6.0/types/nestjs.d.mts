@@ -1,9 +1,9 @@
-import { AcceptedHandler, AnyDefinition, BatchedJob, BatchingOptions, HealthOptions, Message, MessageDefinition, Payload, PayloadInput, RecurringIntervalOptions, RecurringOptions, RegisteredHandler, ReturnedByBatch, Transport, TypedMessage, Unit, scheduleOptions } from "./types-7bU_OyIX.cjs";
-import { ExecutorOptions, Jobs, JobsOptions } from "./index-CfQksfWe.mjs";
-import { RunningConsumer } from "./consumer-CwC-jhXt.mjs";
 import { EntityManager } from "@mikro-orm/core";
+import { AcceptedHandler, AnyDefinition, BatchedJob, BatchingOptions, HealthOptions, Message, MessageDefinition, Payload, PayloadInput, RecurringIntervalOptions, RecurringOptions, RegisteredHandler, ReturnedByBatch, Transport, TypedMessage, Unit, scheduleOptions } from "./types-e93dab67.cjs";
+import { ExecutorOptions, Jobs, JobsOptions } from "./index-f193bd8b.mjs";
+import "@nestjs/core";
 import { DynamicModule, FactoryProvider, ModuleMetadata } from "@nestjs/common";
-import { ModulesContainer } from "@nestjs/core";
+import { RunningConsumer } from "./consumer-e32cb1a5.mjs";
 interface HandleJobOptions {
     readonly transactional?: boolean;
     readonly contextName?: string;
@@ -26,8 +26,8 @@ type TakesEntityManager = {
     method(em: EntityManager, jobs: never): unknown;
 }["method"];
 type BatchMethod<D extends AnyDefinition> = TakesEntityManager & ((em: never, jobs: ReadonlyArray<BatchedJob<Payload<D>>>) => ReturnedByBatch<D>);
-declare function HandleJob<D extends AnyDefinition>(definition: D, options: JobOptions<D> & WithBatch<BatchedJob<Payload<D>>>): DecoratorOf<BatchMethod<D>>;
-declare function HandleJob<D extends AnyDefinition>(definition: D, options?: JobOptions<D> & NoBatch): DecoratorOf<AcceptedHandler<D, never>>;
+export declare function HandleJob<D extends AnyDefinition>(definition: D, options: JobOptions<D> & WithBatch<BatchedJob<Payload<D>>>): DecoratorOf<BatchMethod<D>>;
+export declare function HandleJob<D extends AnyDefinition>(definition: D, options?: JobOptions<D> & NoBatch): DecoratorOf<AcceptedHandler<D, never>>;
 interface ConsumeMessageOptions {
     readonly queue?: string;
     readonly stream?: string;
@@ -49,12 +49,12 @@ interface BrokerOptions extends Omit<ConsumeMessageOptions, "filter" | "config">
     readonly config?: unknown;
 }
 type ConsumerDecorator<Received> = DecoratorOf<(unit: Unit<never>, received: Received) => Promise<void> | void>;
-declare function ConsumeMessage<Output>(definition: MessageDefinition<never, Output>, options: BrokerOptions & WithBatch<TypedMessage<Output>>): ConsumerDecorator<Array<TypedMessage<Output>>>;
-declare function ConsumeMessage(options: BrokerOptions & WithBatch<Message>): ConsumerDecorator<Message[]>;
-declare function ConsumeMessage<Output>(definition: MessageDefinition<never, Output>, options: BrokerOptions & NoBatch): ConsumerDecorator<TypedMessage<Output>>;
-declare function ConsumeMessage(options: BrokerOptions & NoBatch): ConsumerDecorator<Message>;
-declare function getJobsToken(contextName?: string): typeof Jobs | string;
-declare function InjectJobs(contextName?: string): ParameterDecorator & PropertyDecorator;
+export declare function ConsumeMessage<Output>(definition: MessageDefinition<never, Output>, options: BrokerOptions & WithBatch<TypedMessage<Output>>): ConsumerDecorator<Array<TypedMessage<Output>>>;
+export declare function ConsumeMessage(options: BrokerOptions & WithBatch<Message>): ConsumerDecorator<Message[]>;
+export declare function ConsumeMessage<Output>(definition: MessageDefinition<never, Output>, options: BrokerOptions & NoBatch): ConsumerDecorator<TypedMessage<Output>>;
+export declare function ConsumeMessage(options: BrokerOptions & NoBatch): ConsumerDecorator<Message>;
+export declare function getJobsToken(contextName?: string): typeof Jobs | string;
+export declare function InjectJobs(contextName?: string): ParameterDecorator & PropertyDecorator;
 type ConsumerSettings = {
     readonly [Option in Exclude<keyof BrokerOptions, "contextName">]?: BrokerOptions[Option] | undefined;
 };
@@ -82,18 +82,18 @@ interface HasProviders {
         strict: false;
     }): unknown;
 }
-declare function handlersOf(module: HasProviders, contextName?: string): ReadonlyArray<RegisteredHandler<EntityManager>>;
+export declare function handlersOf(module: HasProviders, contextName?: string): ReadonlyArray<RegisteredHandler<EntityManager>>;
 interface JobsHealthResult {
     readonly status: "up" | "down";
     readonly problem?: string;
 }
-declare class JobsHealth {
+export declare class JobsHealth {
     #private;
     constructor(jobs: Pick<Jobs, "health">);
     check<Key extends string>(key: Key, options?: HealthOptions): Promise<Record<Key, JobsHealthResult>>;
 }
-declare class JobsModule {
+export declare class JobsModule {
     static forRoot(options?: JobsModuleOptions): DynamicModule;
     static forRootAsync(options: JobsModuleAsyncOptions): DynamicModule;
 }
-export { ConsumeMessage, type ConsumeMessageOptions, HandleJob, type HandleJobOptions, InjectJobs, JobsHealth, type JobsHealthResult, JobsModule, type JobsModuleAsyncOptions, type JobsModuleOptions, getJobsToken, handlersOf };
+export type { ConsumeMessageOptions, HandleJobOptions, JobsHealthResult, JobsModuleAsyncOptions, JobsModuleOptions };

@@ -1,8 +1,8 @@
-import { Telemetry } from "./types-7bU_OyIX.cjs";
-import "./index-CfQksfWe.cjs";
+import { Telemetry } from "./types-e93dab67.cjs";
+import "./index-f193bd8b.cjs";
 interface OpenTelemetryOptions {
     readonly continueTrace?: boolean;
     readonly baggage?: boolean;
 }
-declare function openTelemetry(options?: OpenTelemetryOptions): Telemetry;
-export { type OpenTelemetryOptions, openTelemetry };
+export declare function openTelemetry(options?: OpenTelemetryOptions): Telemetry;
+export type { OpenTelemetryOptions };

@@ -1,8 +1,8 @@
-import { Broker } from "./broker-DZtCEqfR.mjs";
-import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-CwC-jhXt.mjs";
-import { Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-7bU_OyIX.cjs";
-import { EntityManager } from "@mikro-orm/core";
+import { Broker } from "./broker-7ec826f8.mjs";
+import { ConsumerOptions, HandleMessage, HandlesMessages, RunningConsumer } from "./consumer-e32cb1a5.mjs";
+import "@mikro-orm/core";
 import { ConsumeMessage, Options, SocketOptions } from "amqplib";
+import { Logger, MissingPackageError, OutgoingMessage, WriteResult } from "./types-e93dab67.cjs";
 interface RabbitmqWriteResult extends WriteResult {
     readonly exchange?: string;
     readonly mandatory?: boolean;
@@ -18,6 +18,6 @@ interface RabbitmqConsumerOptions extends ConsumerOptions<ConsumeMessage> {
     readonly queue: string;
     readonly prefetch?: number;
 }
-type Rabbitmq = Broker<RabbitmqConsumerOptions>;
-declare function rabbitmq(options: RabbitmqOptions): Rabbitmq;
-export { type HandleMessage, type HandlesMessages, MissingPackageError, Rabbitmq, type RabbitmqConsumerOptions, type RabbitmqOptions, type RunningConsumer, rabbitmq };
+export type Rabbitmq = Broker<RabbitmqConsumerOptions>;
+export declare function rabbitmq(options: RabbitmqOptions): Rabbitmq;
+export { type HandleMessage, type HandlesMessages, MissingPackageError, type RabbitmqConsumerOptions, type RabbitmqOptions, type RunningConsumer };

@@ -1,3 +1,3 @@
-import { Webhook } from "./types-7bU_OyIX.cjs";
-declare function sendWebhook(webhook: Webhook): Promise<void>;
-export { type Webhook, sendWebhook };
+import { Webhook } from "./types-e93dab67.cjs";
+export declare function sendWebhook(webhook: Webhook): Promise<void>;
+export type { Webhook };

@@ -1,7 +1,7 @@
-import { AcceptedHandler, Admin, AnyDefinition, AttemptState, Clock, DeadLetters, Duration, Executor, ExecutorOptions as ExecutorOptions$1, Health, HealthOptions, InboxControl, InboxGrouping, JobHandler as JobHandler$1, JobMiddleware, JobOf as JobOf$1, JobQueries, JobState, JobStore, JobsError, JobsEvents, KeptDeadLetters, LimitControl, Logger, Message, OutboxControl, OutboxOptions, OutboxState, QueueControl, RecurringControl, RegisteredHandler, Relay, RelayOptions, RetryPolicy, ScopedJobs, StageResult, StepKind, StepState, Submission, Telemetry, TestBench, TraceHook, TransactionControl, WithoutScope, testBench } from "./types-7bU_OyIX.cjs";
-import { UnitOfWork } from "./unit-of-work-BHiT4GBy.cjs";
 import { EntityManager, EntitySchema, PrimaryKeyProp } from "@mikro-orm/core";
-interface UnitOfWorkOptions<Em = EntityManager> {
+import { AcceptedHandler, Admin, AnyDefinition, AttemptState, Clock, DeadLetters, Duration, Executor, ExecutorOptions as ExecutorOptions$1, Health, HealthOptions, InboxControl, InboxGrouping, JobHandler as JobHandler$1, JobMiddleware, JobOf as JobOf$1, JobQueries, JobState, JobStore, JobsError, JobsEvents, KeptDeadLetters, LimitControl, Logger, Message, OutboxControl, OutboxOptions, OutboxState, QueueControl, RecurringControl, RegisteredHandler, Relay, RelayOptions, RetryPolicy, ScopedJobs, StageResult, StepKind, StepState, Submission, Telemetry, TestBench, TraceHook, TransactionControl, WithoutScope, testBench } from "./types-e93dab67.cjs";
+import { UnitOfWork } from "./unit-of-work-e9193164.mjs";
+export interface UnitOfWorkOptions<Em = EntityManager> {
     readonly lease?: Duration;
     readonly maxFailures?: number;
     readonly retry?: Omit<RetryPolicy, "lifetime" | "timeouts">;
@@ -9,7 +9,7 @@ interface UnitOfWorkOptions<Em = EntityManager> {
     readonly busyCheckEvery?: Duration;
     readonly requestContext?: boolean | RequestContextHook<Em>;
 }
-interface UnitRequest<Em = EntityManager> {
+export interface UnitRequest<Em = EntityManager> {
     readonly em: Em;
     readonly message: Message | null;
     readonly consumer: string | null;
@@ -17,7 +17,7 @@ interface UnitRequest<Em = EntityManager> {
 type RequestContextHook<Em> = {
     enter(request: UnitRequest<Em>, next: () => Promise<unknown>): unknown;
 }["enter"];
-interface JobsOptions<Em extends EntityManager> {
+export interface JobsOptions<Em extends EntityManager> {
     readonly orm: {
         readonly em: Em;
     };
@@ -37,11 +37,11 @@ interface JobsOptions<Em extends EntityManager> {
 type NotInferred<T> = [
     T
 ][T extends unknown ? 0 : never];
-interface ExecutorOptions<Em extends EntityManager = EntityManager> extends ExecutorOptions$1 {
+export interface ExecutorOptions<Em extends EntityManager = EntityManager> extends ExecutorOptions$1 {
     readonly handlers: ReadonlyArray<RegisteredHandler<never>>;
     readonly middleware?: ReadonlyArray<JobMiddleware<Em>>;
 }
-interface JobsOutbox extends OutboxControl {
+export interface JobsOutbox extends OutboxControl {
     add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
 }
 type FlushingOutbox = {
@@ -51,7 +51,7 @@ type Messages = Message | readonly Message[];
 type OptionalInDoubles<Methods> = {
     [Name in keyof Partial<Methods>]: Methods[Name] | (Methods[Name] & void);
 };
-declare class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope {
+export declare class Jobs<Em extends EntityManager = EntityManager> extends WithoutScope {
     #private;
     readonly store: JobStore & JobQueries;
     readonly unitOfWork: Pick<UnitOfWork<Em>, "execute" | "consume" | "prune"> & OptionalInDoubles<Pick<UnitOfWork<Em>, "consumeBatch">>;
@@ -78,8 +78,8 @@ declare class Jobs<Em extends EntityManager = EntityManager> extends WithoutScop
     executor(options: ExecutorOptions<Em>): Executor<Em>;
     relay(options: RelayOptions): Relay;
 }
-type JobHandler<D extends AnyDefinition, Em = EntityManager> = JobHandler$1<D, Em>;
-type JobOf<D extends AnyDefinition, Em = EntityManager> = JobOf$1<D, Em>;
+export type JobHandler<D extends AnyDefinition, Em = EntityManager> = JobHandler$1<D, Em>;
+export type JobOf<D extends AnyDefinition, Em = EntityManager> = JobOf$1<D, Em>;
 declare const idempotencyStates: readonly [
     "in_progress",
     "completed"
@@ -365,10 +365,10 @@ declare class DurableRecurringJob {
     failureLimitKey: string | null;
     subject: string | null;
 }
-declare class ReadOnlyEntityError extends JobsError {
+export declare class ReadOnlyEntityError extends JobsError {
     readonly code = "READ_ONLY_ENTITY";
     readonly entity: string;
     constructor(entity: string);
 }
-declare const jobEntities: EntitySchema[];
-export { DurableExecutor, DurableIdempotencyClaim, DurableInboxContent, DurableInboxMessage, DurableJob, DurableJobAttempt, DurableJobAudit, DurableJobDependency, DurableJobLimitKey, DurableJobQueue, DurableJobStatistics, DurableJobStep, DurableOutboxMessage, DurableRecurringJob, ExecutorOptions, JobHandler, JobOf, Jobs, JobsOptions, JobsOutbox, ReadOnlyEntityError, UnitOfWorkOptions, UnitRequest, jobEntities };
+export declare const jobEntities: EntitySchema[];
+export { DurableExecutor, DurableIdempotencyClaim, DurableInboxContent, DurableInboxMessage, DurableJob, DurableJobAttempt, DurableJobAudit, DurableJobDependency, DurableJobLimitKey, DurableJobQueue, DurableJobStatistics, DurableJobStep, DurableOutboxMessage, DurableRecurringJob };

@@ -1,5 +1,5 @@
-declare function lockJobTables(schema?: string): string;
-declare const jobStates: readonly [
+export declare function lockJobTables(schema?: string): string;
+export declare const jobStates: readonly [
     "awaiting",
     "queued",
     "running",
@@ -8,20 +8,20 @@ declare const jobStates: readonly [
     "cancelled",
     "interrupted"
 ];
-type JobState = (typeof jobStates)[number];
-declare const activeStates: readonly [
+export type JobState = (typeof jobStates)[number];
+export declare const activeStates: readonly [
     "awaiting",
     "queued",
     "running"
 ];
-declare const finishedStates: readonly [
+export declare const finishedStates: readonly [
     "succeeded",
     "failed",
     "cancelled",
     "interrupted"
 ];
-type FinishedState = (typeof finishedStates)[number];
-declare const attemptStates: readonly [
+export type FinishedState = (typeof finishedStates)[number];
+export declare const attemptStates: readonly [
     "running",
     "succeeded",
     "failed",
@@ -29,9 +29,9 @@ declare const attemptStates: readonly [
     "interrupted",
     "snoozed"
 ];
-type AttemptState = (typeof attemptStates)[number];
-type OnInterrupt = "hold" | "requeue";
-declare const failureReasons: readonly [
+export type AttemptState = (typeof attemptStates)[number];
+export type OnInterrupt = "hold" | "requeue";
+export declare const failureReasons: readonly [
     "handler_error",
     "attempts_exhausted",
     "permanent_error",
@@ -46,7 +46,7 @@ declare const failureReasons: readonly [
     "instance_restart",
     "shutdown"
 ];
-type FailureReason = (typeof failureReasons)[number];
+export type FailureReason = (typeof failureReasons)[number];
 declare const units: readonly [
     readonly [
         604800000,
@@ -104,16 +104,16 @@ declare const units: readonly [
     ]
 ];
 type DurationUnit = (typeof units)[number][1][number];
-type Duration = number | `${number}${DurationUnit}` | `${number}${"w" | "d" | "h" | "m" | "min" | "s"}${number}${"d" | "h" | "m" | "min" | "s" | "ms"}` | `${number}${"week" | "day" | "hour" | "minute"}${"" | "s"}${number}${"day" | "hour" | "minute" | "second"}${"" | "s"}` | `${number}d${number}h${number}m` | `${number}h${number}m${number}s`;
-interface JobKey {
+export type Duration = number | `${number}${DurationUnit}` | `${number}${"w" | "d" | "h" | "m" | "min" | "s"}${number}${"d" | "h" | "m" | "min" | "s" | "ms"}` | `${number}${"week" | "day" | "hour" | "minute"}${"" | "s"}${number}${"day" | "hour" | "minute" | "second"}${"" | "s"}` | `${number}d${number}h${number}m` | `${number}h${number}m${number}s`;
+export interface JobKey {
     readonly scope: string;
     readonly id: string;
 }
-declare abstract class JobsError extends Error {
+export declare abstract class JobsError extends Error {
     abstract readonly code: string;
     constructor(message: string, options?: ErrorOptions);
 }
-declare class InvalidSubmissionError extends JobsError {
+export declare class InvalidSubmissionError extends JobsError {
     readonly code = "INVALID_SUBMISSION";
     readonly field: string;
     readonly rule: string;
@@ -122,7 +122,7 @@ declare class InvalidSubmissionError extends JobsError {
         message?: string;
     });
 }
-declare class InvalidOptionError extends JobsError {
+export declare class InvalidOptionError extends JobsError {
     readonly code = "INVALID_OPTION";
     readonly option: string;
     readonly rule: string;
@@ -132,108 +132,108 @@ declare class InvalidOptionError extends JobsError {
         advice?: string;
     });
 }
-declare class TransactionRequiredError extends JobsError {
+export declare class TransactionRequiredError extends JobsError {
     readonly code = "TRANSACTION_REQUIRED";
     constructor(what: string, advice: string);
 }
-declare class AmbientTransactionError extends JobsError {
+export declare class AmbientTransactionError extends JobsError {
     readonly code = "AMBIENT_TRANSACTION";
     readonly operation: string;
     constructor(operation: string, advice: string);
 }
-declare class TransactionEndedError extends JobsError {
+export declare class TransactionEndedError extends JobsError {
     readonly code = "TRANSACTION_ENDED";
     constructor(why: string, options?: ErrorOptions);
 }
-declare class TransactionControlError extends JobsError {
+export declare class TransactionControlError extends JobsError {
     readonly code = "TRANSACTION_CONTROL";
     readonly call: string;
     constructor(call: string);
 }
-declare class SavepointConflictError extends JobsError {
+export declare class SavepointConflictError extends JobsError {
     readonly code = "SAVEPOINT_CONFLICT";
-    constructor(subject: string, fate: "undone" | "kept");
+    constructor(subject: string, fate: "undone" | "kept" | "running");
 }
-declare class EntityManagerMismatchError extends JobsError {
+export declare class EntityManagerMismatchError extends JobsError {
     readonly code = "ENTITY_MANAGER_MISMATCH";
     constructor(explanation: string);
 }
-interface IdentityDifference {
+export interface IdentityDifference {
     readonly field: "name" | "version" | "payload" | "queue" | "maxAttempts" | "notBefore";
     readonly stored?: unknown;
     readonly submitted?: unknown;
 }
-declare class JobIdentityConflictError extends JobsError {
+export declare class JobIdentityConflictError extends JobsError {
     readonly code = "JOB_IDENTITY_CONFLICT";
     readonly key: JobKey;
     readonly differences: readonly IdentityDifference[];
     constructor(key: JobKey, differences: readonly IdentityDifference[]);
 }
-declare class ParentNotFoundError extends JobsError {
+export declare class ParentNotFoundError extends JobsError {
     readonly code = "PARENT_NOT_FOUND";
     readonly key: JobKey;
     readonly parentId: string;
     constructor(key: JobKey, parentId: string);
 }
-declare class AttemptMissingError extends JobsError {
+export declare class AttemptMissingError extends JobsError {
     readonly code = "ATTEMPT_MISSING";
     readonly key: JobKey;
     readonly attempt: number;
     constructor(key: JobKey, attempt: number);
 }
-declare class AttemptSettledError extends JobsError {
+export declare class AttemptSettledError extends JobsError {
     readonly code = "ATTEMPT_SETTLED";
     readonly key: JobKey;
     readonly attempt: number;
     constructor(key: JobKey, attempt: number, operation: string, since: string, options?: ErrorOptions);
 }
-declare class StaleAttemptError extends JobsError {
+export declare class StaleAttemptError extends JobsError {
     readonly code = "STALE_ATTEMPT";
     readonly key: JobKey;
     readonly attempt: number;
     constructor(key: JobKey, attempt: number);
 }
-declare class EntitiesNotRegisteredError extends JobsError {
+export declare class EntitiesNotRegisteredError extends JobsError {
     readonly code = "ENTITIES_NOT_REGISTERED";
     readonly entities: readonly string[];
     constructor(entities: readonly string[]);
 }
-declare class SchemaMissingError extends JobsError {
+export declare class SchemaMissingError extends JobsError {
     readonly code = "SCHEMA_MISSING";
     constructor(options?: ErrorOptions & Partial<Record<"missing" | "grants" | "defects", readonly string[]>> & {
         searched?: string;
     });
 }
-declare class UnsupportedDriverError extends JobsError {
+export declare class UnsupportedDriverError extends JobsError {
     readonly code = "UNSUPPORTED_DRIVER";
     readonly driver: string;
     constructor(driver: string);
 }
-declare class ConnectionTimeoutError extends JobsError {
+export declare class ConnectionTimeoutError extends JobsError {
     readonly code = "CONNECTION_TIMEOUT";
     constructor(operation: string, options?: ErrorOptions & {
         reason?: string;
     });
 }
-declare class ExecutorStalledError extends JobsError {
+export declare class ExecutorStalledError extends JobsError {
     readonly code = "EXECUTOR_STALLED";
     constructor(options?: ErrorOptions);
 }
-declare class InsertRefusedError extends JobsError {
+export declare class InsertRefusedError extends JobsError {
     readonly code = "INSERT_REFUSED";
     readonly key: JobKey;
     constructor(key: JobKey);
 }
-declare class UnsupportedDatabaseError extends JobsError {
+export declare class UnsupportedDatabaseError extends JobsError {
     readonly code = "UNSUPPORTED_DATABASE";
     readonly setting: string;
     constructor(setting: string, found: string, fix: string);
 }
-type Micros = number;
-interface Clock {
+export type Micros = number;
+export interface Clock {
     now(): Micros;
 }
-declare class CreationClock implements Clock {
+export declare class CreationClock implements Clock {
     #private;
     constructor(clock: Clock);
     now(): Micros;
@@ -248,21 +248,21 @@ declare class SettableClock implements Clock {
     set(now: Micros): void;
     restore(): void;
 }
-type Keep = "everything" | "job" | "nothing";
+export type Keep = "everything" | "job" | "nothing";
 interface StoredOptions {
     readonly queue: string;
     readonly priority: number;
     readonly maxAttempts: number;
     readonly onInterrupt: OnInterrupt;
 }
-interface JobFailure {
+export interface JobFailure {
     readonly id: string;
     readonly name: string;
     readonly state: "failed" | "interrupted";
     readonly reason: FailureReason;
     readonly message: string | null;
 }
-interface RetryPolicy {
+export interface RetryPolicy {
     readonly base?: Duration;
     readonly factor?: number;
     readonly cap?: Duration;
@@ -270,7 +270,7 @@ interface RetryPolicy {
     readonly lifetime?: Duration;
     readonly timeouts?: boolean;
 }
-interface ResolvedRetryPolicy {
+export interface ResolvedRetryPolicy {
     readonly baseMs: number;
     readonly factor: number;
     readonly capMs: number;
@@ -278,16 +278,16 @@ interface ResolvedRetryPolicy {
     readonly lifetimeMs: number | null;
     readonly timeouts?: true;
 }
-interface TraceContext {
+export interface TraceContext {
     readonly traceParent: string;
     readonly traceState?: string;
     readonly baggage?: string;
 }
-interface AttemptRef extends JobKey {
+export interface AttemptRef extends JobKey {
     readonly attempt: number;
     readonly token: string;
 }
-interface Attempt extends AttemptRef, StoredOptions {
+export interface Attempt extends AttemptRef, StoredOptions {
     readonly name: string;
     readonly version: string;
     readonly payload: string;
@@ -305,7 +305,7 @@ interface Attempt extends AttemptRef, StoredOptions {
     readonly unreadable?: string;
     readonly failure?: JobFailure;
 }
-interface RunningAttempt extends AttemptRef {
+export interface RunningAttempt extends AttemptRef {
     readonly name: string;
     readonly version: string;
     readonly queue: string;
@@ -313,11 +313,11 @@ interface RunningAttempt extends AttemptRef {
     readonly onInterrupt: OnInterrupt;
     readonly startedAt?: Micros;
 }
-interface Progress {
+export interface Progress {
     readonly value: number;
     readonly message: string | null;
 }
-type Settlement = AttemptRef & {
+export type Settlement = AttemptRef & {
     readonly progress: Progress | null;
 } & ({
     readonly outcome: "succeeded";
@@ -335,32 +335,32 @@ type Settlement = AttemptRef & {
     readonly outcome: "snoozed";
     readonly nextRunAt: Micros;
 });
-type SettlementOutcome = Settlement["outcome"];
-interface IdempotencyStore {
+export type SettlementOutcome = Settlement["outcome"];
+export interface IdempotencyStore {
     claimKey(attempt: AttemptRef, key: string, expiresAt: Micros): Promise<ClaimKeyAnswer>;
     completeKey(attempt: AttemptRef, key: string, value: string | null, expiresAt: Micros): Promise<"completed" | "lost">;
     releaseKey(attempt: AttemptRef, key: string): Promise<void>;
     pruneKeys(limit: number): Promise<number>;
 }
-type ClaimKeyAnswer = {
+export type ClaimKeyAnswer = {
     readonly answer: "claimed" | "in_progress" | "lost";
 } | {
     readonly answer: "completed";
     readonly value: string | null;
 };
-interface DedupeOptions {
+export interface DedupeOptions {
     readonly key: string;
     readonly while?: "active" | "waiting";
     readonly replace?: boolean;
     readonly maxDelay?: Duration;
 }
-interface Dedupe {
+export interface Dedupe {
     readonly key: string;
     readonly while: "active" | "waiting";
     readonly replace: boolean;
     readonly maxDelayMs: number | null;
 }
-interface JobSnapshot extends JobKey, StoredOptions {
+export interface JobSnapshot extends JobKey, StoredOptions {
     readonly name: string;
     readonly version: string;
     readonly queue: string;
@@ -392,7 +392,7 @@ interface JobSnapshot extends JobKey, StoredOptions {
     readonly finishedAt: Date | null;
     readonly revision: number;
 }
-interface AttemptSnapshot extends JobKey {
+export interface AttemptSnapshot extends JobKey {
     readonly attempt: number;
     readonly state: AttemptState;
     readonly executorId: string;
@@ -409,13 +409,13 @@ interface AttemptSnapshot extends JobKey {
     readonly startedAt: Date;
     readonly endedAt: Date | null;
 }
-type Matched = "none" | "identity" | "uniqueKey";
-interface StageResult {
+export type Matched = "none" | "identity" | "uniqueKey";
+export interface StageResult {
     readonly job: JobSnapshot;
     readonly created: boolean;
     readonly matched: Matched;
 }
-interface JobDetails extends JobSnapshot {
+export interface JobDetails extends JobSnapshot {
     readonly payload: string;
     readonly repairedPayload: string | null;
     readonly result?: string;
@@ -427,16 +427,16 @@ interface JobDetails extends JobSnapshot {
     readonly failure?: JobFailure;
     readonly copyOf?: string;
 }
-interface JobFamily {
+export interface JobFamily {
     readonly jobs: readonly JobSnapshot[];
     readonly edges: readonly JobEdge[];
     readonly isMore: boolean;
 }
-interface JobEdge {
+export interface JobEdge {
     readonly parentId: JobKey["id"];
     readonly childId: JobKey["id"];
 }
-declare const auditActions: readonly [
+export declare const auditActions: readonly [
     "cancel",
     "retry",
     "resurrect",
@@ -460,8 +460,8 @@ declare const auditActions: readonly [
     "discard_message",
     "replay_message"
 ];
-type AuditAction = (typeof auditActions)[number];
-interface AuditEntry {
+export type AuditAction = (typeof auditActions)[number];
+export interface AuditEntry {
     readonly id: string;
     readonly at: Date;
     readonly actor: string;
@@ -472,7 +472,7 @@ interface AuditEntry {
     readonly callId: string | null;
     readonly details: Readonly<Record<string, unknown>>;
 }
-interface AuditFilter {
+export interface AuditFilter {
     readonly actors?: readonly string[];
     readonly actions?: readonly AuditAction[];
     readonly scope?: string;
@@ -481,17 +481,17 @@ interface AuditFilter {
     readonly from?: Date;
     readonly before?: Date;
 }
-interface DoneBy {
+export interface DoneBy {
     readonly actor?: string | undefined;
     readonly callId?: string | undefined;
 }
-interface BulkCall {
+export interface BulkCall {
     readonly actor: string;
     readonly action: AuditAction;
     readonly scope: string | null;
     readonly details: Readonly<Record<string, unknown>>;
 }
-interface AuditQueries {
+export interface AuditQueries {
     noteCall?(call: BulkCall): Promise<string | null>;
     audit?(filter: AuditFilter, page: {
         readonly after: string | null;
@@ -499,12 +499,12 @@ interface AuditQueries {
     }): Promise<AuditAnswer>;
     pruneAudit?(before: Micros, limit: number): Promise<number>;
 }
-interface AuditAnswer {
+export interface AuditAnswer {
     readonly entries: readonly AuditEntry[];
     readonly next: string | null;
     readonly searchedTo: Micros | null;
 }
-interface AttemptNumbers {
+export interface AttemptNumbers {
     readonly started: number;
     readonly succeeded: number;
     readonly failed: number;
@@ -512,37 +512,37 @@ interface AttemptNumbers {
     readonly waitMs: Quantiles;
     readonly runMs: Quantiles;
 }
-interface Quantiles {
+export interface Quantiles {
     readonly p50: number | null;
     readonly p95: number | null;
     readonly p99: number | null;
 }
-interface DefinitionNumbers extends AttemptNumbers {
+export interface DefinitionNumbers extends AttemptNumbers {
     readonly queue: string | null;
     readonly name: string | null;
     readonly version: string | null;
 }
-interface PeriodNumbers extends AttemptNumbers {
+export interface PeriodNumbers extends AttemptNumbers {
     readonly since: Date;
 }
-interface Statistics {
+export interface Statistics {
     readonly total: AttemptNumbers;
     readonly definitions: readonly DefinitionNumbers[];
     readonly periods: readonly PeriodNumbers[];
 }
-interface PeriodCounts {
+export interface PeriodCounts {
     readonly since: Micros;
     readonly executorId: string;
     readonly definitions: readonly DefinitionCounts[];
 }
-type DefinitionCounts = AttemptCounts & Pick<DefinitionNumbers, "queue" | "name" | "version">;
-interface StatisticsQueries {
+export type DefinitionCounts = AttemptCounts & Pick<DefinitionNumbers, "queue" | "name" | "version">;
+export interface StatisticsQueries {
     writeStatistics?(counts: PeriodCounts): Promise<void>;
     statistics?(from: Micros, before: Micros): Promise<PeriodCounts[]>;
     pruneStatistics?(before: Micros, limit?: number): Promise<number | void>;
 }
-type Buckets = Record<number, number>;
-interface AttemptCounts {
+export type Buckets = Record<number, number>;
+export interface AttemptCounts {
     started: number;
     succeeded: number;
     failed: number;
@@ -550,7 +550,7 @@ interface AttemptCounts {
     readonly wait: Buckets;
     readonly run: Buckets;
 }
-interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, StatisticsQueries {
+export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, StatisticsQueries {
     attempts(key: JobKey): Promise<AttemptSnapshot[]>;
     list(filter: JobFilter, page: {
         readonly after: ListPosition | null;
@@ -565,34 +565,34 @@ interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, Statist
         readonly onlyActive: boolean;
     }): Promise<ExecutorSnapshot[]>;
 }
-type ListedQueries = Pick<JobQueries, "list" | "search" | "searchBriefly">;
-interface ListPosition {
+export type ListedQueries = Pick<JobQueries, "list" | "search" | "searchBriefly">;
+export interface ListPosition {
     readonly createdAt: Micros;
     readonly scope: string;
     readonly id: string;
 }
-interface ListedJob {
+export interface ListedJob {
     readonly job: JobSnapshot;
     readonly position: ListPosition;
 }
-interface JobCount {
+export interface JobCount {
     readonly queue: string;
     readonly name: string;
     readonly version: string;
     readonly state: JobState;
     readonly count: number;
 }
-interface ReasonCount {
+export interface ReasonCount {
     readonly reason: FailureReason;
     readonly count: number;
 }
-interface Backlog {
+export interface Backlog {
     readonly queue: string;
     readonly due: number;
     readonly isMore?: boolean;
     readonly lag: Micros;
 }
-interface ExecutorSnapshot {
+export interface ExecutorSnapshot {
     readonly id: string;
     readonly name: string;
     readonly host: string;
@@ -611,7 +611,7 @@ interface ExecutorSnapshot {
     readonly running: number;
     readonly problems?: readonly ExecutorProblem[];
 }
-interface JobFilter {
+export interface JobFilter {
     readonly scope?: string;
     readonly states?: readonly JobState[];
     readonly queues?: readonly string[];
@@ -640,8 +640,8 @@ declare const searchedTexts: readonly [
     "error",
     "payload"
 ];
-type SearchedText = (typeof searchedTexts)[number];
-interface OperatorQueries {
+export type SearchedText = (typeof searchedTexts)[number];
+export interface OperatorQueries {
     search?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
     searchBriefly?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
     find?(id: string): Promise<JobSnapshot[]>;
@@ -653,33 +653,33 @@ declare const jobOrders: readonly [
     "ended",
     "due"
 ];
-type JobOrder = (typeof jobOrders)[number];
-interface SearchRequest {
+export type JobOrder = (typeof jobOrders)[number];
+export interface SearchRequest {
     readonly order: JobOrder;
     readonly after: SearchPosition | null;
     readonly limit: number;
     readonly examine: number | null;
 }
-type BriefJob = Pick<JobSnapshot, "scope" | "id" | "name" | "version" | "state" | "failureReason" | "lastErrorMessage" | "finishedAt">;
-interface SearchAnswer<Job = JobSnapshot> {
+export type BriefJob = Pick<JobSnapshot, "scope" | "id" | "name" | "version" | "state" | "failureReason" | "lastErrorMessage" | "finishedAt">;
+export interface SearchAnswer<Job = JobSnapshot> {
     readonly jobs: readonly Job[];
     readonly next: SearchPosition | null;
     readonly searchedTo: Micros | null;
 }
-interface SearchPosition {
+export interface SearchPosition {
     readonly at: Micros;
     readonly createdAt: Micros;
     readonly scopeHash: string;
     readonly id: string;
 }
-interface LaneQueries {
+export interface LaneQueries {
     lanes?(isAsked?: (lane: Pick<Lane, "queue" | "name" | "version">) => boolean, late?: AbortSignal): Promise<LaneList>;
     countOrphans?(upTo: number): Promise<number>;
     countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
     countBefore?(key: JobKey, isCounted: (lane: Pick<Lane, "queue" | "name" | "version">) => boolean, upTo: number): Promise<BoundedCount>;
     awaitedParents?(key: JobKey): Promise<AwaitedParent[]>;
 }
-interface Lane {
+export interface Lane {
     readonly queue: string;
     readonly name: string;
     readonly version: string;
@@ -689,46 +689,46 @@ interface Lane {
     readonly hasMoreScheduled: boolean;
     readonly firstDueAt: Date;
 }
-interface LaneList {
+export interface LaneList {
     readonly lanes: readonly Lane[];
     readonly isMore: boolean;
 }
-interface BoundedCount {
+export interface BoundedCount {
     readonly count: number;
     readonly isMore: boolean;
 }
-interface AwaitedParent {
+export interface AwaitedParent {
     readonly id: string;
     readonly state: JobState | null;
 }
-type StateCounts = Readonly<Record<JobState | "scheduled" | "retrying", BoundedCount>>;
-interface ExecutorProblem {
+export type StateCounts = Readonly<Record<JobState | "scheduled" | "retrying", BoundedCount>>;
+export interface ExecutorProblem {
     readonly code: string;
     readonly message: string;
 }
-interface QueueSettings {
+export interface QueueSettings {
     readonly name: string;
     readonly isPaused: boolean;
     readonly maxRunning: number | null;
     readonly changedBy: string | null;
     readonly updatedAt: Date;
 }
-interface QueueStore {
+export interface QueueStore {
     setQueuePaused(name: string, isPaused: boolean, actor: string | null): Promise<void>;
     setQueueLimit(name: string, maxRunning: number | null, actor: string | null): Promise<void>;
     queueSettings(): Promise<QueueSettings[]>;
 }
-interface Logger {
+export interface Logger {
     info(fields: LogFields, message: string): void;
     warn(fields: LogFields, message: string): void;
     error(fields: LogFields, message: string): void;
 }
-interface LogFields {
+export interface LogFields {
     readonly event: string;
     readonly error?: unknown;
     readonly [field: string]: unknown;
 }
-interface StandardSchema<Input = unknown, Output = Input> {
+export interface StandardSchema<Input = unknown, Output = Input> {
     readonly "~standard": {
         readonly version: 1;
         readonly vendor: string;
@@ -762,17 +762,17 @@ type SchemaTypes<S> = S extends {
         readonly types?: infer T;
     };
 } ? NonNullable<T> : unknown;
-interface LimitOptions<Payload = never> {
+export interface LimitOptions<Payload = never> {
     readonly key?: (payload: Payload) => string | null;
     readonly concurrency?: number;
     readonly rate?: RateLimit;
     readonly ordered?: boolean;
 }
-interface RateLimit {
+export interface RateLimit {
     readonly max: number;
     readonly per: Duration;
 }
-interface Limit {
+export interface Limit {
     readonly concurrency: number | null;
     readonly rate: {
         readonly max: number;
@@ -787,7 +787,7 @@ interface LimitKeys {
     readonly limitKey?: string;
     readonly failureLimitKey?: string;
 }
-interface SubmissionOptions {
+export interface SubmissionOptions {
     readonly scope?: string;
     readonly queue?: string;
     readonly priority?: number;
@@ -803,7 +803,7 @@ interface SubmissionOptions {
     readonly after?: ReadonlyArray<JobKey>;
     readonly trace?: TraceContext | null;
 }
-type Identity = {
+export type Identity = {
     readonly id?: string;
     readonly notBefore?: Date | null;
     readonly delay?: never;
@@ -812,7 +812,7 @@ type Identity = {
     readonly notBefore?: null;
     readonly delay?: Duration;
 };
-interface Submission<Name extends string = string> extends JobKey, StoredOptions, LimitKeys {
+export interface Submission<Name extends string = string> extends JobKey, StoredOptions, LimitKeys {
     readonly name: Name;
     readonly version: string;
     readonly payload: string;
@@ -828,10 +828,10 @@ interface Submission<Name extends string = string> extends JobKey, StoredOptions
     readonly after: readonly string[];
     readonly trace: TraceContext | null;
 }
-type TraceHook = () => TraceContext | undefined;
-type Overlap = "queue" | "skip";
-type JobTemplate = Pick<Submission, "scope" | "name" | "version" | "payload" | keyof StoredOptions | "timeoutMs" | "retryPolicy" | "lifetimeMs" | "metadata" | "subject" | "limitKey" | "failureLimitKey">;
-interface RecurringJob extends JobKey {
+export type TraceHook = () => TraceContext | undefined;
+export type Overlap = "queue" | "skip";
+export type JobTemplate = Pick<Submission, "scope" | "name" | "version" | "payload" | keyof StoredOptions | "timeoutMs" | "retryPolicy" | "lifetimeMs" | "metadata" | "subject" | "limitKey" | "failureLimitKey">;
+export interface RecurringJob extends JobKey {
     readonly cron: string;
     readonly timeZone: string;
     readonly template: JobTemplate;
@@ -844,8 +844,8 @@ interface RecurringJob extends JobKey {
     readonly lastJobId?: string | null;
     readonly unreadable?: string;
 }
-type RecurringUpsert = Omit<RecurringJob, "lastFireAt" | "isPaused" | "lastState" | "lastJobId" | "unreadable"> & {};
-interface Firing {
+export type RecurringUpsert = Omit<RecurringJob, "lastFireAt" | "isPaused" | "lastState" | "lastJobId" | "unreadable"> & {};
+export interface Firing {
     readonly key: JobKey;
     readonly expected: Micros;
     readonly next: Micros | null;
@@ -855,14 +855,14 @@ interface FireAnswer {
     readonly won: boolean;
     readonly created: number;
 }
-interface Resumption extends Pick<RecurringJob, "cron" | "timeZone"> {
+export interface Resumption extends Pick<RecurringJob, "cron" | "timeZone"> {
     readonly next: Micros | null;
 }
-interface PutBack extends Pick<RecurringJob, "cron" | "timeZone"> {
+export interface PutBack extends Pick<RecurringJob, "cron" | "timeZone"> {
     readonly after: Micros;
     readonly next: Micros;
 }
-interface RecurringStore {
+export interface RecurringStore {
     upsertRecurring(job: RecurringUpsert): Promise<void>;
     replaceRecurring(scope: string, jobs: readonly RecurringUpsert[]): Promise<string[]>;
     getRecurring(key: JobKey): Promise<RecurringJob | null>;
@@ -883,29 +883,29 @@ interface RecurringStore {
     putBack?(schedule: PutBack): Promise<number>;
     runRecurringNow(key: JobKey, by?: DoneBy): Promise<JobSnapshot | null>;
 }
-type Missed = "one" | "none" | {
+export type Missed = "one" | "none" | {
     readonly upTo: number;
 };
-type CancelAnswer = "cancelled" | "requested" | "finished" | "not_found";
-type RetryAnswer = "queued" | "awaiting" | "no_starts_left" | "not_finished" | "succeeded" | "parents_not_succeeded" | "not_found";
-type ResurrectAnswer = Exclude<RetryAnswer, "no_starts_left">;
-type MarkSucceededAnswer = "succeeded" | "cancelled" | "not_finished" | "not_found";
-type RescheduleAnswer = "rescheduled" | "not_waiting" | "not_found";
-type RunNowAnswer = "due" | "not_queued" | "not_found";
+export type CancelAnswer = "cancelled" | "requested" | "finished" | "not_found";
+export type RetryAnswer = "queued" | "awaiting" | "no_starts_left" | "not_finished" | "succeeded" | "parents_not_succeeded" | "not_found";
+export type ResurrectAnswer = Exclude<RetryAnswer, "no_starts_left">;
+export type MarkSucceededAnswer = "succeeded" | "cancelled" | "not_finished" | "not_found";
+export type RescheduleAnswer = "rescheduled" | "not_waiting" | "not_found";
+export type RunNowAnswer = "due" | "not_queued" | "not_found";
 interface Repairs {
     repair?(key: JobKey, how: Repair): Promise<RepairAnswer>;
 }
-interface Repair extends DoneBy {
+export interface Repair extends DoneBy {
     readonly repair?: Pick<Submission, "name" | "version" | "payload" | "limitKey" | "failureLimitKey">;
     readonly priority?: number;
     readonly queue?: string;
 }
-type RepairAnswer = "repaired" | "not_waiting" | "not_found";
-type Resurrection = Repair;
+export type RepairAnswer = "repaired" | "not_waiting" | "not_found";
+export type Resurrection = Repair;
 interface Conditional {
     readonly onlyIf?: JobFilter | undefined;
 }
-interface BulkChanges {
+export interface BulkChanges {
     cancelAll?(keys: readonly JobKey[], how: {
         readonly reason?: string;
     } & DoneBy & Conditional): Promise<CancelAnswer[]>;
@@ -913,20 +913,20 @@ interface BulkChanges {
     resurrectAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
     returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }
-type FamilyReturn = ({
+export type FamilyReturn = ({
     readonly budget: "rest";
     readonly at?: Micros;
 } & DoneBy) | ({
     readonly budget: "fresh";
 } & Resurrection);
-interface FamilyAnswer {
+export interface FamilyAnswer {
     readonly answer: RetryAnswer;
     readonly children: ReadonlyArray<JobKey & {
         readonly state: "queued" | "awaiting";
     }>;
 }
-type ReturnAnswer = "queued" | "awaiting" | null;
-declare class RepairMismatchError extends JobsError {
+export type ReturnAnswer = "queued" | "awaiting" | null;
+export declare class RepairMismatchError extends JobsError {
     readonly code = "REPAIR_MISMATCH";
     readonly key: JobKey;
     readonly stored: DefinitionName;
@@ -937,33 +937,33 @@ interface DefinitionName {
     readonly name: string;
     readonly version: string;
 }
-declare class UpdateRefusedError extends JobsError {
+export declare class UpdateRefusedError extends JobsError {
     readonly code = "UPDATE_REFUSED";
     readonly key: JobKey;
     constructor(key: JobKey);
 }
-declare class QueryTooSlowError extends JobsError {
+export declare class QueryTooSlowError extends JobsError {
     readonly code = "QUERY_TOO_SLOW";
     readonly operation: string;
     constructor(operation: string, options?: ErrorOptions);
 }
-interface PrunePolicy {
+export interface PrunePolicy {
     readonly finishedBefore: Readonly<Record<FinishedState, Micros | null>>;
     readonly executorsBefore: Micros;
     readonly limit: number;
 }
-interface PruneAnswer {
+export interface PruneAnswer {
     readonly jobs: number;
     readonly executors: number;
 }
-interface DueLane {
+export interface DueLane {
     readonly queue: string;
     readonly name: string;
     readonly version: string;
     readonly priority: number;
     readonly count: number;
 }
-type StoreHint = {
+export type StoreHint = {
     readonly kind: "due";
     readonly lanes?: readonly DueLane[];
 } | {
@@ -988,7 +988,7 @@ declare const suspicions: readonly [
     "last_start"
 ];
 type Suspicion = (typeof suspicions)[number];
-interface JobStore extends BulkChanges, Repairs {
+export interface JobStore extends BulkChanges, Repairs {
     readonly capabilities: StoreCapabilities;
     submit(submissions: readonly Submission[]): Promise<StageResult[]>;
     register(executor: ExecutorRegistration): Promise<void>;
@@ -1028,10 +1028,10 @@ interface JobStore extends BulkChanges, Repairs {
     subscribe(listener: (hint: StoreHint) => void): () => Promise<void>;
     offerSlots?(offer: SlotOffer): () => void;
 }
-interface StoreCapabilities {
+export interface StoreCapabilities {
     readonly wakeUp: "none" | "local" | "everywhere";
 }
-type RenewAnswer = {
+export type RenewAnswer = {
     readonly answer: "renewed";
     readonly attempts: ReadonlyArray<{
         readonly token: string;
@@ -1040,7 +1040,7 @@ type RenewAnswer = {
 } | {
     readonly answer: "lapsed";
 };
-interface ClaimRequest {
+export interface ClaimRequest {
     readonly executorId: string;
     readonly definitions: ReadonlyArray<{
         readonly name: string;
@@ -1051,66 +1051,66 @@ interface ClaimRequest {
     readonly lanes?: readonly DueLane[];
     readonly maxSuspicion?: Suspicion | undefined;
 }
-interface ClaimAnswer {
+export interface ClaimAnswer {
     readonly attempts: Attempt[];
     readonly nextDueAt: Micros | null;
     readonly isHeldBack: boolean;
 }
-interface ProgressReport extends AttemptRef, Progress {
+export interface ProgressReport extends AttemptRef, Progress {
 }
-type AttemptStatus = "active" | "cancel_requested" | "ended";
-interface ProgressAnswer {
+export type AttemptStatus = "active" | "cancel_requested" | "ended";
+export interface ProgressAnswer {
     readonly status: AttemptStatus;
     readonly written: boolean;
 }
 type NotEnded = "lost" | "attempt_missing" | "locked";
-type SettleAnswer = {
+export type SettleAnswer = {
     readonly answer: "settled";
     readonly state: JobState;
 } | {
     readonly answer: NotEnded;
 };
-type ReleaseAnswer = "released" | "cancelled" | NotEnded;
-interface Recovery {
+export type ReleaseAnswer = "released" | "cancelled" | NotEnded;
+export interface Recovery {
     readonly requeue: "declared" | "always" | "never";
     readonly reason: FailureReason;
 }
-type RecoverAnswer = "queued" | "interrupted" | "cancelled" | NotEnded;
-interface RunningFilter {
+export type RecoverAnswer = "queued" | "interrupted" | "cancelled" | NotEnded;
+export interface RunningFilter {
     readonly executorId?: string;
     readonly unleased?: boolean;
     readonly withStartedAt?: boolean;
     readonly limit: number;
 }
-interface ResolveAnswer {
+export interface ResolveAnswer {
     readonly queued: number;
     readonly cancelled: number;
 }
-interface ExecutorRegistration {
+export interface ExecutorRegistration {
     readonly id: string;
     readonly name: string;
     readonly host: string;
     readonly leaseUntil: Micros | null;
     readonly metadata: Readonly<Record<string, unknown>>;
 }
-interface RecoverLapsedAnswer {
+export interface RecoverLapsedAnswer {
     readonly lapsed: readonly string[];
     readonly recovered: readonly Recovered[];
     readonly nextLapseAt?: Micros;
 }
-interface Recovered {
+export interface Recovered {
     readonly attempt: RunningAttempt;
     readonly state: "queued" | "interrupted" | "cancelled";
 }
-type SlotOffer = (job: Pick<DueLane, "queue" | "name" | "version">) => OfferedSlot | null;
-interface OfferedSlot {
+export type SlotOffer = (job: Pick<DueLane, "queue" | "name" | "version">) => OfferedSlot | null;
+export interface OfferedSlot {
     readonly executorId: string;
     readonly token: string;
     begin(attempt: Attempt): void;
     free(): void;
     doubt(): void;
 }
-declare class ManualClock implements Clock {
+export declare class ManualClock implements Clock {
     #private;
     constructor(start?: Date);
     now(): Micros;
@@ -1118,25 +1118,25 @@ declare class ManualClock implements Clock {
     advance(ms: number): void;
     set(now: Micros): void;
 }
-interface Harness {
+export interface Harness {
     readonly name: string;
     readonly abilities: readonly Ability[];
     create(): Promise<Subject>;
 }
-declare const abilities: readonly [
+export declare const abilities: readonly [
     "severalHandles",
     "deleteAttempt",
     "deleteJob",
     "wakeUp"
 ];
-type Ability = (typeof abilities)[number] | "keep";
-interface Handle {
+export type Ability = (typeof abilities)[number] | "keep";
+export interface Handle {
     readonly store: JobStore & JobQueries;
     readonly queues: QueueStore;
     readonly recurring: RecurringStore;
     readonly idempotency: IdempotencyStore;
 }
-interface Subject extends Handle {
+export interface Subject extends Handle {
     readonly clock: ManualClock;
     open?(clock?: Clock): Promise<Handle>;
     readonly faults?: {
@@ -1145,16 +1145,16 @@ interface Subject extends Handle {
     };
     close(): Promise<void>;
 }
-interface Fact {
+export interface Fact {
     readonly title: string;
     readonly needs: readonly Ability[];
     readonly run: (harness: Harness) => Promise<void>;
 }
-interface FactGroup {
+export interface FactGroup {
     readonly subject: string;
     readonly facts: readonly Fact[];
 }
-interface FactContext extends Handle {
+export interface FactContext extends Handle {
     readonly clock: ManualClock;
     open(clock?: Clock): Promise<Handle>;
     handles(count: number): Promise<Handle[]>;
@@ -1162,34 +1162,34 @@ interface FactContext extends Handle {
     deleteJob(key: JobKey): Promise<void>;
 }
 type FactBody = (on: FactContext) => Promise<void>;
-declare function fact(title: string, body: FactBody): Fact;
-declare function fact(title: string, requirements: {
+export declare function fact(title: string, body: FactBody): Fact;
+export declare function fact(title: string, requirements: {
     readonly needs: readonly Ability[];
 }, body: FactBody): Fact;
-declare function group$1(subject: string, facts: ReadonlyArray<Fact | readonly Fact[]>): FactGroup;
-declare const factGroups: readonly FactGroup[];
-declare const facts: readonly Fact[];
-interface BoundFact {
+export declare function group(subject: string, facts: ReadonlyArray<Fact | readonly Fact[]>): FactGroup;
+export declare const factGroups: readonly FactGroup[];
+export declare const facts: readonly Fact[];
+export interface BoundFact {
     readonly title: string;
     readonly leftOut: string | null;
     readonly run: () => Promise<void>;
 }
-interface FactsOptions {
+export interface FactsOptions {
     readonly timeLimit?: Duration;
 }
-declare function factsOn(harness: Harness, facts?: readonly Fact[], { timeLimit }?: FactsOptions): BoundFact[];
-interface FactResult {
+export declare function factsOn(harness: Harness, facts?: readonly Fact[], { timeLimit }?: FactsOptions): BoundFact[];
+export interface FactResult {
     readonly title: string;
     readonly outcome: "holds" | "fails" | "left out";
     readonly why: unknown;
 }
-interface RunOptions extends FactsOptions {
+export interface RunOptions extends FactsOptions {
     readonly only?: string | RegExp;
 }
-declare function runFacts(harness: Harness, { only, ...options }?: RunOptions): Promise<FactResult[]>;
-declare function report({ name }: Harness, results: readonly FactResult[]): string;
+export declare function runFacts(harness: Harness, { only, ...options }?: RunOptions): Promise<FactResult[]>;
+export declare function report({ name }: Harness, results: readonly FactResult[]): string;
 type ResultOption = StandardSchema | true;
-declare class NoResultError extends JobsError {
+export declare class NoResultError extends JobsError {
     readonly code = "NO_RESULT";
     readonly key: JobKey;
     readonly state: JobState | null;
@@ -1197,7 +1197,7 @@ declare class NoResultError extends JobsError {
 }
 declare const types: unique symbol;
 declare const resultTypes: unique symbol;
-interface JobDefinition<Input, Output = Input, Name extends string = string> {
+export interface JobDefinition<Input, Output = Input, Name extends string = string> {
     readonly name: Name;
     readonly version: string;
     create(payload: Input, options?: SubmissionOptions & Identity): Submission<Name>;
@@ -1210,20 +1210,20 @@ interface JobDefinition<Input, Output = Input, Name extends string = string> {
         readonly output: Output;
     };
 }
-interface JobDefinitionWithResult<Input, Output, Returned, Result, Name extends string = string> extends JobDefinition<Input, Output, Name> {
+export interface JobDefinitionWithResult<Input, Output, Returned, Result, Name extends string = string> extends JobDefinition<Input, Output, Name> {
     readonly result: ResultOption;
     readonly [resultTypes]?: {
         readonly input: Returned;
         readonly output: Result;
     };
 }
-type AnyDefinition = JobDefinition<any, any>;
-type PayloadInput<D> = D extends {
+export type AnyDefinition = JobDefinition<any, any>;
+export type PayloadInput<D> = D extends {
     readonly [types]?: {
         readonly input: infer I;
     };
 } ? I : never;
-type Payload<D> = D extends {
+export type Payload<D> = D extends {
     readonly [types]?: {
         readonly output: infer O;
     };
@@ -1237,52 +1237,52 @@ type Returned<D, Otherwise> = {
 }[D extends {
     readonly result: ResultOption;
 } ? "result" : "none"];
-type ReturnedByBatch<D, Results = ReadonlyArray<Returned<D, never>>> = D extends {
+export type ReturnedByBatch<D, Results = ReadonlyArray<Returned<D, never>>> = D extends {
     readonly result: ResultOption;
 } ? Results | Promise<Results> : unknown;
-type JobResult<D> = D extends HasResult<infer O> ? O : never;
+export type JobResult<D> = D extends HasResult<infer O> ? O : never;
 interface HasResult<Output> {
     readonly result: ResultOption;
     readonly [resultTypes]?: {
         readonly output: Output;
     };
 }
-declare const sendMail: JobDefinition<unknown, unknown, "mail.send">;
-declare const buildReport: JobDefinition<unknown, unknown, "report.build">;
-declare const theExecutor = "executor-1";
-type SubmissionGiven = SubmissionOptions & {
+export declare const sendMail: JobDefinition<unknown, unknown, "mail.send">;
+export declare const buildReport: JobDefinition<unknown, unknown, "report.build">;
+export declare const theExecutor = "executor-1";
+export type SubmissionGiven = SubmissionOptions & {
     readonly definition?: AnyDefinition;
     readonly payload?: unknown;
     readonly json?: string;
     readonly id?: string;
     readonly notBefore?: Date;
 };
-declare function aSubmission(given?: SubmissionGiven): Submission;
-declare function someSubmissions(count: number, given?: Omit<SubmissionGiven, "id">): Submission[];
-declare function aClaim(request?: Partial<ClaimRequest>): ClaimRequest;
-declare function anExecutor(registration?: Partial<ExecutorRegistration>): ExecutorRegistration;
-declare function aReport(attempt: AttemptRef, value: number, message?: string | null): ProgressReport;
+export declare function aSubmission(given?: SubmissionGiven): Submission;
+export declare function someSubmissions(count: number, given?: Omit<SubmissionGiven, "id">): Submission[];
+export declare function aClaim(request?: Partial<ClaimRequest>): ClaimRequest;
+export declare function anExecutor(registration?: Partial<ExecutorRegistration>): ExecutorRegistration;
+export declare function aReport(attempt: AttemptRef, value: number, message?: string | null): ProgressReport;
 interface SettlementGiven {
     readonly progress?: Progress | null;
 }
-declare function succeeded(attempt: AttemptRef, { progress, resultRef }?: SettlementGiven & {
+export declare function succeeded(attempt: AttemptRef, { progress, resultRef }?: SettlementGiven & {
     readonly resultRef?: string | null;
 }): Settlement;
 type EndGiven = SettlementGiven & Partial<Pick<Settlement & {
     outcome: "failed";
 }, "failureReason" | "error">>;
-declare function failed(attempt: AttemptRef, given?: EndGiven): Settlement;
-declare function interrupted(attempt: AttemptRef, given?: EndGiven): Settlement;
-declare function rescheduled(attempt: AttemptRef, nextRunAt: Micros, given?: EndGiven): Settlement;
-declare function snoozed(attempt: AttemptRef, nextRunAt: Micros, { progress }?: SettlementGiven): Settlement;
-type RecurringGiven = Partial<Omit<RecurringUpsert, "template">> & {
+export declare function failed(attempt: AttemptRef, given?: EndGiven): Settlement;
+export declare function interrupted(attempt: AttemptRef, given?: EndGiven): Settlement;
+export declare function rescheduled(attempt: AttemptRef, nextRunAt: Micros, given?: EndGiven): Settlement;
+export declare function snoozed(attempt: AttemptRef, nextRunAt: Micros, { progress }?: SettlementGiven): Settlement;
+export type RecurringGiven = Partial<Omit<RecurringUpsert, "template">> & {
     readonly job?: SubmissionGiven;
 };
-declare function aRecurringJob(nextFireAt: Micros | null, given?: RecurringGiven): RecurringUpsert;
-declare function aFiring(job: JobKey, occurrence: Micros): Firing;
-declare function keyOf({ scope, id }: JobKey): JobKey;
-declare function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef;
-interface DashboardAccess {
+export declare function aRecurringJob(nextFireAt: Micros | null, given?: RecurringGiven): RecurringUpsert;
+export declare function aFiring(job: JobKey, occurrence: Micros): Firing;
+export declare function keyOf({ scope, id }: JobKey): JobKey;
+export declare function refOf({ scope, id, attempt, token }: AttemptRef): AttemptRef;
+export interface DashboardAccess {
     readonly actor: string;
     readonly may: "read" | "act" | readonly Permission[];
     readonly maySignal?: boolean;
@@ -1308,7 +1308,7 @@ interface LazyEm<Em> {
     handlerEnded?(): void;
     giveUp?(): void;
 }
-interface ExecutorEnvironment<Em> {
+export interface ExecutorEnvironment<Em> {
     check(executor?: {
         readonly hasLimits: boolean;
         readonly hasSteps?: boolean;
@@ -1330,7 +1330,7 @@ interface LimitedDefinition {
     readonly version: string;
     readonly limit?: Limit;
 }
-interface LimitKeyStatus {
+export interface LimitKeyStatus {
     readonly key: string;
     readonly backlog?: {
         readonly count: number;
@@ -1395,16 +1395,16 @@ interface DueKey extends LaneName {
     readonly firstDueAt: Micros;
 }
 type KeyBacklog = NonNullable<LimitKeyStatus["backlog"]>;
-type StepKind = "step" | "cursor" | "sleep" | "signal" | "batch";
-type StepState = "open" | "sent" | "done";
-interface BatchCounts {
+export type StepKind = "step" | "cursor" | "sleep" | "signal" | "batch";
+export type StepState = "open" | "sent" | "done";
+export interface BatchCounts {
     readonly total: number;
     readonly succeeded: number;
     readonly failed: number;
     readonly cancelled: number;
     readonly pending: number;
 }
-interface StepSnapshot {
+export interface StepSnapshot {
     readonly name: string;
     readonly kind: StepKind;
     readonly state: StepState;
@@ -1415,27 +1415,27 @@ interface StepSnapshot {
     readonly updatedAt: Date;
     readonly valueText?: string | null;
 }
-type SignalAnswer = "sent" | "already_sent" | "timed_out" | "finished" | "not_found";
+export type SignalAnswer = "sent" | "already_sent" | "timed_out" | "finished" | "not_found";
 type SignalOptions = Readonly<Record<string, ResultOption>>;
-interface WithSteps<Step extends string = string, Signals extends SignalOptions = SignalOptions> {
+export interface WithSteps<Step extends string = string, Signals extends SignalOptions = SignalOptions> {
     readonly steps: readonly Step[];
     readonly signals: Signals;
     readonly entities?: "isolated" | "legacy";
 }
 type StepName<Listed extends string> = Listed | `${Listed}:${string}`;
 type SignalSchema<Signals, Name> = Signals[(Name extends `${infer Listed}:${string}` ? Listed : Name) & keyof Signals];
-declare class StepError extends JobsError {
+export declare class StepError extends JobsError {
     readonly code = "STEP";
     readonly step: string;
     constructor(step: string, message: string, options?: ErrorOptions);
 }
 type Stage = (em: unknown, submissions: readonly Submission[]) => Promise<StageResult[]>;
-interface JobLogLine {
+export interface JobLogLine {
     readonly attempt: number;
     readonly at: Date;
     readonly message: string;
 }
-type RunAgainResult = {
+export type RunAgainResult = {
     readonly answer: "queued" | "already_copied";
     readonly copy: JobSnapshot;
     readonly holder?: undefined;
@@ -1449,20 +1449,20 @@ type RunAgainResult = {
     readonly holder?: undefined;
 };
 type CopyRefusal = "not_found" | "not_finished" | "not_succeeded" | "parents_not_succeeded" | "interrupted" | "recurring";
-interface UnknownJobs {
+export interface UnknownJobs {
     readonly queue: string;
     readonly name: string;
     readonly version: string;
     readonly queued: number;
     readonly isMore?: boolean;
 }
-interface Message {
+export interface Message {
     readonly id: string;
     readonly name: string;
     readonly version: string;
     readonly content: string;
 }
-interface OutboxOptions {
+export interface OutboxOptions {
     readonly destination?: string | null;
     readonly key?: string | null;
     readonly correlationId?: string | null;
@@ -1484,7 +1484,7 @@ interface FrozenMessage {
     readonly traceState: string | null;
     readonly sendDeadline: Micros | null;
 }
-declare class InvalidMessageError extends JobsError {
+export declare class InvalidMessageError extends JobsError {
     readonly code = "INVALID_MESSAGE";
     readonly field: string;
     readonly rule: string;
@@ -1492,53 +1492,53 @@ declare class InvalidMessageError extends JobsError {
         message?: string;
     });
 }
-interface ContractDifference {
+export interface ContractDifference {
     readonly field: "name" | "version" | "content" | "destination";
     readonly stored?: string | null;
     readonly given?: string | null;
 }
-declare class MessageContractError extends JobsError {
+export declare class MessageContractError extends JobsError {
     readonly code = "MESSAGE_CONTRACT";
     readonly messageId: string;
     readonly box: "inbox" | "outbox";
     readonly differences: readonly ContractDifference[];
     constructor(messageId: string, box: "inbox" | "outbox", differences: readonly ContractDifference[]);
 }
-declare class MessageRefusedError extends JobsError {
+export declare class MessageRefusedError extends JobsError {
     readonly code = "MESSAGE_REFUSED";
     readonly messageId: string;
     constructor(messageId: string, box: "inbox" | "outbox");
 }
-declare const outboxStates: readonly [
+export declare const outboxStates: readonly [
     "pending",
     "sending",
     "sent",
     "review"
 ];
-type OutboxState = (typeof outboxStates)[number];
-declare const stopCodes: readonly [
+export type OutboxState = (typeof outboxStates)[number];
+export declare const stopCodes: readonly [
     "refused",
     "failures_exhausted",
     "too_late",
     "damaged",
     "discarded"
 ];
-type StopCode = (typeof stopCodes)[number];
-interface EventJob extends JobKey {
+export type StopCode = (typeof stopCodes)[number];
+export interface EventJob extends JobKey {
     readonly name: string;
     readonly version: string;
     readonly queue: string;
 }
-interface EventAttempt extends EventJob {
+export interface EventAttempt extends EventJob {
     readonly attempt: number;
 }
-interface EventMessage {
+export interface EventMessage {
     readonly id: string;
     readonly name: string;
     readonly version: string;
     readonly destination: string | null;
 }
-interface EventFields {
+export interface EventFields {
     readonly job_staged: EventJob & {
         readonly state: JobState;
     };
@@ -1679,18 +1679,18 @@ interface EventFields {
         readonly loop: ExecutorLoop;
     };
 }
-type ExecutorLoop = "claim" | "renew" | "progress" | "status" | "recover_lapsed" | "resolve" | "prune" | "prune_keys" | "fire" | (string & {});
-type EventName = keyof EventFields;
-type JobsEvent<Name extends EventName = EventName> = {
+export type ExecutorLoop = "claim" | "renew" | "progress" | "status" | "recover_lapsed" | "resolve" | "prune" | "prune_keys" | "fire" | (string & {});
+export type EventName = keyof EventFields;
+export type JobsEvent<Name extends EventName = EventName> = {
     [E in Name]: {
         readonly event: E;
     } & EventFields[E];
 }[Name];
-type JobsListener = (event: JobsEvent) => void | Promise<void>;
-interface JobsEvents {
+export type JobsListener = (event: JobsEvent) => void | Promise<void>;
+export interface JobsEvents {
     subscribe(listener: JobsListener): () => void;
 }
-declare class EventStream implements JobsEvents {
+export declare class EventStream implements JobsEvents {
     #private;
     constructor(logger: Logger);
     get isHeard(): boolean;
@@ -1705,7 +1705,7 @@ type ResolvedJob = EventJob & ({
     readonly state: "merged";
     readonly into: string;
 });
-interface ActorOption {
+export interface ActorOption {
     readonly actor?: string;
 }
 interface OutboxStore {
@@ -1754,7 +1754,7 @@ type MessageOutcome = {
     readonly error: string | null;
     readonly wasSent: boolean;
 });
-interface OutboxMessageSnapshot extends Omit<Message, "content"> {
+export interface OutboxMessageSnapshot extends Omit<Message, "content"> {
     readonly destination: string | null;
     readonly key: string | null;
     readonly state: OutboxState;
@@ -1771,7 +1771,7 @@ interface OutboxMessageSnapshot extends Omit<Message, "content"> {
     readonly createdAt: Date;
     readonly finishedAt: Date | null;
 }
-interface OutboxFilter {
+export interface OutboxFilter {
     readonly ids?: readonly string[];
     readonly states?: readonly OutboxState[];
     readonly reasons?: readonly StopCode[];
@@ -1781,12 +1781,12 @@ interface OutboxFilter {
     readonly createdFrom?: Date;
     readonly createdBefore?: Date;
 }
-interface OutboxCounts {
+export interface OutboxCounts {
     readonly pending: number;
     readonly review: number;
     readonly lagMs: number;
 }
-interface DeadLetteredMessage extends Omit<Message, "content"> {
+export interface DeadLetteredMessage extends Omit<Message, "content"> {
     readonly consumer: string;
     readonly failureCount: number;
     readonly lastError: string | null;
@@ -1802,7 +1802,7 @@ interface StoredDeadLetter {
     readonly isOrdered?: false;
     readonly source?: string;
 }
-interface InboxFilter {
+export interface InboxFilter {
     readonly consumers?: readonly string[];
     readonly names?: readonly string[];
     readonly ids?: readonly string[];
@@ -1811,7 +1811,7 @@ interface InboxFilter {
     readonly before?: Date;
     readonly group?: string;
 }
-type ReplayAnswer = "resent" | "waits_for_delivery" | "not_dead_lettered" | "not_found";
+export type ReplayAnswer = "resent" | "waits_for_delivery" | "not_dead_lettered" | "not_found";
 declare class Problems {
     #private;
     constructor(onChange: () => void);
@@ -1835,23 +1835,23 @@ declare class MessagingProblems {
 interface DatabaseWatch extends Pick<MessagingProblems, "current" | "subscribe"> {
     whileStopping(stopped: Promise<void>): Promise<void>;
 }
-interface BulkOptions extends ActorOption {
+export interface BulkOptions extends ActorOption {
     readonly actor?: string;
     readonly limit: number | "all";
     readonly preview?: boolean;
     readonly onProgress?: (soFar: BulkAnswer) => void;
 }
-interface BulkAnswer {
+export interface BulkAnswer {
     readonly matched: number;
     readonly affected: number;
 }
-interface PageOptions {
+export interface PageOptions {
     readonly cursor?: string;
     readonly limit?: number;
     readonly order?: JobOrder;
     readonly examine?: number;
 }
-interface JobPage {
+export interface JobPage {
     readonly jobs: readonly JobSnapshot[];
     readonly next: string | null;
     readonly searchedTo: Date | null;
@@ -1859,13 +1859,13 @@ interface JobPage {
 interface GetOptions {
     readonly payload?: boolean;
 }
-interface JobCounts {
+export interface JobCounts {
     readonly total: number;
     readonly byState: Readonly<Record<JobState, number>>;
     readonly details: readonly JobCount[];
 }
 type MessagePageOptions = Pick<PageOptions, "cursor" | "limit">;
-interface DeadLetterGroup {
+export interface DeadLetterGroup {
     readonly id: string;
     readonly name: string;
     readonly version: string;
@@ -1876,7 +1876,7 @@ interface DeadLetterGroup {
     readonly last: Date;
     readonly examples: readonly JobKey[];
 }
-interface DeadLetterGroups {
+export interface DeadLetterGroups {
     readonly groups: readonly DeadLetterGroup[];
     readonly searchedTo: Date | null;
 }
@@ -1886,7 +1886,7 @@ declare const deadStates: readonly [
     "cancelled"
 ];
 type DeadState = (typeof deadStates)[number];
-type Problem = ProblemDetails & {
+export type Problem = ProblemDetails & {
     readonly affectsHealth: boolean;
 };
 type ProblemDetails = {
@@ -1947,12 +1947,12 @@ interface Count {
     readonly count: number;
     readonly isMore: boolean;
 }
-interface LimitKeyCounts {
+export interface LimitKeyCounts {
     readonly full: number;
     readonly paused: number;
     readonly isMore: boolean;
 }
-interface QueueLag {
+export interface QueueLag {
     readonly queue: string;
     readonly due: number;
     readonly isMore?: boolean;
@@ -1960,23 +1960,23 @@ interface QueueLag {
     readonly isPaused: boolean;
     readonly maxRunning: number | null;
 }
-interface OverviewOptions {
+export interface OverviewOptions {
     readonly maxLag?: Duration | Readonly<Record<string, Duration>>;
     readonly maxMessageLag?: Duration;
     readonly failedSince?: Date;
 }
-interface Overview {
+export interface Overview {
     readonly problems: readonly Problem[];
     readonly executors: readonly ExecutorSnapshot[];
     readonly lanes: readonly Lane[];
     readonly settings: readonly QueueSettings[];
     readonly limitKeys?: LimitKeyCounts;
 }
-interface StatisticsOptions {
+export interface StatisticsOptions {
     readonly from?: Date;
     readonly to?: Date;
 }
-interface RecurringOptions {
+export interface RecurringOptions {
     readonly cron: string;
     readonly every?: undefined;
     readonly timeZone?: string;
@@ -1984,19 +1984,19 @@ interface RecurringOptions {
     readonly overlap?: Overlap;
     readonly job: Submission;
 }
-interface RecurringIntervalOptions extends Pick<RecurringOptions, "missed" | "overlap" | "job"> {
+export interface RecurringIntervalOptions extends Pick<RecurringOptions, "missed" | "overlap" | "job"> {
     readonly every: Duration;
     readonly cron?: undefined;
     readonly timeZone?: undefined;
 }
-declare const scheduleOptions: readonly [
+export declare const scheduleOptions: readonly [
     "cron",
     "every",
     "timeZone",
     "missed",
     "overlap"
 ];
-interface RecurringControl {
+export interface RecurringControl {
     upsert(id: string, options: RecurringOptions | RecurringIntervalOptions): Promise<void>;
     upsert(id: string, options: RecurringOptions): Promise<void>;
     replaceAll(jobs: Readonly<Record<string, RecurringOptions | RecurringIntervalOptions>>): Promise<string[]>;
@@ -2009,15 +2009,15 @@ interface RecurringControl {
     runNow(id: string, options?: ActorOption): Promise<JobSnapshot | null>;
 }
 type RecurringWrites = Pick<RecurringControl, "upsert" | "remove">;
-interface RecurringPageOptions extends OccurrencesOption {
+export interface RecurringPageOptions extends OccurrencesOption {
     readonly cursor?: string;
     readonly limit?: number;
 }
-interface RecurringPage {
+export interface RecurringPage {
     readonly recurring: readonly RecurringSnapshot[];
     readonly next: string | null;
 }
-interface RecurringSnapshot {
+export interface RecurringSnapshot {
     readonly scope: string;
     readonly id: string;
     readonly cron: string;
@@ -2036,10 +2036,10 @@ interface RecurringSnapshot {
     readonly lastJobId: string | null;
     readonly occurrences: readonly Date[];
 }
-interface OccurrencesOption {
+export interface OccurrencesOption {
     readonly occurrences?: number;
 }
-interface Admin {
+export interface Admin {
     overview(options?: OverviewOptions): Promise<Overview>;
     list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
     find(id: string): Promise<JobSnapshot[]>;
@@ -2061,12 +2061,12 @@ interface Admin {
         readonly reason?: string;
     }): Promise<BulkAnswer>;
 }
-interface AuditPage {
+export interface AuditPage {
     readonly entries: readonly AuditEntry[];
     readonly next: string | null;
     readonly searchedTo: Date | null;
 }
-interface TimelineEntry extends StepSnapshot {
+export interface TimelineEntry extends StepSnapshot {
     readonly status: "open" | "sent" | "done" | "retrying" | "failed";
     readonly startedAt: Date;
     readonly endedAt: Date | null;
@@ -2086,7 +2086,7 @@ type SignalArgument<Value> = null extends Value ? [
 ] : [
     value: Value
 ];
-interface AwaitedStep {
+export interface AwaitedStep {
     readonly name: string;
     readonly kind: Extract<StepKind, "sleep" | "signal" | "batch">;
     readonly deadline: Date;
@@ -2097,20 +2097,20 @@ interface AttemptsOptions {
 interface LogsOptions {
     readonly lastAttempts?: number;
 }
-interface CancelBySubjectOptions extends ActorOption {
+export interface CancelBySubjectOptions extends ActorOption {
     readonly names?: readonly string[];
     readonly reason?: string;
 }
-interface CancelBySubjectResult {
+export interface CancelBySubjectResult {
     readonly cancelled: number;
     readonly requested: number;
 }
-interface TypedJob<D extends AnyDefinition> extends JobSnapshot {
+export interface TypedJob<D extends AnyDefinition> extends JobSnapshot {
     readonly payload: Payload<D>;
     readonly payloadText: string;
     readonly result: JobResult<D> | undefined;
 }
-interface SingleJobs extends StepControl {
+export interface SingleJobs extends StepControl {
     get<D extends AnyDefinition>(definition: D, id: string): Promise<TypedJob<D> | null>;
     get(id: string, options: {
         readonly payload: true;
@@ -2133,27 +2133,27 @@ interface SingleJobs extends StepControl {
     reschedule(id: string, at: Date, options?: ActorOption): Promise<RescheduleAnswer>;
     runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
 }
-interface JobControl extends SingleJobs {
+export interface JobControl extends SingleJobs {
     readonly scope: string;
 }
 interface OnlyIfOption {
     readonly onlyIf?: JobFilter;
 }
-interface ChildrenOption {
+export interface ChildrenOption {
     readonly children?: boolean;
 }
-interface RetryOptions extends ActorOption, ChildrenOption {
+export interface RetryOptions extends ActorOption, ChildrenOption {
     readonly at?: Date;
 }
-interface ResurrectOptions extends RepairOptions, ChildrenOption {
+export interface ResurrectOptions extends RepairOptions, ChildrenOption {
     readonly redo?: readonly string[];
 }
-interface RepairOptions extends ActorOption {
+export interface RepairOptions extends ActorOption {
     readonly repaired?: Submission;
     readonly priority?: number;
     readonly queue?: string;
 }
-interface ScopedDeadLetterFilter extends Omit<JobFilter, "scope"> {
+export interface ScopedDeadLetterFilter extends Omit<JobFilter, "scope"> {
     readonly reason?: readonly FailureReason[];
     readonly name?: string;
     readonly queue?: string;
@@ -2161,10 +2161,10 @@ interface ScopedDeadLetterFilter extends Omit<JobFilter, "scope"> {
     readonly includeInterrupted?: boolean;
     readonly includeCancelled?: boolean;
 }
-interface DeadLetterFilter extends ScopedDeadLetterFilter {
+export interface DeadLetterFilter extends ScopedDeadLetterFilter {
     readonly scope?: string;
 }
-interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
+export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
     list(filter?: Filter, page?: PageOptions): Promise<JobPage>;
     count(filter?: Omit<Filter, "group">): Promise<Readonly<Partial<Record<FailureReason, number>>>>;
     groups(filter?: Omit<Filter, "group"> & {
@@ -2174,12 +2174,12 @@ interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> 
     resurrect(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
     purge(filter: Filter, options: BulkOptions): Promise<BulkAnswer>;
 }
-type AuditNote = Pick<AuditEntry, "action" | "scope" | "target" | "answer" | "details">;
-declare function noteOf(action: AuditAction, { scope, id }: {
+export type AuditNote = Pick<AuditEntry, "action" | "scope" | "target" | "answer" | "details">;
+export declare function noteOf(action: AuditAction, { scope, id }: {
     readonly scope: string | null;
     readonly id: string;
 }, answer: string, how?: object): AuditNote;
-declare function entryOf(actor: string, callId: string | null, note: AuditNote, at: Micros): AuditEntry;
+export declare function entryOf(actor: string, callId: string | null, note: AuditNote, at: Micros): AuditEntry;
 type KeyReason = {
     readonly reason: "key_paused";
     readonly key: string;
@@ -2202,7 +2202,7 @@ type KeyReason = {
     readonly rate: NonNullable<Limit["rate"]>;
     readonly nextStartAt: Date;
 };
-type WaitingReason = {
+export type WaitingReason = {
     readonly reason: "not_found";
 } | {
     readonly reason: "not_waiting";
@@ -2252,15 +2252,15 @@ type Hindrances = {
     readonly problems?: readonly ExecutorProblem[];
     readonly isCrashSuspect?: true;
 };
-interface NotServed {
+export interface NotServed {
     readonly reason: "not_served";
     readonly missing: "executor" | "definition" | "queue" | "both";
     readonly lapsed: ReadonlyArray<Pick<ExecutorSnapshot, "id" | "name" | "host">>;
 }
-type WhyWaiting = WaitingReason & {
+export type WhyWaiting = WaitingReason & {
     readonly text: string;
 };
-interface RunAgainOptions extends ActorOption {
+export interface RunAgainOptions extends ActorOption {
     readonly copyId?: string;
     readonly force?: boolean;
 }
@@ -2276,7 +2276,7 @@ interface WorkflowControl {
         readonly definition?: AnyDefinition | undefined;
     }): Promise<SignalAnswer>;
 }
-interface JobsById extends WorkflowControl, SingleJobs {
+export interface JobsById extends WorkflowControl, SingleJobs {
     whyWaiting(id: string): Promise<WhyWaiting>;
     runAgain(id: string, options?: RunAgainOptions): Promise<RunAgainResult>;
     family(id: string, options?: {
@@ -2292,7 +2292,7 @@ interface JobsById extends WorkflowControl, SingleJobs {
         readonly signal?: AbortSignal | undefined;
     }): AsyncGenerator<JobSnapshot, void, undefined>;
 }
-interface Control extends JobControl, JobsById {
+export interface Control extends JobControl, JobsById {
     list(filter?: Omit<JobFilter, "scope">, page?: PageOptions): Promise<JobPage>;
     counts(filter?: Omit<JobFilter, "scope">): Promise<JobCounts>;
     cancelAll(filter: Omit<JobFilter, "scope">, options: BulkOptions & {
@@ -2302,13 +2302,13 @@ interface Control extends JobControl, JobsById {
     readonly recurring: RecurringControl;
     readonly deadLetters: DeadLetters<ScopedDeadLetterFilter>;
 }
-interface ScopedJobs<Em> extends Control {
+export interface ScopedJobs<Em> extends Control {
     in(em: Em): TransactionControl;
 }
-interface TransactionControl extends JobControl {
+export interface TransactionControl extends JobControl {
     readonly recurring: RecurringWrites;
 }
-interface InboxGroup {
+export interface InboxGroup {
     readonly id: string;
     readonly consumer: string;
     readonly name: string;
@@ -2319,32 +2319,32 @@ interface InboxGroup {
     readonly last: Date;
     readonly examples: readonly string[];
 }
-interface InboxGroups {
+export interface InboxGroups {
     readonly groups: readonly InboxGroup[];
     readonly searchedTo: Date | null;
 }
-interface InboxPage {
+export interface InboxPage {
     readonly messages: readonly DeadLetteredMessage[];
     readonly next: string | null;
 }
-interface InboxControl {
+export interface InboxControl {
     list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
     replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
 }
-interface KeptDeadLetters {
+export interface KeptDeadLetters {
     get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
     replayAll(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
     discard(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer & {
         readonly running?: number;
     }>;
 }
-interface InboxGrouping {
+export interface InboxGrouping {
     groups(filter?: Omit<InboxFilter, "group"> & {
         readonly newest?: number;
     }): Promise<InboxGroups>;
 }
-declare const WithoutScope: new () => JobsById;
-interface LimitControl {
+export declare const WithoutScope: new () => JobsById;
+export interface LimitControl {
     set(key: string, limits: Pick<LimitOptions, "concurrency" | "rate"> | null, options?: ActorOption): Promise<LimitKeyStatus>;
     pause(key: string, options?: ActorOption): Promise<LimitKeyStatus>;
     resume(key: string, options?: ActorOption): Promise<LimitKeyStatus>;
@@ -2355,11 +2355,11 @@ interface LimitControl {
         readonly backlog?: boolean;
     }): Promise<LimitKeyStatus[]>;
 }
-type HealthStatus = "ok" | "degraded" | "down";
-interface HealthOptions extends Pick<OverviewOptions, "maxLag" | "maxMessageLag"> {
+export type HealthStatus = "ok" | "degraded" | "down";
+export interface HealthOptions extends Pick<OverviewOptions, "maxLag" | "maxMessageLag"> {
     readonly timeout?: Duration;
 }
-interface Health {
+export interface Health {
     readonly status: HealthStatus;
     readonly checks: {
         readonly storage: HealthCheck;
@@ -2377,37 +2377,37 @@ interface Health {
     };
     readonly problems?: ReadonlyArray<Problem["code"]>;
 }
-interface HealthCheck {
+export interface HealthCheck {
     readonly status: HealthStatus;
     readonly problem: string | null;
 }
-interface ExecutorHealth extends Pick<ExecutorSnapshot, "id" | "name" | "host" | "concurrency" | "running" | "problems"> {
+export interface ExecutorHealth extends Pick<ExecutorSnapshot, "id" | "name" | "host" | "concurrency" | "running" | "problems"> {
     readonly leaseLeftMs: number | null;
 }
-interface QueueHealth extends QueueLag {
+export interface QueueHealth extends QueueLag {
     readonly maxLagMs: number | null;
 }
-interface QueueLoad {
+export interface QueueLoad {
     readonly awaiting: number;
     readonly queued: number;
     readonly running: number;
 }
-interface QueueControl {
+export interface QueueControl {
     pause(name: string, options?: ActorOption): Promise<QueueLoad & void>;
     resume(name: string, options?: ActorOption): Promise<QueueLoad & void>;
     limit(name: string, maxRunning: number | null, options?: ActorOption): Promise<QueueLoad & void>;
     list(): Promise<QueueSettings[]>;
 }
-type FromJson<T> = 0 extends 1 & T ? T : T extends {
+export type FromJson<T> = 0 extends 1 & T ? T : T extends {
     toJSON(...args: never): infer Json;
 } ? FromJson<Json> : T extends string | number | boolean | null | undefined | void ? T : T extends bigint | symbol | ((...args: never) => unknown) ? never : T extends object ? {
     [Key in keyof T]: FromJson<T[Key]>;
 } : T;
-interface OnceOptions {
+export interface OnceOptions {
     readonly ttl: Duration;
     readonly claimTtl?: Duration;
 }
-interface StepMethods<Em, Step extends string = string, Signals extends SignalOptions = SignalOptions> {
+export interface StepMethods<Em, Step extends string = string, Signals extends SignalOptions = SignalOptions> {
     step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>, options?: StepOptions$1): Promise<FromJson<T>>;
     transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>, options?: StepOptions$1): Promise<FromJson<T>>;
     iterate<Cursor>(name: StepName<Step>, first: Cursor, page: (em: Em, cursor: FromJson<Cursor>) => Promise<Cursor | null | undefined>): Promise<FromJson<Cursor>>;
@@ -2434,7 +2434,7 @@ interface StepOptions$1 {
     readonly maxAttempts: number;
     readonly retry?: Pick<RetryPolicy, "base" | "factor" | "cap" | "jitter">;
 }
-interface WaitOptions {
+export interface WaitOptions {
     readonly timeout: Duration;
 }
 type StepMethodsOf<D, Em> = Pick<StepMembers<D, Em>, keyof WorkflowMethods<Em>>;
@@ -2442,7 +2442,7 @@ type StepMembers<D, Em> = {
     steps: D extends WithSteps<infer Step, infer Signals> ? WorkflowMethods<Em, Step, Signals> : never;
     none: Partial<Record<keyof WorkflowMethods<Em>, unknown>>;
 }[D extends WithSteps ? (0 extends 1 & D ? "none" : "steps") : "none"];
-interface RunningJob<P, Em, R = AnyValue> extends JobKey {
+export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
     readonly payload: P;
     readonly payloadText: string;
     readonly name: string;
@@ -2464,28 +2464,28 @@ interface RunningJob<P, Em, R = AnyValue> extends JobKey {
     resultOf<D extends AnyResultDefinition>(definition: D, id: string): Promise<JobResult<D>>;
     resultOf<D extends AnyResultDefinition>(definition: D, ids: readonly string[]): Promise<Array<JobResult<D>>>;
 }
-type HandlerResult = string | void;
-type JobHandler<D extends AnyDefinition, Em> = HandlerReturning<D, Em, Returned<D, HandlerResult>>;
-type AcceptedHandler<D extends AnyDefinition, Em> = [
+export type HandlerResult = string | void;
+export type JobHandler<D extends AnyDefinition, Em> = HandlerReturning<D, Em, Returned<D, HandlerResult>>;
+export type AcceptedHandler<D extends AnyDefinition, Em> = [
     HandlerReturning<D, Em, Returned<D, unknown>>
 ][D extends unknown ? 0 : never];
-type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>> & StepMethodsOf<D, Em>;
+export type JobOf<D, Em> = RunningJob<Payload<D>, Em, Returned<D, AnyValue>> & StepMethodsOf<D, Em>;
 type AnyValue = HandlerResult | NonNullable<unknown> | null;
 type HandlerReturning<D, Em, R> = (job: JobOf<D, Em>) => R | Promise<R>;
-interface RegisteredHandler<Em> {
+export interface RegisteredHandler<Em> {
     readonly definition: AnyDefinition;
     run(job: RunningJob<never, Em>): HandlerResult | Promise<HandlerResult>;
 }
-type AbortWhy = "cancelled" | "timed_out" | "stopped" | "lost";
-declare class AttemptAbortedError extends JobsError {
+export type AbortWhy = "cancelled" | "timed_out" | "stopped" | "lost";
+export declare class AttemptAbortedError extends JobsError {
     readonly code = "ATTEMPT_ABORTED";
     readonly key: JobKey;
     readonly attempt: number;
     readonly why: AbortWhy;
     constructor(key: JobKey, attempt: number, why: AbortWhy, options?: ErrorOptions);
 }
-declare const testBench: unique symbol;
-interface TestBench<Em> {
+export declare const testBench: unique symbol;
+export interface TestBench<Em> {
     readonly clock: SettableClock;
     readonly logger: Logger;
     hear(listener: (hint: StoreHint) => void): () => unknown;
@@ -2507,7 +2507,7 @@ interface StagedText {
     readonly job: JobSnapshot;
     readonly payload: string;
 }
-interface ExecutorOptions {
+export interface ExecutorOptions {
     readonly concurrency?: number;
     readonly queues?: readonly string[] | QueueConcurrency;
     readonly pollInterval?: Duration;
@@ -2523,21 +2523,21 @@ interface ExecutorOptions {
     readonly clockSkew?: Duration;
 }
 type QueueConcurrency = Readonly<Record<string, number>>;
-interface Retention {
+export interface Retention {
     readonly succeeded?: Duration | false;
     readonly cancelled?: Duration | false;
     readonly failed?: Duration | false;
     readonly interrupted?: Duration | false;
     readonly audit?: Duration | false;
 }
-type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, "progress" | "log" | "transactional" | "once" | "resultOf">;
-type JobMiddleware<Em> = {
+export type MiddlewareJob<Em> = Omit<RunningJob<unknown, Em>, "progress" | "log" | "transactional" | "once" | "resultOf">;
+export type JobMiddleware<Em> = {
     call(job: MiddlewareJob<Em>, next: () => Promise<HandlerResult>): Promise<HandlerResult>;
 }["call"];
-declare class MiddlewareError extends JobsError {
+export declare class MiddlewareError extends JobsError {
     readonly code = "MIDDLEWARE";
 }
-interface OutgoingMessage extends Message {
+export interface OutgoingMessage extends Message {
     readonly document: string;
     readonly destination: string | null;
     readonly key: string | null;
@@ -2546,26 +2546,26 @@ interface OutgoingMessage extends Message {
     readonly traceState: string | null;
     readonly baggage?: string;
 }
-type PublishAnswer = string | undefined | Error;
-interface Transport {
+export type PublishAnswer = string | undefined | Error;
+export interface Transport {
     publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[] | void>;
     close?(): Promise<void>;
 }
-type Telemetry = (jobs: MeasuredJobs) => JobsTelemetry;
-interface MeasuredJobs {
+export type Telemetry = (jobs: MeasuredJobs) => JobsTelemetry;
+export interface MeasuredJobs {
     isRelaying(): boolean;
     backlog(): Promise<readonly Backlog[]>;
     messageLagMs(): Promise<number>;
     problems?(): Promise<readonly string[]>;
     onMessaging?(listener: (isActive: boolean) => void): void;
 }
-interface ReceivedMessage {
+export interface ReceivedMessage {
     readonly message: Message;
     readonly consumer: string;
     readonly trace: TraceContext | null;
     readonly baggage?: string | null;
 }
-interface JobsTelemetry {
+export interface JobsTelemetry {
     send<T>(operation: "stage" | "submit", submissions: readonly Submission[], next: () => Promise<T>): Promise<T>;
     trace(): TraceContext | undefined;
     baggage?(): string | undefined;
@@ -2579,7 +2579,7 @@ interface JobsTelemetry {
     listen(event: JobsEvent): void;
     detached<T>(work: () => T): T;
 }
-interface ExecutorHost<Em> {
+export interface ExecutorHost<Em> {
     readonly store: JobStore & Partial<JobQueries>;
     readonly recurring: RecurringStore;
     readonly idempotency: IdempotencyStore;
@@ -2593,16 +2593,16 @@ interface ExecutorHost<Em> {
 interface StopOnSignalsOptions {
     readonly deferListeners?: boolean;
 }
-interface RunUntilIdleOptions {
+export interface RunUntilIdleOptions {
     readonly timeout?: Duration;
 }
-interface RunUntilIdleResult {
+export interface RunUntilIdleResult {
     readonly succeeded: number;
     readonly failed: number;
     readonly rescheduled: number;
     readonly timedOut: boolean;
 }
-declare class Executor<Em = any> {
+export declare class Executor<Em = any> {
     #private;
     constructor(host: ExecutorHost<Em>, handlers: ReadonlyArray<RegisteredHandler<Em>>, options?: ExecutorOptions, middleware?: ReadonlyArray<JobMiddleware<Em>>);
     start(): Promise<void>;
@@ -2610,11 +2610,11 @@ declare class Executor<Em = any> {
     stop(): Promise<void>;
     stopOnSignals(signals?: readonly NodeJS.Signals[], options?: StopOnSignalsOptions): () => void;
 }
-interface OutboxPage {
+export interface OutboxPage {
     readonly messages: readonly OutboxMessageSnapshot[];
     readonly next: string | null;
 }
-interface OutboxControl {
+export interface OutboxControl {
     list(filter?: OutboxFilter, page?: MessagePageOptions): Promise<OutboxPage>;
     get(id: string): Promise<(OutboxMessageSnapshot & Message) | null>;
     counts(): Promise<OutboxCounts>;
@@ -2628,7 +2628,7 @@ interface CloseWatchParts {
     readonly isStarted: () => boolean;
     readonly stop: () => Promise<void>;
 }
-interface RelayOptions {
+export interface RelayOptions {
     readonly transport: Transport;
     readonly batchSize?: number;
     readonly timeout?: Duration;
@@ -2650,7 +2650,7 @@ interface RelayHost {
     readonly random: () => number;
     readonly telemetry?: JobsTelemetry | undefined;
 }
-declare class Relay {
+export declare class Relay {
     #private;
     constructor(host: RelayHost, options: RelayOptions);
     get isStarted(): boolean;
@@ -2658,26 +2658,26 @@ declare class Relay {
     stop(): Promise<void>;
     stopOnSignals(signals?: readonly NodeJS.Signals[], options?: StopOnSignalsOptions): () => void;
 }
-interface BatchingOptions<Member> {
+export interface BatchingOptions<Member> {
     readonly size?: number;
     readonly groupBy?: (member: Member) => string | number | null | undefined;
     readonly splitAfter?: Duration;
 }
-declare function defineMessage<S extends StandardSchema>(options: MessageOptions<SchemaInput<S>, SchemaOutput<S>> & {
+export declare function defineMessage<S extends StandardSchema>(options: MessageOptions<SchemaInput<S>, SchemaOutput<S>> & {
     readonly schema: S;
 }): MessageDefinition<SchemaInput<S>, SchemaOutput<S>>;
-declare function defineMessage<P>(): (options: MessageOptions<P, P>) => MessageDefinition<P, P>;
-interface MessageDefinition<Input, Output> {
+export declare function defineMessage<P>(): (options: MessageOptions<P, P>) => MessageDefinition<P, P>;
+export interface MessageDefinition<Input, Output> {
     readonly name: string;
     readonly version: string;
     create(payload: Input, options?: CreateOptions): TypedMessage<Output>;
     parse(content: string): Output;
 }
-interface TypedMessage<Output> extends Message {
+export interface TypedMessage<Output> extends Message {
     readonly payload: Output;
 }
-type MessageOf<D extends AnyMessageDefinition> = TypedMessage<ReturnType<D["parse"]>>;
-type AnyMessageDefinition = MessageDefinition<never, unknown>;
+export type MessageOf<D extends AnyMessageDefinition> = TypedMessage<ReturnType<D["parse"]>>;
+export type AnyMessageDefinition = MessageDefinition<never, unknown>;
 type CreateOptions = {
     readonly id?: string;
     readonly scope?: string;
@@ -2698,17 +2698,17 @@ interface LocalOptions {
     readonly local: true;
     readonly key?: never;
 }
-interface Unit<Em> {
+export interface Unit<Em> {
     readonly em: Em;
     readonly signal: AbortSignal;
     stage(submission: Submission): Promise<StageResult>;
     stage(submissions: readonly Submission[]): Promise<StageResult[]>;
     readonly outbox: Outbox;
 }
-interface Outbox {
+export interface Outbox {
     add(message: Message, options?: OutboxOptions): void;
 }
-type Consumed = {
+export type Consumed = {
     readonly outcome: "processed" | "already_processed";
     readonly reply: "ack";
 } | {
@@ -2728,7 +2728,7 @@ type Consumed = {
     readonly reply: "reject";
     readonly error?: unknown;
 };
-type BatchConsumed = Consumed | Refusal;
+export type BatchConsumed = Consumed | Refusal;
 type Refusal = {
     readonly outcome: "invalid";
     readonly reply: "reject";
@@ -2738,22 +2738,22 @@ type Refusal = {
     readonly reply: "requeue";
     readonly error: unknown;
 };
-declare function defineJob<const Name extends string, S extends StandardSchema, R extends ResultOption, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & StepOptions<Steps, Signals> & {
+export declare function defineJob<const Name extends string, S extends StandardSchema, R extends ResultOption, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & StepOptions<Steps, Signals> & {
     readonly schema: S;
     readonly result: R;
 }): Defined<JobDefinitionWithResult<SchemaInput<S>, SchemaOutput<S>, SchemaInput<R>, SchemaOutput<R>, Name>, Steps, Signals>;
-declare function defineJob<const Name extends string, S extends StandardSchema, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & StepOptions<Steps, Signals> & {
+export declare function defineJob<const Name extends string, S extends StandardSchema, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, SchemaInput<S>, SchemaOutput<S>> & StepOptions<Steps, Signals> & {
     readonly schema: S;
 }): Defined<JobDefinition<SchemaInput<S>, SchemaOutput<S>, Name>, Steps, Signals>;
-declare function defineJob(): DefineWithoutSchema<unknown>;
-declare function defineJob<P, R>(): <const Name extends string, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals> & {
+export declare function defineJob(): DefineWithoutSchema<unknown>;
+export declare function defineJob<P, R>(): <const Name extends string, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals> & {
     readonly result: true;
 }) => Defined<JobDefinitionWithResult<P, P, R, FromJson<R>, Name>, Steps, Signals>;
-declare function defineJob<P>(): DefineWithoutSchema<P>;
-declare namespace defineJob {
+export declare function defineJob<P>(): DefineWithoutSchema<P>;
+export declare namespace defineJob {
     var withDefaults: (defaults: Pick<DefinitionOptions<string> & StepOptions<unknown, unknown>, ShareableOption>) => typeof defineJob;
 }
-declare const defineWorkflow: typeof defineJob;
+export declare const defineWorkflow: typeof defineJob;
 type DefineWithoutSchema<P> = {
     <const Name extends string, R extends ResultOption, const Steps extends StepNames = undefined, Signals extends SignalSchemas = undefined>(options: DefinitionOptions<Name, P, P> & StepOptions<Steps, Signals> & {
         readonly result: R;
@@ -2769,7 +2769,7 @@ type Defined<D, Steps extends StepNames, Signals extends SignalSchemas> = [
     Steps,
     Signals
 ] ? D : D & WithSteps<NonNullable<Steps>[number], undefined extends Signals ? Record<never, never> : NonNullable<Signals>>;
-interface DefinitionOptions<Name extends string, Input = never, Output = unknown> {
+export interface DefinitionOptions<Name extends string, Input = never, Output = unknown> {
     readonly name: Name;
     readonly version?: string;
     readonly queue?: string;
@@ -2806,7 +2806,7 @@ declare const shareable: readonly [
     "entities"
 ];
 type ShareableOption = (typeof shareable)[number];
-declare class StepFailedError extends JobsError {
+export declare class StepFailedError extends JobsError {
     readonly code = "STEP_FAILED";
     readonly step: string;
     readonly attempts: number;
@@ -2815,55 +2815,55 @@ declare class StepFailedError extends JobsError {
     };
     constructor(step: string, attempts: number, cause: Error);
 }
-declare class PermanentError extends JobsError {
+export declare class PermanentError extends JobsError {
     readonly code = "PERMANENT";
 }
-declare class RetryAfterError extends JobsError {
+export declare class RetryAfterError extends JobsError {
     readonly code = "RETRY_AFTER";
     readonly after: Duration | Date;
     constructor(after: Duration | Date, message?: string, options?: ErrorOptions);
 }
-declare class SnoozeError extends JobsError {
+export declare class SnoozeError extends JobsError {
     readonly code = "SNOOZE";
     readonly delay: Duration | Date;
     constructor(delay: Duration | Date, message?: string);
 }
-declare class PayloadInvalidError extends JobsError {
+export declare class PayloadInvalidError extends JobsError {
     readonly code = "PAYLOAD_INVALID";
 }
-declare class ResultInvalidError extends JobsError {
+export declare class ResultInvalidError extends JobsError {
     readonly code = "RESULT_INVALID";
 }
-declare class KeyInProgressError extends JobsError {
+export declare class KeyInProgressError extends JobsError {
     readonly code = "KEY_IN_PROGRESS";
     readonly job: JobKey;
     readonly key: string;
     readonly delay: Duration;
     constructor(job: JobKey, key: string, delay: Duration);
 }
-declare class UnitRolledBackError extends JobsError {
+export declare class UnitRolledBackError extends JobsError {
     readonly code = "UNIT_ROLLED_BACK";
     constructor(what: string, options?: ErrorOptions);
 }
-declare class UnitEndedError extends JobsError {
+export declare class UnitEndedError extends JobsError {
     readonly code = "UNIT_ENDED";
     constructor(what: string);
 }
-declare class ConcurrentUnitError extends JobsError {
+export declare class ConcurrentUnitError extends JobsError {
     readonly code = "CONCURRENT_UNIT";
     constructor();
 }
-declare class UnitControlError extends JobsError {
+export declare class UnitControlError extends JobsError {
     readonly code = "UNIT_CONTROL";
     constructor(what: string);
 }
-declare class MessageLostError extends JobsError {
+export declare class MessageLostError extends JobsError {
     readonly code = "MESSAGE_LOST";
     readonly messageId: string;
     readonly consumer: string;
     constructor(messageId: string, consumer: string);
 }
-interface BatchedJob<P> extends Omit<RunningJob<P, unknown>, "em" | "transactional" | "once"> {
+export interface BatchedJob<P> extends Omit<RunningJob<P, unknown>, "em" | "transactional" | "once"> {
     readonly signal: AbortSignal;
 }
 type BatchResults<R> = [
@@ -2871,14 +2871,14 @@ type BatchResults<R> = [
 ] extends [
     R
 ] ? unknown : readonly R[] | Promise<readonly R[]>;
-declare function transactionalBatch<P, Em, R = void>(options: BatchingOptions<BatchedJob<P>>, work: (em: Em, jobs: ReadonlyArray<BatchedJob<P>>) => BatchResults<R>): (job: RunningJob<P, Em, never>) => Promise<R>;
-declare class WaitTimeoutError extends JobsError {
+export declare function transactionalBatch<P, Em, R = void>(options: BatchingOptions<BatchedJob<P>>, work: (em: Em, jobs: ReadonlyArray<BatchedJob<P>>) => BatchResults<R>): (job: RunningJob<P, Em, never>) => Promise<R>;
+export declare class WaitTimeoutError extends JobsError {
     readonly code = "WAIT_TIMEOUT";
     readonly key: JobKey;
     readonly state: JobState | null;
     constructor(key: JobKey, state: JobState | null);
 }
-interface AttemptFate {
+export interface AttemptFate {
     readonly attempt: {
         readonly state: AttemptState;
         readonly resultRef: string | null;
@@ -2894,25 +2894,25 @@ interface AttemptFate {
         readonly isSpent?: boolean;
     } | null;
 }
-declare function attemptStatus(ref: AttemptRef, fate: AttemptFate): AttemptStatus;
-declare function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded;
-declare function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null;
-declare function occurrencesOf({ template, overlap }: Pick<RecurringJob, "template" | "overlap">, occurrences: ReadonlyArray<Micros | null>, isActive: boolean): Submission[];
-declare function refuseCircle(submissions: ReadonlyArray<Pick<Submission, "scope" | "id" | "after" | "dedupe">>): void;
-declare function refuseForeignRepair(job: Pick<JobSnapshot, "scope" | "id" | "name" | "version">, repair: Resurrection["repair"]): void;
-type RequestFields = Pick<Submission, "name" | "version" | "payload" | "queue" | "maxAttempts" | "notBefore">;
-declare function differencesBetween(stored: RequestFields, submitted: RequestFields): IdentityDifference[];
-interface MemoryJobsOptions {
+export declare function attemptStatus(ref: AttemptRef, fate: AttemptFate): AttemptStatus;
+export declare function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded;
+export declare function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null;
+export declare function occurrencesOf({ template, overlap }: Pick<RecurringJob, "template" | "overlap">, occurrences: ReadonlyArray<Micros | null>, isActive: boolean): Submission[];
+export declare function refuseCircle(submissions: ReadonlyArray<Pick<Submission, "scope" | "id" | "after" | "dedupe">>): void;
+export declare function refuseForeignRepair(job: Pick<JobSnapshot, "scope" | "id" | "name" | "version">, repair: Resurrection["repair"]): void;
+export type RequestFields = Pick<Submission, "name" | "version" | "payload" | "queue" | "maxAttempts" | "notBefore">;
+export declare function differencesBetween(stored: RequestFields, submitted: RequestFields): IdentityDifference[];
+export interface MemoryJobsOptions {
     readonly clock?: Clock;
     readonly logger?: Logger;
     readonly trace?: TraceHook;
 }
-interface MemoryExecutorOptions extends Omit<ExecutorOptions, "lease"> {
+export interface MemoryExecutorOptions extends Omit<ExecutorOptions, "lease"> {
     readonly handlers: ReadonlyArray<RegisteredHandler<undefined>>;
     readonly middleware?: ReadonlyArray<JobMiddleware<undefined>>;
     readonly lease?: ExecutorOptions["lease"];
 }
-declare class MemoryJobs extends WithoutScope {
+export declare class MemoryJobs extends WithoutScope {
     #private;
     readonly store: JobStore & JobQueries;
     readonly queues: QueueControl;
@@ -3067,7 +3067,7 @@ interface StoredQueue {
     readonly changedBy: string | null;
     readonly updatedAt: Micros;
 }
-declare class MemoryDatabase {
+export declare class MemoryDatabase {
     #private;
     readonly jobs: JobTable;
     readonly attempts: Table<StoredAttempt>;
@@ -3130,12 +3130,12 @@ declare class MemoryJobQueries extends MemoryLaneQueries implements JobQueries {
     }): Promise<ExecutorSnapshot[]>;
 }
 type PurgeBy = DoneBy & Conditional;
-interface MemoryStoreParts {
+export interface MemoryStoreParts {
     readonly database: MemoryDatabase;
     readonly clock: Clock;
     readonly creationClock: CreationClock;
 }
-declare class MemoryJobStore extends MemoryJobQueries implements JobStore {
+export declare class MemoryJobStore extends MemoryJobQueries implements JobStore {
     #private;
     readonly capabilities: Readonly<{
         readonly wakeUp: "local";
@@ -3168,7 +3168,7 @@ declare class MemoryJobStore extends MemoryJobQueries implements JobStore {
     purge(keys: readonly JobKey[], states: readonly FinishedState[], by?: PurgeBy): Promise<number>;
     subscribe(listener: (hint: StoreHint) => void): () => Promise<void>;
 }
-declare class MemoryIdempotencyStore implements IdempotencyStore {
+export declare class MemoryIdempotencyStore implements IdempotencyStore {
     #private;
     constructor({ database, clock }: Pick<MemoryStoreParts, "database" | "clock">);
     claimKey(attempt: AttemptRef, key: string, expiresAt: Micros): Promise<ClaimKeyAnswer>;
@@ -3176,14 +3176,14 @@ declare class MemoryIdempotencyStore implements IdempotencyStore {
     releaseKey(attempt: AttemptRef, key: string): Promise<void>;
     pruneKeys(limit: number): Promise<number>;
 }
-declare class MemoryQueueStore implements QueueStore {
+export declare class MemoryQueueStore implements QueueStore {
     #private;
     constructor({ database, clock }: Pick<MemoryStoreParts, "database" | "clock">);
     setQueuePaused(name: string, isPaused: boolean, actor: string | null): Promise<void>;
     setQueueLimit(name: string, maxRunning: number | null, actor: string | null): Promise<void>;
     queueSettings(): Promise<QueueSettings[]>;
 }
-declare class MemoryRecurringStore implements RecurringStore {
+export declare class MemoryRecurringStore implements RecurringStore {
     #private;
     constructor({ database, clock, creationClock }: MemoryStoreParts);
     upsertRecurring(job: RecurringUpsert): Promise<void>;
@@ -3201,19 +3201,19 @@ declare class MemoryRecurringStore implements RecurringStore {
     fire(firing: Firing): Promise<FireAnswer>;
     runRecurringNow(key: JobKey, by?: DoneBy): Promise<JobSnapshot | null>;
 }
-interface MemoryStores {
+export interface MemoryStores {
     readonly jobs: MemoryJobStore;
     readonly queues: MemoryQueueStore;
     readonly recurring: MemoryRecurringStore;
     readonly idempotency: MemoryIdempotencyStore;
 }
-declare function memoryStores(clock: Clock, database?: MemoryDatabase): MemoryStores;
-interface DrainError extends JobKey {
+export declare function memoryStores(clock: Clock, database?: MemoryDatabase): MemoryStores;
+export interface DrainError extends JobKey {
     readonly name: string;
     readonly attempt: number;
     readonly error: unknown;
 }
-interface DrainResult {
+export interface DrainResult {
     readonly succeeded: number;
     readonly failed: number;
     readonly rescheduled: number;
@@ -3224,7 +3224,7 @@ interface DrainResult {
     readonly heldBack: readonly KeyReason[];
     readonly nextDueAt: Date | null;
 }
-interface DrainOptions<Em> {
+export interface DrainOptions<Em> {
     readonly handlers: ReadonlyArray<RegisteredHandler<never>>;
     readonly middleware?: ReadonlyArray<JobMiddleware<Em>>;
     readonly em?: Em;
@@ -3232,21 +3232,21 @@ interface DrainOptions<Em> {
     readonly throwErrors?: boolean;
     readonly replay?: boolean;
 }
-declare class DrainLimitError extends JobsError {
+export declare class DrainLimitError extends JobsError {
     readonly code = "DRAIN_LIMIT";
     readonly limit: number;
     constructor(limit: number);
 }
-interface TestKit<Em> {
+export interface TestKit<Em> {
     readonly clock: TestClock;
     staged<D extends AnyDefinition>(em: Em, definition: D): Promise<Array<StagedJob<Payload<D>>>>;
     staged(em: Em): Promise<Array<StagedJob<unknown>>>;
     drain(options: DrainOptions<Em>): Promise<DrainResult>;
 }
-declare function testJobs<Em>(jobs: {
+export declare function testJobs<Em>(jobs: {
     readonly [testBench]: TestBench<Em>;
 }): TestKit<Em>;
-declare class TestClock {
+export declare class TestClock {
     #private;
     constructor(clock: SettableClock);
     get now(): Date;
@@ -3254,21 +3254,21 @@ declare class TestClock {
     set(to: Date): void;
     restore(): void;
 }
-interface StagedJob<P> extends JobSnapshot {
+export interface StagedJob<P> extends JobSnapshot {
     readonly payload: P;
     readonly payloadText: string;
 }
-interface WriteResult {
+export interface WriteResult {
     readonly body?: string | Uint8Array;
     readonly headers?: Readonly<Record<string, string | undefined>>;
 }
-type KafkaConfig = Readonly<Record<string, unknown>>;
-declare class MissingPackageError extends JobsError {
+export type KafkaConfig = Readonly<Record<string, unknown>>;
+export declare class MissingPackageError extends JobsError {
     readonly code = "MISSING_PACKAGE";
     readonly packageName: string;
     constructor(packageName: string, options?: ErrorOptions);
 }
-interface Webhook {
+export interface Webhook {
     readonly url: string | URL;
     readonly secret: string | readonly string[];
     readonly id: string;
@@ -3277,4 +3277,4 @@ interface Webhook {
     readonly headers?: Readonly<Record<string, string>>;
     readonly timeout?: Duration;
 }
-export { Ability, AbortWhy, AcceptedHandler, ActorOption, Admin, AmbientTransactionError, AnyDefinition, AnyMessageDefinition, Attempt, AttemptAbortedError, AttemptCounts, AttemptFate, AttemptMissingError, AttemptNumbers, AttemptRef, AttemptSettledError, AttemptSnapshot, AttemptState, AttemptStatus, AuditAction, AuditAnswer, AuditEntry, AuditFilter, AuditNote, AuditPage, AuditQueries, AwaitedParent, AwaitedStep, Backlog, BatchConsumed, BatchCounts, BatchedJob, BatchingOptions, BoundFact, BoundedCount, BriefJob, Buckets, BulkAnswer, BulkCall, BulkChanges, BulkOptions, CancelAnswer, CancelBySubjectOptions, CancelBySubjectResult, ChildrenOption, ClaimAnswer, ClaimKeyAnswer, ClaimRequest, Clock, ConcurrentUnitError, ConnectionTimeoutError, Consumed, ContractDifference, Control, CreationClock, DashboardAccess, DeadLetterFilter, DeadLetterGroup, DeadLetterGroups, DeadLetteredMessage, DeadLetters, Dedupe, DedupeOptions, DefinitionCounts, DefinitionNumbers, DefinitionOptions, DoneBy, DrainError, DrainLimitError, DrainOptions, DrainResult, DueLane, Duration, EntitiesNotRegisteredError, EntityManagerMismatchError, EventAttempt, EventFields, EventJob, EventMessage, EventName, EventStream, Executor, ExecutorEnvironment, ExecutorHealth, ExecutorHost, ExecutorLoop, ExecutorOptions, ExecutorProblem, ExecutorRegistration, ExecutorSnapshot, ExecutorStalledError, Fact, FactContext, FactGroup, FactResult, FactsOptions, FailureReason, FamilyAnswer, FamilyReturn, FinishedState, Firing, FromJson, Handle, HandlerResult, Harness, Health, HealthCheck, HealthOptions, HealthStatus, IdempotencyStore, Identity, IdentityDifference, InboxControl, InboxFilter, InboxGroup, InboxGrouping, InboxGroups, InboxPage, InsertRefusedError, InvalidMessageError, InvalidOptionError, InvalidSubmissionError, JobControl, JobCount, JobCounts, JobDefinition, JobDefinitionWithResult, JobDetails, JobEdge, JobFailure, JobFamily, JobFilter, JobHandler, JobIdentityConflictError, JobKey, JobLogLine, JobMiddleware, JobOf, JobOrder, JobPage, JobQueries, JobResult, JobSnapshot, JobState, JobStore, JobTemplate, JobsById, JobsError, JobsEvent, JobsEvents, JobsListener, JobsTelemetry, KafkaConfig, Keep, KeptDeadLetters, KeyInProgressError, Lane, LaneList, LaneQueries, Limit, LimitControl, LimitKeyCounts, LimitKeyStatus, LimitOptions, ListPosition, ListedJob, ListedQueries, LogFields, Logger, ManualClock, MarkSucceededAnswer, Matched, MeasuredJobs, MemoryDatabase, MemoryExecutorOptions, MemoryIdempotencyStore, MemoryJobStore, MemoryJobs, MemoryJobsOptions, MemoryQueueStore, MemoryRecurringStore, MemoryStoreParts, MemoryStores, Message, MessageContractError, MessageDefinition, MessageLostError, MessageOf, MessageRefusedError, Micros, MiddlewareError, MiddlewareJob, Missed, MissingPackageError, NoResultError, NotServed, OccurrencesOption, OfferedSlot, OnInterrupt, OnceOptions, OperatorQueries, Outbox, OutboxControl, OutboxCounts, OutboxFilter, OutboxMessageSnapshot, OutboxOptions, OutboxPage, OutboxState, OutgoingMessage, Overlap, Overview, OverviewOptions, PageOptions, ParentNotFoundError, Payload, PayloadInput, PayloadInvalidError, PeriodCounts, PeriodNumbers, PermanentError, Problem, Progress, ProgressAnswer, ProgressReport, PruneAnswer, PrunePolicy, PublishAnswer, PutBack, Quantiles, QueryTooSlowError, QueueControl, QueueHealth, QueueLag, QueueLoad, QueueSettings, QueueStore, RateLimit, ReasonCount, ReceivedMessage, RecoverAnswer, RecoverLapsedAnswer, Recovered, Recovery, RecurringControl, RecurringGiven, RecurringIntervalOptions, RecurringJob, RecurringOptions, RecurringPage, RecurringPageOptions, RecurringSnapshot, RecurringStore, RecurringUpsert, RegisteredHandler, Relay, RelayOptions, ReleaseAnswer, RenewAnswer, Repair, RepairAnswer, RepairMismatchError, RepairOptions, ReplayAnswer, RequestFields, RescheduleAnswer, ResolveAnswer, ResolvedRetryPolicy, ResultInvalidError, Resumption, ResurrectAnswer, ResurrectOptions, Resurrection, Retention, RetryAfterError, RetryAnswer, RetryOptions, RetryPolicy, ReturnAnswer, ReturnedByBatch, RunAgainOptions, RunAgainResult, RunNowAnswer, RunOptions, RunUntilIdleOptions, RunUntilIdleResult, RunningAttempt, RunningFilter, RunningJob, SavepointConflictError, SchemaMissingError, ScopedDeadLetterFilter, ScopedJobs, SearchAnswer, SearchPosition, SearchRequest, SearchedText, SettleAnswer, Settlement, SettlementOutcome, SignalAnswer, SingleJobs, SlotOffer, SnoozeError, StageResult, StagedJob, StaleAttemptError, StandardSchema, StateCounts, Statistics, StatisticsOptions, StatisticsQueries, StepError, StepFailedError, StepKind, StepMethods, StepOptions$1 as StepOptions, StepSnapshot, StepState, StopCode, StoreCapabilities, StoreHint, Subject, Submission, SubmissionGiven, SubmissionOptions, Telemetry, TestBench, TestClock, TestKit, TimelineEntry, TraceContext, TraceHook, TransactionControl, TransactionControlError, TransactionEndedError, TransactionRequiredError, Transport, TypedJob, TypedMessage, Unit, UnitControlError, UnitEndedError, UnitRolledBackError, UnknownJobs, UnsupportedDatabaseError, UnsupportedDriverError, UpdateRefusedError, WaitOptions, WaitTimeoutError, WaitingReason, Webhook, WhyWaiting, WithSteps, WithoutScope, WriteResult, aClaim, aFiring, aRecurringJob, aReport, aSubmission, abilities, activeStates, anExecutor, attemptStates, attemptStatus, auditActions, buildReport, defineJob, defineMessage, defineWorkflow, differencesBetween, entryOf, fact, factGroups, facts, factsOn, failed, failureReasons, finishedStates, group$1 as group, interrupted, jobStates, keyOf, lockJobTables, memoryStores, noteOf, occurrencesOf, outboxStates, refOf, refuseCircle, refuseForeignRepair, report, rescheduled, runFacts, scheduleOptions, sendMail, snoozed, someSubmissions, stateSettledBefore, stopCodes, succeeded, testBench, testJobs, theExecutor, transactionalBatch, whyNotEnded };
+export { StepOptions$1 as StepOptions };

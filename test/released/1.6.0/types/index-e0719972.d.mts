@@ -1,6 +1,6 @@
-import { Admin, AnyDefinition, Clock, Control, DashboardAccess, DeadLetters, Health, HealthOptions, InboxControl, InboxGrouping, JobDetails, KeptDeadLetters, LimitControl, Logger, OutboxControl, QueueControl } from "./types-7bU_OyIX.cjs";
-import "./index-CfQksfWe.cjs";
+import { Admin, AnyDefinition, Clock, Control, DashboardAccess, DeadLetters, Health, HealthOptions, InboxControl, InboxGrouping, JobDetails, KeptDeadLetters, LimitControl, Logger, OutboxControl, QueueControl } from "./types-e93dab67.cjs";
 import { IncomingMessage, ServerResponse } from "node:http";
+import "./index-f193bd8b.mjs";
 type NodeRequest = (IncomingMessage & {
     readonly body?: unknown;
 }) | {
@@ -14,8 +14,8 @@ interface FastifyReply {
     header(name: string, value: string): unknown;
     send(payload?: unknown): unknown;
 }
-type Redact = (path: string, value: unknown, job: JobDetails) => boolean;
-interface DashboardJobs {
+export type Redact = (path: string, value: unknown, job: JobDetails) => boolean;
+export interface DashboardJobs {
     readonly admin: Admin;
     readonly deadLetters: DeadLetters;
     readonly inbox: InboxControl & Partial<KeptDeadLetters & InboxGrouping>;
@@ -25,7 +25,7 @@ interface DashboardJobs {
     health(options?: HealthOptions): Promise<Health>;
     scope(scope: string): Control;
 }
-interface DashboardOptions {
+export interface DashboardOptions {
     readonly jobs: DashboardJobs;
     readonly definitions?: readonly AnyDefinition[];
     readonly title?: string;
@@ -36,13 +36,13 @@ interface DashboardOptions {
     readonly clock?: Clock;
     readonly logger?: Logger;
 }
-interface DashboardLink {
+export interface DashboardLink {
     readonly label: string;
     readonly href: string;
 }
-interface Dashboard {
+export interface Dashboard {
     fetch(request: Request, access: DashboardAccess | null): Promise<Response>;
     node(request: NodeRequest, response: NodeResponse, access: DashboardAccess | null): Promise<void>;
 }
-declare function createDashboard(options: DashboardOptions): Dashboard;
-export { Dashboard, DashboardJobs, DashboardLink, DashboardOptions, Redact, createDashboard };
+export declare function createDashboard(options: DashboardOptions): Dashboard;
+export {};
