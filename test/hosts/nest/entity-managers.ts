@@ -88,12 +88,14 @@ export async function checkEntityManagers(): Promise<void> {
       },
     };
 
+    let start = true;
+
     @Module({
       imports: [
         MikroOrmModule.forRoot({ ...ofDatabase, scope }),
         MikroOrmModule.forRoot({ ...ofDatabase, entities: [noteSchema], contextName: 'audit', scope }),
         MikroOrmModule.forFeature([orderSchema]),
-        JobsModule.forRoot({ start: true, broker }),
+        JobsModule.forRootAsync({ useFactory: () => ({ start, broker }) }),
       ],
       providers: [
         Writer,
@@ -118,6 +120,8 @@ export async function checkEntityManagers(): Promise<void> {
     assert.equal((await deliver(message)).outcome, 'processed');
     await app.close();
 
+    // A running executor could claim the job before the drain, and return it to the queue when it stops.
+    start = false;
     const drained = await NestFactory.createApplicationContext(AppModule, { logger: ['error'] });
     await drained.get(Jobs).submit(transactional.create({}, { id: ids[3]! }));
     await testJobs(drained.get(Jobs)).drain({ handlers: handlersOf(drained), throwErrors: true });
