@@ -11,7 +11,7 @@ const { values } = parseArgs({
     database: { type: 'string', default: 'postgresql' },
     sqlite: { type: 'boolean', default: false },
     broker: { type: 'string', default: 'nats' },
-    from: { type: 'string', default: '1.5.0' },
+    from: { type: 'string', default: '1.6.0' },
     upgrade: { type: 'boolean', default: true },
     freeze: { type: 'boolean', default: true },
     silence: { type: 'boolean', default: true },
@@ -32,6 +32,7 @@ const releases: Readonly<Record<string, { commit: string; hasNewFeatures: boolea
   '1.3.0': { commit: 'ab4af04b', hasNewFeatures: true, hasKafka: false },
   '1.4.0': { commit: 'cd7b86ac', hasNewFeatures: true, hasKafka: true },
   '1.5.0': { commit: '6eaecc3c', hasNewFeatures: true, hasKafka: true },
+  '1.6.0': { commit: '7817c9d6', hasNewFeatures: true, hasKafka: true },
 };
 if (!Object.hasOwn(releases, values.from)) {
   throw new Error(`Unknown release ${values.from}. Use ${Object.keys(releases).join(', ')}.`);
