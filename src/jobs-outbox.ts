@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { MikroOrmAdapter } from './adapter/mikro-orm-adapter.ts';
-import type { OutboxControl } from './control/outbox.ts';
+import type { OutboxControl } from './admin/outbox.ts';
 import { synchronous } from './core/job/submission.ts';
 import {
   checkedOutboxOptions,

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Admin } from '../src/control/admin.ts';
-import type { DeadLetters } from '../src/control/dead-letters.ts';
-import type { Control } from '../src/control/control.ts';
+import type { Admin } from '../src/admin/admin.ts';
+import type { DeadLetters } from '../src/admin/dead-letters.ts';
+import type { Control } from '../src/admin/control.ts';
 import { InvalidOptionError, type JobsError } from '../src/core/basics/errors.ts';
 import type { Message } from '../src/core/messages/message.ts';
-import type { QueueControl } from '../src/control/queue-control.ts';
-import type { RecurringControl } from '../src/control/recurring.ts';
+import type { QueueControl } from '../src/admin/queue-control.ts';
+import type { RecurringControl } from '../src/admin/recurring.ts';
 import { jobEntities } from '../src/entities/index.ts';
 import { Jobs } from '../src/jobs.ts';
 import { MemoryJobs } from '../src/memory/index.ts';

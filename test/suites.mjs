@@ -20,15 +20,12 @@ const slow = [
 const quick = without(ofQuickOrRest, slow);
 
 /** Unless they are slow, `quick` runs these on SQLite, and `rest` on PostgreSQL. */
-const split = filesAt(
-  '(adapter|control|dedupe|executor|limits|opentelemetry|recurring|steps)/',
-  'conformance/mikro-orm',
-);
+const split = filesAt('(adapter|admin|dedupe|executor|limits|opentelemetry|recurring|steps)/', 'conformance/mikro-orm');
 
 /** The files of `split` that use no database, so that there is nothing to repeat. */
 const withoutDatabase = filesAt(
   'adapter/notifications',
-  'control/(control|watch-timers)',
+  'admin/(control|watch-timers)',
   'executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries)',
   'steps/(definition|races)',
 );
@@ -61,7 +58,7 @@ const onlyOn = {
 /** What runs on MikroORM at all. */
 const ofMikroOrm = without(
   filesAt(
-    '(adapter|combinations|control|dedupe|entities|executor|hostile|job-batches|limits|migrations)/',
+    '(adapter|combinations|admin|dedupe|entities|executor|hostile|job-batches|limits|migrations)/',
     '(opentelemetry|outages|processes|recurring|relay|steps|testing|unit-of-work)/',
     'brokers/(dead-letters|replays)',
     'cli/(configuration|doctor|read-commands)',
@@ -120,7 +117,7 @@ const onMysql = {
       'adapter/(driver-scenario|nested-rollback|tenant-hooks|transaction-patterns)',
       'adapter/staging/(parallel-savepoints|stage-and-flush)',
       'conformance/mikro-orm',
-      'control/(inbox-privileges|paging|run-again|subjects|watch)',
+      'admin/(inbox-privileges|paging|run-again|subjects|watch)',
       'dashboard/search',
       'dedupe/races',
       'executor/(expiry|logs)',
@@ -142,7 +139,7 @@ const onMysql = {
         'adapter/(comments|driver-scenario|query-log|store/queue-claims|tables/searched-schema)',
         'brokers/(replay-locks|replays)',
         'cli/(dead-letters|doctor|read-commands)',
-        'control/(failure-causes|inbox|text-search)',
+        'admin/(failure-causes|inbox|text-search)',
         'examples/lost-updates',
         'dashboard/message-search',
         'examples/domain-events',
@@ -182,7 +179,7 @@ const repeatedOnMysql = {
   mysql: filesAt('mysql/migration'),
   mariadb: filesAt(
     'adapter/(nested-rollback|staging/stage-and-flush|tenant-hooks)',
-    'control/(run-again|subjects|watch)',
+    'admin/(run-again|subjects|watch)',
     'dashboard/search',
     'executor/(expiry|logs)',
     'unit-of-work/(batches|subscribers)',
@@ -196,7 +193,7 @@ const kafka = without(filesAt('kafka/'), filesAt('kafka/(cluster|security|.*\\.s
 export const isolated = filesAt(
   // These fake timers.
   'adapter/transaction-boundary',
-  'control/watch-timers',
+  'admin/watch-timers',
   'core/waiting',
   'dashboard/handle-request',
   'executor/(idle|lease-survival|stalled-run|stop-retries)',

@@ -7,8 +7,8 @@ import {
   type JobDetails,
   type Logger,
 } from '../index.ts';
-import type { Redact } from '../operator/redaction/options.ts';
-import type { DashboardJobs } from '../operator/dashboard-jobs.ts';
+import type { Redact } from '../admin/operator/redaction/options.ts';
+import type { DashboardJobs } from '../admin/operator/dashboard-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {

@@ -6,10 +6,10 @@ import {
   type Submission,
   type TraceHook,
 } from '../core/job/submission.ts';
-import { adminOf, type Admin } from '../control/admin.ts';
+import { adminOf, type Admin } from '../admin/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
-import { controlOf, type Control } from '../control/control.ts';
-import { deadLettersOf, type DeadLetters } from '../control/dead-letters.ts';
+import { controlOf, type Control } from '../admin/control.ts';
+import { deadLettersOf, type DeadLetters } from '../admin/dead-letters.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { emitStaged, EventStream, resolvedEmitter } from '../core/events/event-stream.ts';
 import type { JobsEvents } from '../core/events/events.ts';
@@ -17,17 +17,17 @@ import { checkedLogger, consoleLogger, guardedLogger, type Logger } from '../cor
 import type { JobMiddleware } from '../core/attempts/middleware.ts';
 import { knownExecutorOptions, type ExecutorOptions } from '../core/attempts/executor-options.ts';
 import { registerHandler, type AcceptedHandler, type RegisteredHandler } from '../core/attempts/handler.ts';
-import { JobPoll, jobPoll } from '../control/jobs/job-poll.ts';
-import { WithoutScope } from '../control/jobs/without-scope.ts';
-import { healthOf, type Health, type HealthOptions } from '../control/monitoring/health.ts';
+import { JobPoll, jobPoll } from '../admin/jobs/job-poll.ts';
+import { WithoutScope } from '../admin/jobs/without-scope.ts';
+import { healthOf, type Health, type HealthOptions } from '../admin/monitoring/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { JobQueries } from '../core/contracts/job-queries.ts';
-import { limitControlOf, type LimitControl } from '../control/limits/limit-control.ts';
-import { queueControlOf, type QueueControl } from '../control/queue-control.ts';
-import type { WithStores } from '../control/with-stores.ts';
-import type { RecurringControl } from '../control/recurring.ts';
+import { limitControlOf, type LimitControl } from '../admin/limits/limit-control.ts';
+import { queueControlOf, type QueueControl } from '../admin/queue-control.ts';
+import type { WithStores } from '../admin/with-stores.ts';
+import type { RecurringControl } from '../admin/recurring.ts';
 import { enqueueWithSuccessors } from '../core/job/successors.ts';
-import { SharedKeyWarning } from '../core/stores/insert-rules.ts';
+import { SharedKeyWarning } from '../core/rules/insert-rules.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import type { JobStore } from '../core/contracts/job-store.ts';
 import { testBench, type TestBench } from '../core/contracts/test-bench.ts';

@@ -1,6 +1,6 @@
 import { dateOf, type Clock } from '../core/basics/clock.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
-import { noteOf, type AuditNote } from '../core/stores/audit-note.ts';
+import { noteOf, type AuditNote } from '../core/rules/audit-note.ts';
 import { compareTexts } from '../core/basics/text.ts';
 import type { MemoryDatabase, StoredQueue } from './tables/memory-database.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';

@@ -25,7 +25,7 @@ import {
   type StepUsage,
   type StoredStep,
 } from '../core/job/steps.ts';
-import { signalNote } from '../core/stores/audit-note.ts';
+import { signalNote } from '../core/rules/audit-note.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
 import { wakeJob } from './operations/continuations.ts';

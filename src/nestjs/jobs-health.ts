@@ -1,4 +1,4 @@
-import type { Health, HealthOptions } from '../control/monitoring/health.ts';
+import type { Health, HealthOptions } from '../admin/monitoring/health.ts';
 import type { Jobs } from '../jobs.ts';
 
 /** The result of a health check, in the format of Terminus. */

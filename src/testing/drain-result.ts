@@ -1,4 +1,4 @@
-import type { KeyReason } from '../control/limits/key-reader.ts';
+import type { KeyReason } from '../admin/limits/key-reader.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { Micros } from '../core/basics/clock.ts';
 

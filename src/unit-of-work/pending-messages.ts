@@ -14,7 +14,7 @@ import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { FrozenMessage, Message, OutboxOptions } from '../core/messages/message.ts';
 import { publicationOf, withTrace, type Publication } from '../core/messages/publication.ts';
-import { isOrdered, orderedKeysOf } from '../core/stores/insert-rules.ts';
+import { isOrdered, orderedKeysOf } from '../core/rules/insert-rules.ts';
 import type { UnitOfWorkDependencies } from './dependencies.ts';
 
 interface Entry {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
-import type { JobControl } from '../../src/control/jobs/job-control.ts';
+import type { JobControl } from '../../src/admin/jobs/job-control.ts';
 import type { JobKey } from '../../src/core/basics/job-key.ts';
 import type { StoreHint } from '../../src/core/contracts/claims.ts';
 import { EventRecorder } from '../executor/support/event-recorder.ts';

@@ -3,7 +3,7 @@ import { hintsOf, payloadOf, Notifications } from '../../src/adapter/notificatio
 import { latestInstant } from '../../src/core/basics/clock.ts';
 import type { Hint, NotifiedLane } from '../../src/core/contracts/claims.ts';
 import { checkedName, checkedPriority } from '../../src/core/job/option-checks.ts';
-import { dueLanesOf } from '../../src/core/stores/claim-rules.ts';
+import { dueLanesOf } from '../../src/core/rules/claim-rules.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 import { runnerOf } from '../../src/adapter/sql/statement.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';

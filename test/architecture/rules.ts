@@ -12,7 +12,7 @@ export interface Manifest {
 export type Rule = (tree: SourceTree, manifest: Manifest) => string[];
 
 /** The files that supply the real clock and randomness. */
-const pureFolders = ['core', 'control', 'adapter', 'executor', 'unit-of-work', 'memory', 'conformance', 'testing'].map(
+const pureFolders = ['core', 'admin', 'adapter', 'executor', 'unit-of-work', 'memory', 'conformance', 'testing'].map(
   name => `src/${name}/`,
 );
 const clockFile = 'src/core/basics/clock.ts';

@@ -18,7 +18,7 @@ import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
 import * as stepFailures from '../../src/core/job/step-failures.ts';
 import * as stepError from '../../src/core/job/steps.ts';
 import * as result from '../../src/core/job/result.ts';
-import * as wait from '../../src/control/jobs/wait.ts';
+import * as wait from '../../src/admin/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
 import * as drainLimit from '../../src/testing/drain.ts';
 import * as testingList from '../../src/testing/index.ts';

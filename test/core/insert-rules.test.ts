@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { differencesBetween, type RequestFields } from '../../src/core/stores/insert-rules.ts';
+import { differencesBetween, type RequestFields } from '../../src/core/rules/insert-rules.ts';
 
 const stored: RequestFields = {
   name: 'mail.send', version: '1', payload: '{"a":1,"b":2}', queue: 'default', maxAttempts: 10, notBefore: new Date(5),

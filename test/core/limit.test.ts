@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { limitOf } from '../../src/core/job/limit.ts';
-import { definedLimits, definitionsMetadata, limitLookup } from '../../src/core/stores/executor-metadata.ts';
+import { definedLimits, definitionsMetadata, limitLookup } from '../../src/core/rules/executor-metadata.ts';
 import { defineJob, InvalidOptionError, InvalidSubmissionError, type LimitOptions } from '../../src/index.ts';
 
 const withLimit = (limit: unknown, name = 'sync') =>

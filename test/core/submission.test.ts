@@ -11,7 +11,7 @@ import {
 } from '../../src/core/job/submission.ts';
 import { microsOf } from '../../src/core/basics/clock.ts';
 import { sendMail } from './builders.ts';
-import { refuseCircle } from '../../src/core/stores/insert-rules.ts';
+import { refuseCircle } from '../../src/core/rules/insert-rules.ts';
 import { randomNumbers } from '../support/random.ts';
 
 type Options = SubmissionOptions & Identity;

@@ -7,8 +7,8 @@ import {
   queuePositionReason,
   type WaitingFacts,
   type WaitingReason,
-} from '../../src/control/monitoring/waiting-reason.ts';
-import { waitingText } from '../../src/control/monitoring/why-waiting.ts';
+} from '../../src/admin/monitoring/waiting-reason.ts';
+import { waitingText } from '../../src/admin/monitoring/why-waiting.ts';
 import { microsOf } from '../../src/core/basics/clock.ts';
 import type { JobSnapshot } from '../../src/core/job/snapshot.ts';
 

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
 import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
 import { encodeReceipt } from '../../src/dashboard/queries/dead-messages.ts';
-import { useDeadLetters } from '../control/support/dead-letters.ts';
+import { useDeadLetters } from '../admin/support/dead-letters.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
 import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
-import { messageReport } from '../../src/operator/queries/messages.ts';
-import { redactedContent, redactedHead } from '../../src/operator/redaction/message-content.ts';
-import { withoutPossibleValues } from '../../src/operator/redaction/possible-values.ts';
+import { messageReport } from '../../src/admin/operator/queries/messages.ts';
+import { redactedContent, redactedHead } from '../../src/admin/operator/redaction/message-content.ts';
+import { withoutPossibleValues } from '../../src/admin/operator/redaction/possible-values.ts';
 import { documentOf } from '../../src/unit-of-work/dead-letter-format.ts';
-import { useDeadLetters } from '../control/support/dead-letters.ts';
+import { useDeadLetters } from '../admin/support/dead-letters.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { everything, textOf, Visitor } from './support/visitor.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { JobDetails } from '../../src/index.ts';
-import { isSecretKey, redacted, withoutSecrets } from '../../src/operator/redaction/secrets.ts';
+import { isSecretKey, redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
 import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { shortened } from '../../src/core/basics/text.ts';
-import { redacted, withoutSecrets } from '../../src/operator/redaction/secrets.ts';
+import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
 import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
-import { redactedResult } from '../../src/operator/redaction/values.ts';
+import { redactedResult } from '../../src/admin/operator/redaction/values.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { sendMail, useJobs } from '../support/builders.ts';

@@ -6,7 +6,7 @@ import { Merges } from '../../src/adapter/store/dedupe.ts';
 import { dedupeHashOf } from '../../src/core/job/dedupe.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import type { Submission } from '../../src/core/job/submission.ts';
-import { NotificationChannel } from '../../src/core/stores/notification-channel.ts';
+import { NotificationChannel } from '../../src/core/rules/notification-channel.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { succeeded } from '../adapter/store/given.ts';

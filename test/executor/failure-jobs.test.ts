@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
-import { definitionsMetadata, failureJobLookup } from '../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata, failureJobLookup } from '../../src/core/rules/executor-metadata.ts';
 import {
   defineJob,
   Executor,

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { inspect } from 'node:util';
-import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../src/core/rules/executor-metadata.ts';
 import { defineJob, PermanentError } from '../../src/index.ts';
 import { anExecutor } from '../support/builders.ts';
 import { forEachDriver, isMysql } from '../support/orm.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineJob, PermanentError, type JobOf } from '../../src/index.ts';
-import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../src/core/rules/executor-metadata.ts';
 import { aDay, fail, ignore } from '../steps/flow.ts';
 import { forEachStore, type Em } from '../steps/support.ts';
 import { anExecutor } from '../support/builders.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { ResultSettlement } from '../../src/core/contracts/store.ts';
-import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../src/core/rules/executor-metadata.ts';
 import { defineJob } from '../../src/index.ts';
 import { sentDuring, useHost } from '../adapter/staging/host.ts';
 import { countJobs, ended, someRunningJobs, succeeded } from '../adapter/store/given.ts';

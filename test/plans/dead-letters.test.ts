@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
 import { Jobs, PermanentError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
-import { search } from '../control/support/dead-letters.ts';
+import { search } from '../admin/support/dead-letters.ts';
 import { Log } from '../executor/support/log.ts';
 import { dropOrm, type TestOrm } from '../support/orm.ts';
 import type { Database } from './database.ts';

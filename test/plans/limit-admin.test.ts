@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { PrunesLimitKeys } from '../../src/core/contracts/limits.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
-import { definitionsMetadata } from '../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../src/core/rules/executor-metadata.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { Log } from '../executor/support/log.ts';
 import { keyed } from '../limits/keyed-queue.ts';

@@ -21,7 +21,7 @@ console.log(folder);
 async function bundle() {
   const { build } = await import('rolldown');
   const draft = `${folder}.${process.pid}`;
-  const mainEntryPoint = /\/src\/(core|control|entities|adapter|executor|relay|unit-of-work)\//;
+  const mainEntryPoint = /\/src\/(core|admin|entities|adapter|executor|relay|unit-of-work)\/(?!operator)/;
 
   await build({
     cwd: root,

@@ -1,4 +1,4 @@
-import { jobPoll, pollIntervalMs, type JobPoll, type PollTimers } from '../../src/control/jobs/job-poll.ts';
+import { jobPoll, pollIntervalMs, type JobPoll, type PollTimers } from '../../src/admin/jobs/job-poll.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { until } from './until.ts';
 

@@ -11,7 +11,7 @@ import type { AttemptSnapshot, JobSnapshot } from '../../core/job/snapshot.ts';
 import { noLabels, storedFailureOf, storedFieldsOf, storedMetadataOf } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { traceContextOf, type TraceContext } from '../../core/job/trace-context.ts';
-import { isCrash } from '../../core/stores/claim-rules.ts';
+import { isCrash } from '../../core/rules/claim-rules.ts';
 import type { Job } from '../../entities/index.ts';
 import { Columns, Raw, type Selected, type Value } from './statement.ts';
 import { columnsOf, type Flag, type Numeric, type SnakeCase, type TableRow } from './table-rows.ts';

@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { NotifiedLane } from '../../core/contracts/claims.ts';
-import { mergedLanes } from '../../core/stores/claim-rules.ts';
-import { dueHint } from '../../core/stores/notification-channel.ts';
+import { mergedLanes } from '../../core/rules/claim-rules.ts';
+import { dueHint } from '../../core/rules/notification-channel.ts';
 import type { OwnSession } from '../connection/sessions.ts';
 import { followCommit, type FollowUp } from '../patches/follow-up.ts';
 import { watchSavepoint } from '../patches/transaction-commands.ts';

@@ -15,7 +15,7 @@ import type {
 } from '../../core/contracts/job-store.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
-import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/stores/attempt-status.ts';
+import { attemptStatus, stateSettledBefore, whyNotEnded, type AttemptFate } from '../../core/rules/attempt-status.ts';
 import {
   isOwner,
   noAttemptsLeftError,

@@ -6,8 +6,8 @@ import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished } from '../../core/job/states.ts';
 import { batchCountsOf, endedMemberStates, type BatchCounts, type Checkpoint } from '../../core/job/steps.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { lanesToPollFor } from '../../core/stores/claim-rules.ts';
-import { dueHint } from '../../core/stores/notification-channel.ts';
+import { lanesToPollFor } from '../../core/rules/claim-rules.ts';
+import { dueHint } from '../../core/rules/notification-channel.ts';
 import type { JobRecord, Transition, TransitionContext } from '../../core/transitions/transition.ts';
 import {
   batchesAfter,

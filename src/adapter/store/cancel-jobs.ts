@@ -14,7 +14,7 @@ import {
   definitionKeyText,
   handledDefinitions,
   storedCancelJob,
-} from '../../core/stores/executor-metadata.ts';
+} from '../../core/rules/executor-metadata.ts';
 import {
   endedLastAttempts,
   readColumns,

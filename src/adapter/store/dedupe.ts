@@ -6,8 +6,8 @@ import { resolvedBy } from '../../core/events/event-stream.ts';
 import type { EventJob } from '../../core/events/events.ts';
 import { storedDedupeOf } from '../../core/job/dedupe.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { dueLanesOf } from '../../core/stores/claim-rules.ts';
-import { dueHint } from '../../core/stores/notification-channel.ts';
+import { dueLanesOf } from '../../core/rules/claim-rules.ts';
+import { dueHint } from '../../core/rules/notification-channel.ts';
 import { mergeOf, type Merge, type MergedJob } from '../../core/transitions/merge.ts';
 import {
   isDataException,

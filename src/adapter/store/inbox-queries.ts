@@ -12,7 +12,7 @@ import type {
 } from '../../core/contracts/messages.ts';
 import type { MessageQuery } from '../../core/internal-api/message-search.ts';
 import { contentOf } from '../../core/messages/message.ts';
-import { noteOf } from '../../core/stores/audit-note.ts';
+import { noteOf } from '../../core/rules/audit-note.ts';
 import {
   claimedSources,
   listDeadLettered,

@@ -14,7 +14,7 @@ import {
   parentsByKey,
   refuseCircle,
   type RequestFields,
-} from '../../core/stores/insert-rules.ts';
+} from '../../core/rules/insert-rules.ts';
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {

@@ -22,7 +22,7 @@ import type { StoredResult } from '../../core/job/result.ts';
 import { scopeHash as hashOf } from '../../core/job/option-checks.ts';
 import { readStored } from '../../core/job/stored-fields.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { problemsField } from '../../core/stores/executor-metadata.ts';
+import { problemsField } from '../../core/rules/executor-metadata.ts';
 import { readLogs } from '../sql/attempt-logs.ts';
 import { listByKey } from '../sql/dedupe.ts';
 import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';

@@ -16,8 +16,8 @@ import type {
 import { isRealKey } from '../../core/job/limit.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { definedLimits } from '../../core/stores/executor-metadata.ts';
-import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/stores/limit-keys.ts';
+import { definedLimits } from '../../core/rules/executor-metadata.ts';
+import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/rules/limit-keys.ts';
 import type { KeyStatements, KeyStateRow } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
 import { changeKey, findKeys, interruptedKeys, keyBacklog, limitMetadata } from '../sql/limit-keys.ts';

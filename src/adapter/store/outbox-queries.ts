@@ -10,8 +10,8 @@ import type {
 } from '../../core/contracts/messages.ts';
 import { byFinishTime } from '../../core/internal-api/message-search.ts';
 import { contentOf, type Message } from '../../core/messages/message.ts';
-import { noteOf } from '../../core/stores/audit-note.ts';
-import type { Hints } from '../../core/stores/notification-channel.ts';
+import { noteOf } from '../../core/rules/audit-note.ts';
+import type { Hints } from '../../core/rules/notification-channel.ts';
 import {
   countChangeable,
   countMessages,

@@ -10,7 +10,7 @@ import type {
 } from '../../core/contracts/messages.ts';
 import type { HintListener } from '../../core/contracts/claims.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import type { Hints } from '../../core/stores/notification-channel.ts';
+import type { Hints } from '../../core/rules/notification-channel.ts';
 import { withPriority } from '../../core/loops/connection-priority.ts';
 import { isRowRejected } from '../sql/database-errors.ts';
 import type { SqlDialect } from '../sql/dialect.ts';

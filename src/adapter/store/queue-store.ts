@@ -1,7 +1,7 @@
 import { dateOf, type Clock } from '../../core/basics/clock.ts';
 import type { QueueSettings, QueueStore } from '../../core/contracts/queue-store.ts';
-import { noteOf } from '../../core/stores/audit-note.ts';
-import type { Hints } from '../../core/stores/notification-channel.ts';
+import { noteOf } from '../../core/rules/audit-note.ts';
+import type { Hints } from '../../core/rules/notification-channel.ts';
 import { limitQueue, pauseQueue, readQueues } from '../sql/queues.ts';
 import type { Session } from '../sql/session.ts';
 import type { TableRows } from '../sql/table-rows.ts';

@@ -17,8 +17,8 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import { occurrencesOf } from '../../core/recurring/occurrences-of.ts';
-import { noteOf } from '../../core/stores/audit-note.ts';
-import { dueLanesOf } from '../../core/stores/claim-rules.ts';
+import { noteOf } from '../../core/rules/audit-note.ts';
+import { dueLanesOf } from '../../core/rules/claim-rules.ts';
 import type { RecurringAdvance } from '../sql/dialect.ts';
 import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import {

@@ -1,5 +1,5 @@
-import { asCompensated } from '../../operator/queries/compensated.ts';
-import { pendingMembers, stepsOf } from '../../operator/queries/job.ts';
+import { asCompensated } from '../../admin/operator/queries/compensated.ts';
+import { pendingMembers, stepsOf } from '../../admin/operator/queries/job.ts';
 import {
   activeStates,
   finishedStates,

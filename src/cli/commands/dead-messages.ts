@@ -1,5 +1,5 @@
-import { unstoredWarning } from '../../operator/queries/incident.ts';
-import { findMessages, maskedForList, withKeys } from '../../operator/queries/messages.ts';
+import { unstoredWarning } from '../../admin/operator/queries/incident.ts';
+import { findMessages, maskedForList, withKeys } from '../../admin/operator/queries/messages.ts';
 import {
   countHeldBack,
   countOvertaken,
@@ -13,7 +13,7 @@ import {
   unorderedWarnings,
   type SelectionPreview,
   type SelectionReplay,
-} from '../../operator/replay-selection.ts';
+} from '../../admin/operator/replay-selection.ts';
 import type { BulkAnswer, DeadLetteredMessage, InboxFilter, ReplayAnswer } from '../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames } from '../options/job-filter.ts';

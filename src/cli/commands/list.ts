@@ -1,5 +1,5 @@
 import { findByTypedId } from '../../core/input/search.ts';
-import { findMessages, hasReceivedMessages, keySearchNote } from '../../operator/queries/messages.ts';
+import { findMessages, hasReceivedMessages, keySearchNote } from '../../admin/operator/queries/messages.ts';
 import {
   InvalidOptionError,
   type JobFilter,

@@ -5,8 +5,8 @@ import {
   waitsForDelivery,
   type DeadLetter,
   type FoundMessages,
-} from '../../operator/queries/messages.ts';
-import { kindOf } from '../../operator/replay-selection.ts';
+} from '../../admin/operator/queries/messages.ts';
+import { kindOf } from '../../admin/operator/replay-selection.ts';
 import type { OutboxMessageSnapshot } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';

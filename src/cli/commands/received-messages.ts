@@ -1,6 +1,6 @@
-import { findMessages, type FoundMessages } from '../../operator/queries/messages.ts';
-import { deadLetterPages } from '../../operator/replay-selection.ts';
-import { withoutSecrets } from '../../operator/redaction/secrets.ts';
+import { findMessages, type FoundMessages } from '../../admin/operator/queries/messages.ts';
+import { deadLetterPages } from '../../admin/operator/replay-selection.ts';
+import { withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
 import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
 import { listMasking } from '../output/masking.ts';
 

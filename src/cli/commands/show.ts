@@ -1,8 +1,8 @@
-import { executorLabel, maskedLogOf, type MaskedLog } from '../../operator/queries/job-log.ts';
-import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../operator/queries/job.ts';
-import { indentedWithin } from '../../operator/redaction/json-text.ts';
-import { redactedResult, StepRedactor } from '../../operator/redaction/values.ts';
-import { redacted, withoutSecrets, type Redacted } from '../../operator/redaction/secrets.ts';
+import { executorLabel, maskedLogOf, type MaskedLog } from '../../admin/operator/queries/job-log.ts';
+import { heldMemberOf, stepsOf, suspensionNote, type HeldMember } from '../../admin/operator/queries/job.ts';
+import { indentedWithin } from '../../admin/operator/redaction/json-text.ts';
+import { redactedResult, StepRedactor } from '../../admin/operator/redaction/values.ts';
+import { redacted, withoutSecrets, type Redacted } from '../../admin/operator/redaction/secrets.ts';
 import type {
   AttemptSnapshot,
   AuditEntry,

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { nextRound } from '../../core/internal-api/keys.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { redacted } from '../../operator/redaction/secrets.ts';
+import { redacted } from '../../admin/operator/redaction/secrets.ts';
 import type { JobDetails } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';

@@ -1,7 +1,7 @@
 import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
 import type { DeadLetterGroup, Jobs, Lane, Overview, Problem } from '../../index.ts';
-import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
-import { maskedPattern } from '../../operator/redaction/group-pattern.ts';
+import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
+import { maskedPattern } from '../../admin/operator/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';

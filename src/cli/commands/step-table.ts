@@ -4,10 +4,10 @@ import {
   stepDurationMs,
   stepProgressText,
   stepStateText,
-} from '../../operator/step-labels.ts';
-import { duration } from '../../operator/format.ts';
-import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../operator/queries/job.ts';
-import type { StepRedactor } from '../../operator/redaction/values.ts';
+} from '../../admin/operator/step-labels.ts';
+import { duration } from '../../admin/operator/format.ts';
+import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../admin/operator/queries/job.ts';
+import type { StepRedactor } from '../../admin/operator/redaction/values.ts';
 import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { errorLine } from '../output/masking.ts';

@@ -1,7 +1,7 @@
 import { errorSummary } from '../../core/input/error-summary.ts';
-import { withMasks } from '../../operator/redaction/quoted-values.ts';
-import { createRedactor } from '../../operator/redaction/secrets.ts';
-import { urlPasswords } from '../../operator/redaction/url-passwords.ts';
+import { withMasks } from '../../admin/operator/redaction/quoted-values.ts';
+import { createRedactor } from '../../admin/operator/redaction/secrets.ts';
+import { urlPasswords } from '../../admin/operator/redaction/url-passwords.ts';
 import type { AuditEntry, JobSnapshot } from '../../index.ts';
 
 /**

@@ -6,7 +6,7 @@ import type { JobDetails } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
 import { storedOptionsOf } from '../job/stored-options.ts';
 import type { Submission } from '../job/submission.ts';
-import { noteOf, type AuditNote } from '../stores/audit-note.ts';
+import { noteOf, type AuditNote } from '../rules/audit-note.ts';
 import type { TransitionContext } from './transition.ts';
 
 /** The job that `runAgain()` copies, with the stored fields that `JobDetails` omits. */

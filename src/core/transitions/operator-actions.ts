@@ -19,7 +19,7 @@ import { compensationRefusal } from '../job/cancel-job.ts';
 import { limitKeysOf } from '../job/limit.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
-import { noteOf, type AuditNote } from '../stores/audit-note.ts';
+import { noteOf, type AuditNote } from '../rules/audit-note.ts';
 import { hasAttemptsLeft } from './executor-transitions.ts';
 import {
   enter,

@@ -15,7 +15,7 @@ import type {
   PageOptions,
   StateCounts,
 } from '../../index.ts';
-import type { DashboardJobs } from '../../operator/dashboard-jobs.ts';
+import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
 import type { Access } from './access.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';

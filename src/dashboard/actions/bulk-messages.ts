@@ -22,7 +22,7 @@ import {
   waitingParameter,
 } from '../queries/dead-messages.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
-import { limitedTo, replaySelection } from '../../operator/replay-selection.ts';
+import { limitedTo, replaySelection } from '../../admin/operator/replay-selection.ts';
 import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 const none = warningNotice('Nothing was changed: the dead letters have changed since the preview.');

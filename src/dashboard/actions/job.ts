@@ -1,6 +1,6 @@
 import type { Control, JobKey } from '../../index.ts';
-import { asCompensated } from '../../operator/queries/compensated.ts';
-import { stepsOf } from '../../operator/queries/job.ts';
+import { asCompensated } from '../../admin/operator/queries/compensated.ts';
+import { stepsOf } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';

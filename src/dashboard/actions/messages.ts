@@ -2,7 +2,7 @@ import { BadRequestError } from '../http/http-errors.ts';
 import type { Query } from '../links.ts';
 import { replayOrderView } from '../pages/replay-order.ts';
 import { activeFilters } from '../queries/dead-messages.ts';
-import { countOvertaken } from '../../operator/replay-selection.ts';
+import { countOvertaken } from '../../admin/operator/replay-selection.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const unchanged = warningNotice('The message is no longer in a state that allows this action. Nothing was changed.');

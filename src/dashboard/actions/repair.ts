@@ -6,12 +6,12 @@ import {
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
-import { asCompensated } from '../../operator/queries/compensated.ts';
+import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { definitionOf, jobKeyFromUrl, type Context } from '../pages/page.ts';
-import { compacted } from '../../operator/redaction/json-text.ts';
+import { compacted } from '../../admin/operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
-import { redacted, withoutSecrets } from '../../operator/redaction/secrets.ts';
+import { redacted, withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
 import { restored } from './restore-secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 import { compensatedNotice } from './job.ts';

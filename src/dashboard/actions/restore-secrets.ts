@@ -1,7 +1,13 @@
-import { valuesIn } from '../../operator/redaction/json-text.ts';
-import type { Span } from '../../operator/redaction/quoted-values.ts';
-import { escaped, passwordName, pathOf, placeholderFor, type Redacted } from '../../operator/redaction/secrets.ts';
-import { urlPasswordsInLiteral } from '../../operator/redaction/url-passwords.ts';
+import { valuesIn } from '../../admin/operator/redaction/json-text.ts';
+import type { Span } from '../../admin/operator/redaction/quoted-values.ts';
+import {
+  escaped,
+  passwordName,
+  pathOf,
+  placeholderFor,
+  type Redacted,
+} from '../../admin/operator/redaction/secrets.ts';
+import { urlPasswordsInLiteral } from '../../admin/operator/redaction/url-passwords.ts';
 import { BadRequestError } from '../http/http-errors.ts';
 
 /**

@@ -5,9 +5,9 @@ import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/page.ts';
-import { stepsOf } from '../../operator/queries/job.ts';
-import { redacted } from '../../operator/redaction/secrets.ts';
-import { StepRedactor } from '../../operator/redaction/values.ts';
+import { stepsOf } from '../../admin/operator/queries/job.ts';
+import { redacted } from '../../admin/operator/redaction/secrets.ts';
+import { StepRedactor } from '../../admin/operator/redaction/values.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');

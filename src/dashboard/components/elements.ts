@@ -1,4 +1,4 @@
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import type { AttemptState, JobState } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 

@@ -3,11 +3,11 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { activeFilters } from '../queries/dead-messages.ts';
-import type { DisplayedGroup, DisplayedGroups } from '../../operator/queries/incident.ts';
-import { mask } from '../../operator/redaction/quoted-values.ts';
+import type { DisplayedGroup, DisplayedGroups } from '../../admin/operator/queries/incident.ts';
+import { mask } from '../../admin/operator/redaction/quoted-values.ts';
 import { selectionLinks } from './dead-letter-filter.ts';
 import { badge, table } from './elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { age, time } from './time.ts';
 
 /** The groups of dead letters, and what they leave out. */

@@ -2,7 +2,7 @@ import { html, type Content } from '../html.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import { linkTo } from '../links.ts';
 import { maskingFor, type Context } from '../pages/page.ts';
-import { defaultDepth, findMessages, reachText } from '../../operator/queries/messages.ts';
+import { defaultDepth, findMessages, reachText } from '../../admin/operator/queries/messages.ts';
 import { outgoingTable, receiptTable } from './message-tables.ts';
 import { time } from './time.ts';
 

@@ -2,7 +2,7 @@ import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { replayCount } from '../../operator/queries/incident.ts';
+import { replayCount } from '../../admin/operator/queries/incident.ts';
 import { countText } from './tabs.ts';
 
 type Tab = readonly [view: string, label: string, count?: BoundedCount | null];

@@ -4,7 +4,7 @@ import type { Context } from '../pages/page.ts';
 import { isAtConcurrencyLimit, type QueueRow } from '../queries/queues.ts';
 import { badge, table, type Column } from './elements.ts';
 import { age } from './time.ts';
-import { duration, numberText } from '../../operator/format.ts';
+import { duration, numberText } from '../../admin/operator/format.ts';
 
 /** The table of queues, with the numbers of due, running and scheduled jobs in each. */
 export function queueTable(

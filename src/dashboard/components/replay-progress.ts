@@ -1,9 +1,9 @@
 import type { InboxSummary, ReplayProgress } from '../../core/internal-api/inbox-summary.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { isUnclaimed } from '../../operator/queries/incident.ts';
+import { isUnclaimed } from '../../admin/operator/queries/incident.ts';
 import { notice, table } from './elements.ts';
-import { duration, numberText } from '../../operator/format.ts';
+import { duration, numberText } from '../../admin/operator/format.ts';
 
 /** One line on the unfinished replays, above the dead letters. */
 export function replayBanner(summary: InboxSummary | null, now: Date): Html {

@@ -3,7 +3,7 @@ import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { firstPageParams, jobViews, type JobViewName } from '../queries/job-list.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 
 const viewNames = Object.keys(jobViews) as JobViewName[];
 

@@ -2,7 +2,7 @@ import type { Statistics } from '../../index.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { propertyList } from './elements.ts';
 import { clockTime } from './time.ts';
-import { duration, numberText } from '../../operator/format.ts';
+import { duration, numberText } from '../../admin/operator/format.ts';
 
 /** The throughput card for the last three hours: started attempts, failed jobs, wait time and run time. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {

@@ -1,4 +1,4 @@
-import { duration } from '../../operator/format.ts';
+import { duration } from '../../admin/operator/format.ts';
 import { html, type Html } from '../html.ts';
 
 /** A timestamp in UTC. The browser script converts it to the time zone that the user has chosen. */

@@ -8,7 +8,7 @@ import { field } from '../components/form.ts';
 import { limitKey } from '../components/limit-key.ts';
 import { time } from '../components/time.ts';
 import { jobAuditActions } from '../access/authorized-jobs.ts';
-import { createRedactor } from '../../operator/redaction/secrets.ts';
+import { createRedactor } from '../../admin/operator/redaction/secrets.ts';
 import type { Page } from './page.ts';
 
 export const auditPage: Page = {

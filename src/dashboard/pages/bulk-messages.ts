@@ -9,7 +9,7 @@ import {
   type SelectionAction,
 } from '../components/dead-letter-filter.ts';
 import { notice } from '../components/elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { deadLetterSample } from '../components/message-tables.ts';
 import { time } from '../components/time.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
@@ -23,7 +23,7 @@ import {
   pageAfterBulk,
   waitingIn,
 } from '../queries/dead-messages.ts';
-import { unstoredWarning } from '../../operator/queries/incident.ts';
+import { unstoredWarning } from '../../admin/operator/queries/incident.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import {
   countHeldBack,
@@ -36,7 +36,7 @@ import {
   type DeadLetterKind,
   type SelectionPreview,
   type Waiting,
-} from '../../operator/replay-selection.ts';
+} from '../../admin/operator/replay-selection.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a replay or a discard of all matching dead letters, before anything is changed. */

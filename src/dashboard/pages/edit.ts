@@ -1,14 +1,14 @@
 import type { JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type Page, type View } from './page.ts';
-import { compacted, indentedWithin } from '../../operator/redaction/json-text.ts';
+import { compacted, indentedWithin } from '../../admin/operator/redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import { actionForm, field } from '../components/form.ts';
 import { notice } from '../components/elements.ts';
 import { age } from '../components/time.ts';
 import { maxFormBytes } from '../http/request.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
-import { redacted } from '../../operator/redaction/secrets.ts';
+import { redacted } from '../../admin/operator/redaction/secrets.ts';
 
 /** The form that edits a job's payload, queue and priority. */
 export const editPage: Page = {

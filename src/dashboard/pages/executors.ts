@@ -2,7 +2,7 @@ import type { ExecutorSnapshot, UnknownJobs } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { badge, empty, jobsText, table } from '../components/elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { age } from '../components/time.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import type { Page } from './page.ts';

@@ -5,7 +5,7 @@ import type { ListFilter } from '../queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { empty, table } from '../components/elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
 import { chip } from '../components/job/job-filter.ts';
 import { reasonText } from '../components/job/job-summary.ts';

@@ -2,14 +2,14 @@ import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { InboxFilter } from '../../index.ts';
 import { deadLetterFilterForm, selectionLinks } from '../components/dead-letter-filter.ts';
 import { empty, notice } from '../components/elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { groupTable } from '../components/message-groups.ts';
 import { deadLetterTable, messagePager, receiptTable } from '../components/message-tables.ts';
 import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-messages.ts';
-import { displayedGroups, startedReceipts } from '../../operator/queries/incident.ts';
+import { displayedGroups, startedReceipts } from '../../admin/operator/queries/incident.ts';
 import { maskingFor, type Context, type View } from './page.ts';
 
 /** What a tab of the Messages page shows below the tabs. */

@@ -2,8 +2,8 @@ import type { JobDetails } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { logCard } from '../components/job/log-card.ts';
 import { html, untrustedText, type Content } from '../html.ts';
-import { maskedLogOf } from '../../operator/queries/job-log.ts';
-import { areSlowToCount, heldMemberOf, stepsOf, suspensionNote } from '../../operator/queries/job.ts';
+import { maskedLogOf } from '../../admin/operator/queries/job-log.ts';
+import { areSlowToCount, heldMemberOf, stepsOf, suspensionNote } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl, type Context, type Page } from './page.ts';
 import { linkTo } from '../links.ts';
 import { stateBadge } from '../components/elements.ts';
@@ -25,8 +25,8 @@ import { stepAdvice, stepListOf, stepsCard, stepValueCard } from '../components/
 import { age } from '../components/time.ts';
 import { heldMemberExplanation, stateExplanation, waitExplanation } from '../components/job/state-explanation.ts';
 import { NotFoundError } from '../http/http-errors.ts';
-import { redactedResult, StepRedactor } from '../../operator/redaction/values.ts';
-import { createRedactor, redacted } from '../../operator/redaction/secrets.ts';
+import { redactedResult, StepRedactor } from '../../admin/operator/redaction/values.ts';
+import { createRedactor, redacted } from '../../admin/operator/redaction/secrets.ts';
 
 /** The job detail page: the job's state, the reason for it, and the available actions. */
 export const jobPage: Page = {

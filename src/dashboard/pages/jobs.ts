@@ -10,24 +10,24 @@ import {
   type JobList,
   type ListField,
 } from '../queries/job-list.ts';
-import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
+import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { linkTo, linkWith, openedAtIn } from '../links.ts';
 import { empty, notice, stateBadge, table, type Column, type Notice } from '../components/elements.ts';
 import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons.ts';
 import { filterForm } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
 import { messageResults } from '../components/message-results.ts';
-import { hasReceivedMessages, keySearchNote } from '../../operator/queries/messages.ts';
+import { hasReceivedMessages, keySearchNote } from '../../admin/operator/queries/messages.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
-import { duration } from '../../operator/format.ts';
+import { duration } from '../../admin/operator/format.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
 import { withErrorLines } from '../queries/job-errors.ts';
 import { withRowFacts, type RowFacts } from '../queries/job-rows.ts';
 import { findJobs, type FoundJob, type FoundPage } from '../search/find-jobs.ts';
 import type { Excerpt } from '../search/excerpts.ts';
 import type { Context, Redirect, Page, View } from './page.ts';
-import { usedAttempts } from '../../operator/queries/job.ts';
+import { usedAttempts } from '../../admin/operator/queries/job.ts';
 
 /** The job list. The selected tab (`view`) and all filters are encoded in the URL. */
 export const jobsPage: Page = {

@@ -4,7 +4,7 @@ import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { badge, dropdown, empty, table } from '../components/elements.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { actionButton, actionForm, field } from '../components/form.ts';
 import { limitKey } from '../components/limit-key.ts';
 import { age } from '../components/time.ts';

@@ -8,8 +8,8 @@ import { messageTabs } from '../components/message-tabs.ts';
 import { html, type Html } from '../html.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-messages.ts';
-import { inboxSummary } from '../../operator/queries/incident.ts';
-import { keySearchNote, maskedForList } from '../../operator/queries/messages.ts';
+import { inboxSummary } from '../../admin/operator/queries/incident.ts';
+import { keySearchNote, maskedForList } from '../../admin/operator/queries/messages.ts';
 import { maskingFor, type Context, type Page } from './page.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
 

@@ -1,5 +1,5 @@
 import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
-import type { Masking } from '../../operator/queries/messages.ts';
+import type { Masking } from '../../admin/operator/queries/messages.ts';
 import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
 import type { Query } from '../links.ts';

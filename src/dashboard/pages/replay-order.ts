@@ -1,5 +1,5 @@
 import type { DeadLetteredMessage } from '../../index.ts';
-import { numberText } from '../../operator/format.ts';
+import { numberText } from '../../admin/operator/format.ts';
 import { actionButton } from '../components/form.ts';
 import { html, untrustedText } from '../html.ts';
 import { linkTo, type Query } from '../links.ts';

@@ -1,11 +1,11 @@
 import { errorSummary, firstLine } from '../../core/input/error-summary.ts';
 import type { DeadLetterGroup, JobKey, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
-import { displayedJob } from '../../operator/redaction/displayed-job.ts';
-import { patternWith } from '../../operator/redaction/group-pattern.ts';
-import { createRedactor } from '../../operator/redaction/secrets.ts';
+import { displayedJob } from '../../admin/operator/redaction/displayed-job.ts';
+import { patternWith } from '../../admin/operator/redaction/group-pattern.ts';
+import { createRedactor } from '../../admin/operator/redaction/secrets.ts';
 import { cached, cacheKey, payloadOwner } from './job-rows.ts';
-import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
+import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 
 type Mask = (text: string) => string;
 

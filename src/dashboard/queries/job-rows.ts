@@ -1,6 +1,6 @@
 import type { JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
-import type { DisplayedJob } from '../../operator/redaction/displayed-job.ts';
+import type { DisplayedJob } from '../../admin/operator/redaction/displayed-job.ts';
 
 /** What a row of the job list shows beyond the job's snapshot. */
 export interface RowFacts {

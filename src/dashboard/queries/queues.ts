@@ -7,7 +7,7 @@ import {
   type QueueSettings,
   type Statistics,
 } from '../../index.ts';
-import type { DashboardJobs } from '../../operator/dashboard-jobs.ts';
+import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
 import { cachedQuery } from './shared-query.ts';
 
 /** A row of the queue table: job counts, and what may delay the jobs (a pause, a limit or a missing handler). */

@@ -1,4 +1,4 @@
-import type { DashboardJobs } from '../../operator/dashboard-jobs.ts';
+import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
 import { openedAtIn } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 

@@ -2,8 +2,8 @@ import { setImmediate } from 'node:timers/promises';
 import type { JobDetails, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import { displayedSubject, subjectNeedsPayload } from '../queries/job-rows.ts';
-import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
-import { displayedJob, type DisplayedJob } from '../../operator/redaction/displayed-job.ts';
+import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
+import { displayedJob, type DisplayedJob } from '../../admin/operator/redaction/displayed-job.ts';
 
 /** A job whose stored values match a search. Its payload is read on demand, and at most once. */
 export interface Candidate {

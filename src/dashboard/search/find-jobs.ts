@@ -1,7 +1,7 @@
 import type { JobOrder, JobPage, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
-import { nullIfTooSlow } from '../../operator/queries/too-slow.ts';
+import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { candidatesFor, type Candidate } from './candidate.ts';
 import type { Excerpt } from './excerpts.ts';
 import { literalLookup, lookupsFor, type Lookup } from './lookups.ts';

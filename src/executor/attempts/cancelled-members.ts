@@ -9,7 +9,7 @@ import { cancellingMembersSince, cancelRows } from '../../core/job/cancel-job.ts
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, isFinished } from '../../core/job/states.ts';
 import { setNodeTimer, sleep } from '../../core/loops/waiting.ts';
-import { batchOwners, pagesOf } from '../../core/stores/workflow-members.ts';
+import { batchOwners, pagesOf } from '../../core/rules/workflow-members.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 /** A member that ignores its cancel request may be one that only the cancel job can stop, so the wait has an end. */

@@ -3,7 +3,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { ClaimAnswer, ClaimRequest } from '../../core/contracts/job-store.ts';
 import type { Suspicion } from '../../core/contracts/claims.ts';
-import { interruptionsOf, isAtMost, suspicionOf, type CrashHistory } from '../../core/stores/claim-rules.ts';
+import { interruptionsOf, isAtMost, suspicionOf, type CrashHistory } from '../../core/rules/claim-rules.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { settlesWithin } from '../../core/loops/waiting.ts';

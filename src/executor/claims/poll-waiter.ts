@@ -3,7 +3,7 @@ import type { DueLane, DueLanes } from '../../core/contracts/claims.ts';
 import type { ClaimAnswer } from '../../core/contracts/job-store.ts';
 import type { NotifiedClaimAnswer, PollAnswer } from '../../core/contracts/store.ts';
 import { Backoff, sleep, WakeUp } from '../../core/loops/waiting.ts';
-import { mergedLanes } from '../../core/stores/claim-rules.ts';
+import { mergedLanes } from '../../core/rules/claim-rules.ts';
 
 export interface PollWaiterParts {
   /**

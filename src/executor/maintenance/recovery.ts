@@ -8,7 +8,7 @@ import type { EventStream } from '../../core/events/event-stream.ts';
 import { eventAttempt, type EventAttempt } from '../../core/events/events.ts';
 import type { FailureReason } from '../../core/job/states.ts';
 import { retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
-import { isRecovered } from '../../core/stores/attempt-status.ts';
+import { isRecovered } from '../../core/rules/attempt-status.ts';
 
 const pageSize = 500;
 

@@ -2,7 +2,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
-import { isRecovered } from '../../core/stores/attempt-status.ts';
+import { isRecovered } from '../../core/rules/attempt-status.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { LeaseKeeper } from './lease.ts';

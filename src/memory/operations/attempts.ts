@@ -1,7 +1,7 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { RunningFilter } from '../../core/contracts/job-store.ts';
-import type { AttemptFate } from '../../core/stores/attempt-status.ts';
+import type { AttemptFate } from '../../core/rules/attempt-status.ts';
 import { attemptKeyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredAttempt, StoredJob } from '../tables/rows.ts';

@@ -13,7 +13,7 @@ import {
   parentsByKey,
   refuseCircle,
   type RequestFields,
-} from '../../core/stores/insert-rules.ts';
+} from '../../core/rules/insert-rules.ts';
 import { keyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { heldKeyOf, newJob, snapshotOf, type StoredJob } from '../tables/rows.ts';

@@ -18,9 +18,9 @@ import type { JobFailure } from '../../core/job/failure-job.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
 import { isRedone } from '../../core/job/steps.ts';
-import { whyNotEnded } from '../../core/stores/attempt-status.ts';
-import { cancelJobLookup, failureJobLookup, storedCancelJob } from '../../core/stores/executor-metadata.ts';
-import { creationTimeOf } from '../../core/stores/insert-rules.ts';
+import { whyNotEnded } from '../../core/rules/attempt-status.ts';
+import { cancelJobLookup, failureJobLookup, storedCancelJob } from '../../core/rules/executor-metadata.ts';
+import { creationTimeOf } from '../../core/rules/insert-rules.ts';
 import {
   cancelsBegunJob,
   expire,

@@ -1,4 +1,4 @@
-import { entryOf, type AuditNote } from '../../core/stores/audit-note.ts';
+import { entryOf, type AuditNote } from '../../core/rules/audit-note.ts';
 import type { AuditAnswer, AuditEntry, AuditFilter, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import { dateOf, type Micros } from '../../core/basics/clock.ts';

@@ -5,7 +5,7 @@ import type { PeriodCounts } from '../../core/contracts/statistics-queries.ts';
 import type { ResolvedJob } from '../../core/events/event-stream.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { holdingStates, type JobState } from '../../core/job/states.ts';
-import { NotificationChannel } from '../../core/stores/notification-channel.ts';
+import { NotificationChannel } from '../../core/rules/notification-channel.ts';
 import { AuditLog } from './audit-log.ts';
 import { JobTable } from './job-table.ts';
 import { attemptKeyOf, Journal, Table } from './table.ts';

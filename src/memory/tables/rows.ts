@@ -15,8 +15,8 @@ import type { AttemptState, FailureReason, JobState } from '../../core/job/state
 import { storedOptionsOf, type StoredOptions } from '../../core/job/stored-options.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import type { TraceContext } from '../../core/job/trace-context.ts';
-import { isCrash } from '../../core/stores/claim-rules.ts';
-import { problemsField } from '../../core/stores/executor-metadata.ts';
+import { isCrash } from '../../core/rules/claim-rules.ts';
+import { problemsField } from '../../core/rules/executor-metadata.ts';
 import { uniqueKeyOf } from './table.ts';
 
 /** The row of a job: a frozen, plain object with timestamps in microseconds. */

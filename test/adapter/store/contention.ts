@@ -1,7 +1,7 @@
 import { beforeAll } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { NotificationChannel } from '../../../src/core/stores/notification-channel.ts';
+import { NotificationChannel } from '../../../src/core/rules/notification-channel.ts';
 import { OwnConnections, preparedStatementsOf } from '../../../src/adapter/connection/own-connections.ts';
 import { OwnSession, TransactionSession } from '../../../src/adapter/connection/sessions.ts';
 import { HeldAttempts } from '../../../src/adapter/store/held-attempts.ts';

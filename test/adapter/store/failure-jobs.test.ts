@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
-import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import { aClaim, anExecutor, aSubmission, someSubmissions, useJobs, type TestJobs } from '../../support/builders.ts';
 import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { storeInterruptedBy, useSeveralJobs } from './contention.ts';

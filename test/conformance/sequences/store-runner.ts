@@ -6,7 +6,7 @@ import type { Attempt, AttemptRef, Settlement } from '../../../src/core/contract
 import type { ClaimRequest, JobStore, ProgressReport, Recovery } from '../../../src/core/contracts/job-store.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import { limitOf, type LimitOptions } from '../../../src/core/job/limit.ts';
-import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../../src/core/job/snapshot.ts';
 import { finishedStates } from '../../../src/core/job/states.ts';
 import { delayedFrom, type Submission, type SubmissionOptions } from '../../../src/core/job/submission.ts';

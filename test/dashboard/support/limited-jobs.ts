@@ -1,5 +1,5 @@
 import { beforeEach } from '@jest/globals';
-import { definitionsMetadata } from '../../../src/core/stores/executor-metadata.ts';
+import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import { defineJob, type AnyDefinition, type Submission } from '../../../src/index.ts';
 import { anExecutor, aSubmission, type SubmissionGiven, type TestJobs } from '../../support/builders.ts';
 

@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { inboxSummary } from '../../../src/operator/queries/incident.ts';
+import { inboxSummary } from '../../../src/admin/operator/queries/incident.ts';
 import type { Jobs } from '../../../src/index.ts';
 import { Operator } from '../../cli/support/operator.ts';
 import type { TestJobs } from '../../support/builders.ts';

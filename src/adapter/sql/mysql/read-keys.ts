@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import type { StartQuestion } from '../../../core/contracts/limits.ts';
 import { effectiveLimit, isRealKey, type Limit } from '../../../core/job/limit.ts';
 import { holdingStates, type JobState } from '../../../core/job/states.ts';
-import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../core/stores/limit-keys.ts';
+import { keyCapacity, rateWindowEnd, rateWindowStart, type KeyCapacity } from '../../../core/rules/limit-keys.ts';
 import type { LaneKey, LaneKeyRow, LanePosition } from '../claims/conditions.ts';
 import type { NthStartRow } from '../claims/key-statements.ts';
 import { numberOrNull, type NewJobRow } from '../job-row.ts';

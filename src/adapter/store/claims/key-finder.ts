@@ -1,5 +1,5 @@
 import { soonest, type Micros } from '../../../core/basics/clock.ts';
-import { byArrival } from '../../../core/stores/limit-keys.ts';
+import { byArrival } from '../../../core/rules/limit-keys.ts';
 import type { KeyedLane, KeyScan, ProposedKey, ScannedRow, SweptRow } from '../../sql/claims/key-statements.ts';
 import { maxEndJobs, maxSweptJobs } from '../../sql/claims/keyed.ts';
 import type { LanePosition } from '../../sql/dialect.ts';

@@ -4,7 +4,7 @@ import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { TurnOrders, TurnsRequest } from '../../../core/contracts/limits.ts';
 import type { StoreHint } from '../../../core/contracts/claims.ts';
 import type { PollAnswer, QueueClaimRequest } from '../../../core/contracts/store.ts';
-import { byArrival, Turns } from '../../../core/stores/limit-keys.ts';
+import { byArrival, Turns } from '../../../core/rules/limit-keys.ts';
 import type { KeyClaim, KeyedLane, ProposedKey } from '../../sql/claims/key-statements.ts';
 import { isLockTimeout } from '../../sql/database-errors.ts';
 import { byClaimOrder, type StartedRow } from '../../sql/job-row.ts';

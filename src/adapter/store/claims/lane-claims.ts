@@ -3,7 +3,7 @@ import type { Attempt } from '../../../core/contracts/attempt.ts';
 import type { DueLane, StoreHint } from '../../../core/contracts/claims.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import { isRealKey } from '../../../core/job/limit.ts';
-import { limitLookup } from '../../../core/stores/executor-metadata.ts';
+import { limitLookup } from '../../../core/rules/executor-metadata.ts';
 import { limitsOfJob, lockKey } from '../../sql/claims/keyed.ts';
 import { isLockTimeout } from '../../sql/database-errors.ts';
 import type { Claim, Lane, LockedQueueRow, SqlDialect, Start } from '../../sql/dialect.ts';

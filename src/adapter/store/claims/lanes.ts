@@ -2,7 +2,7 @@ import type { Micros } from '../../../core/basics/clock.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { LimitedDefinition } from '../../../core/contracts/limits.ts';
 import type { Limit } from '../../../core/job/limit.ts';
-import { definitionKeyText } from '../../../core/stores/executor-metadata.ts';
+import { definitionKeyText } from '../../../core/rules/executor-metadata.ts';
 import type { Lane, LanePosition, PolledRow } from '../../sql/dialect.ts';
 import type { Nullable, TableRow } from '../../sql/table-rows.ts';
 

@@ -3,7 +3,7 @@ import { html, untrustedText, type Html } from '../../html.ts';
 import { scopeFields } from '../../queries/job-list.ts';
 import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
-import { maskedPattern } from '../../../operator/redaction/group-pattern.ts';
+import { maskedPattern } from '../../../admin/operator/redaction/group-pattern.ts';
 import { reasonText } from './job-summary.ts';
 
 /**

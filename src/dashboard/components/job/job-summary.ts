@@ -4,7 +4,7 @@ import { linkTo } from '../../links.ts';
 import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
 import type { RowFacts } from '../../queries/job-rows.ts';
-import { withoutSecrets } from '../../../operator/redaction/secrets.ts';
+import { withoutSecrets } from '../../../admin/operator/redaction/secrets.ts';
 import { age } from '../time.ts';
 
 /** The details cell of a job in a list: its error, its progress, or what it is waiting for. */

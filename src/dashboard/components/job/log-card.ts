@@ -1,6 +1,6 @@
 import type { JobLogLine } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
-import { attemptsIn, type MaskedLog } from '../../../operator/queries/job-log.ts';
+import { attemptsIn, type MaskedLog } from '../../../admin/operator/queries/job-log.ts';
 import { time } from '../time.ts';
 
 /** The lines of `job.log()` by attempt, oldest first. Nothing if the job has none. */

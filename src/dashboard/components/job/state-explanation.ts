@@ -1,15 +1,15 @@
 import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.ts';
 import { formatRate } from '../../../core/input/parse-limit.ts';
 import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
-import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../../operator/queries/job.ts';
+import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../../admin/operator/queries/job.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { reasonText } from './job-summary.ts';
-import { stepProgressText } from '../../../operator/step-labels.ts';
+import { stepProgressText } from '../../../admin/operator/step-labels.ts';
 import type { StepList } from './steps-card.ts';
 import { stateBadge } from '../elements.ts';
-import { numberText } from '../../../operator/format.ts';
+import { numberText } from '../../../admin/operator/format.ts';
 import { limitKey } from '../limit-key.ts';
 import { age } from '../time.ts';
 

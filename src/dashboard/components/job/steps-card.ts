@@ -3,11 +3,16 @@ import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { cancelMembersQuery, membersQuery } from '../../queries/job-list.ts';
-import { failedBatchOf, maxListedValueLength, pendingMembers, stepsPerPage } from '../../../operator/queries/job.ts';
-import type { StepRedactor } from '../../../operator/redaction/values.ts';
+import {
+  failedBatchOf,
+  maxListedValueLength,
+  pendingMembers,
+  stepsPerPage,
+} from '../../../admin/operator/queries/job.ts';
+import type { StepRedactor } from '../../../admin/operator/redaction/values.ts';
 import { table } from '../elements.ts';
 import { age, time } from '../time.ts';
-import { duration, numberText } from '../../../operator/format.ts';
+import { duration, numberText } from '../../../admin/operator/format.ts';
 import { jsonOf } from './job-cards.ts';
 import {
   compensationWarning,
@@ -15,7 +20,7 @@ import {
   stepDurationMs,
   stepProgressText,
   stepStateText,
-} from '../../../operator/step-labels.ts';
+} from '../../../admin/operator/step-labels.ts';
 
 /** A job's steps, and the page of them that the URL selects. */
 export interface StepList {

@@ -1,0 +1,26 @@
+import type {
+  Admin,
+  Control,
+  DeadLetters,
+  Health,
+  HealthOptions,
+  InboxControl,
+  InboxGrouping,
+  KeptDeadLetters,
+  LimitControl,
+  OutboxControl,
+  QueueControl,
+} from '../../index.ts';
+
+/** The subset of `Jobs` that the dashboard uses. */
+export interface DashboardJobs {
+  readonly admin: Admin;
+  readonly deadLetters: DeadLetters;
+  readonly inbox: InboxControl & Partial<KeptDeadLetters & InboxGrouping>;
+  /** Without it, the Limits page is unavailable. */
+  readonly limits?: LimitControl;
+  readonly outbox: OutboxControl;
+  readonly queues: QueueControl;
+  health(options?: HealthOptions): Promise<Health>;
+  scope(scope: string): Control;
+}

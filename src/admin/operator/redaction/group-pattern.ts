@@ -1,0 +1,19 @@
+import { patternAfter } from '../../../core/internal-api/keys.ts';
+import type { DeadLetterGroup } from '../../../index.ts';
+import type { RedactOptions } from './options.ts';
+import { createRedactor } from './secrets.ts';
+
+/**
+ * A group's error pattern without its secrets. The error is masked first, because removing its numbers can remove what
+ * marks a secret: `//app1:2-horses@db` becomes `//app…-horses@db`.
+ */
+export function maskedPattern(group: DeadLetterGroup, options: RedactOptions): string | null {
+  return patternWith(group, createRedactor(options));
+}
+
+export function patternWith(
+  group: DeadLetterGroup & { [patternAfter]?: (mask: (text: string) => string) => string | null },
+  mask: (text: string) => string,
+): string | null {
+  return group[patternAfter]?.(mask) ?? (group.pattern && mask(group.pattern));
+}

@@ -1,0 +1,115 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import type { JobsEvent } from '../../src/core/events/events.ts';
+import type { JobControl } from '../../src/admin/jobs/job-control.ts';
+import { useSeveral } from '../processes/support/several.ts';
+import { aSubmission, buildReport } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+
+forEachDriver(driver => {
+  const { hosts } = useSeveral(driver, 1);
+  const jobs = () => hosts[0]!.jobs;
+  beforeEach(() => jobs().store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} }));
+
+  const key = (id: string) => ({ scope: '', id });
+  const statesOf = async (...ids: string[]) => (await Promise.all(ids.map(id => jobs().get(id)))).map(job => job?.state);
+
+  /**
+   * `charge` has failed, so `receipt` and the `report` after it were cancelled; `mail` was cancelled by an operator.
+   */
+  async function aFailedOrder(prefix = ''): Promise<void> {
+    const ids = ['charge', 'receipt', 'report', 'mail'].map(id => prefix + id);
+    const [charge, receipt, report, mail] = ids as [string, string, string, string];
+    await jobs().submit([
+      aSubmission({ id: charge }),
+      aSubmission({ id: receipt, after: [key(charge)] }),
+      aSubmission({ id: report, after: [key(receipt)] }),
+      aSubmission({ id: mail, after: [key(charge)] }),
+    ]);
+    await jobs().cancel(mail);
+    const attempt = (await jobs().store.tryStart(key(charge), 'e'))!;
+    await jobs().store.settle([{ ...attempt, progress: null, outcome: 'failed', failureReason: 'timeout', error: 'busy' }]);
+  }
+
+  async function eventsOf(work: () => Promise<unknown>): Promise<Array<Partial<JobsEvent & { id: string }>>> {
+    const events: JobsEvent[] = [];
+    const stop = jobs().events.subscribe(event => void events.push(event));
+    await work();
+    stop();
+    return events as never;
+  }
+
+  test('a retry reports how many children stay cancelled, and they can still be requeued with the job', async () => {
+    await aFailedOrder();
+
+    const alone = await eventsOf(async () => expect(await jobs().retry('charge')).toBe('queued'));
+    const later = await eventsOf(async () => {
+      expect(await jobs().retry('charge', { children: true, actor: 'ann' })).toBe('not_finished');
+    });
+
+    expect(alone.map(({ event }) => event)).toEqual(['job_retried', 'children_left_cancelled']);
+    expect(alone[1]).toEqual({ event: 'children_left_cancelled', scope: '', id: 'charge', children: 1 });
+    expect(hosts[0]!.log.of('children_left_cancelled')).toHaveLength(1);
+    const back = later.map(({ event, id }) => `${event} ${id}`).sort();
+    expect(back).toEqual(['job_retried receipt', 'job_retried report']);
+    expect(await statesOf('charge', 'receipt', 'report', 'mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
+  });
+
+  test.each<[string, (control: JobControl) => Promise<string>]>([
+    ['a retry', control => control.retry('charge', { children: true })],
+    ['a resurrection', control => control.resurrect('charge', { children: true, queue: 'careful' })],
+  ])('%s requeues all children in one call, and is rolled back with an enclosing transaction', async (_, bringBack) => {
+    await aFailedOrder();
+    const heard: string[] = [];
+
+    const events = await eventsOf(async () => {
+      const undone = hosts[0]!.orm.em.fork().transactional(async em => {
+        expect(await bringBack(jobs().in(em))).toBe('queued');
+        heard.push(...(await Promise.all(['receipt', 'report'].map(id => jobs().in(em).get(id)))).map(job => job!.state));
+        throw new Error('no longer wanted');
+      });
+      await expect(undone).rejects.toThrow('no longer wanted');
+    });
+    const before = await statesOf('charge', 'receipt', 'report', 'mail');
+    await hosts[0]!.orm.em.fork().transactional(async em => bringBack(jobs().in(em)));
+
+    expect([heard, events]).toEqual([['awaiting', 'awaiting'], []]);
+    expect(before).toEqual(['failed', 'cancelled', 'cancelled', 'cancelled']);
+    expect(await statesOf('charge', 'receipt', 'report', 'mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
+    expect(await jobs().get('receipt')).toMatchObject({ queue: 'default' });
+  });
+
+  test('children of a job marked as succeeded can run immediately', async () => {
+    await aFailedOrder();
+
+    const events = await eventsOf(() => jobs().markSucceeded('charge'));
+    await jobs().retry('charge', { children: true });
+
+    expect(events).toContainEqual({ event: 'children_left_cancelled', scope: '', id: 'charge', children: 1 });
+    expect(await statesOf('charge', 'receipt', 'report')).toEqual(['succeeded', 'queued', 'awaiting']);
+  });
+
+  test('a bulk retry also requeues the children, whether or not they match the filter', async () => {
+    await aFailedOrder('a-');
+    await aFailedOrder('b-');
+
+    const retry = (includeCancelled: boolean) => {
+      return jobs().deadLetters.retry({ includeCancelled, reasons: ['timeout', 'cancelled_by_parent'] }, { limit: 9, children: true });
+    };
+    expect(await retry(false)).toEqual({ matched: 2, affected: 2 });
+    expect(await statesOf('a-charge', 'a-receipt', 'a-report', 'b-report')).toEqual(['queued', ...Array(3).fill('awaiting')]);
+
+    await aFailedOrder('c-');
+    expect(await retry(true)).toEqual({ matched: 3, affected: 3 });
+    expect(await statesOf('c-charge', 'c-receipt', 'c-report', 'c-mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
+  });
+
+  test('a repair from another definition changes neither the job nor its children', async () => {
+    await aFailedOrder();
+    await jobs().markSucceeded('charge');
+
+    const repaired = buildReport.create({});
+    await expect(jobs().resurrect('charge', { repaired, children: true })).rejects.toMatchObject({ code: 'REPAIR_MISMATCH' });
+
+    expect(await statesOf('receipt')).toEqual(['cancelled']);
+  });
+}); // prettier-ignore
