@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import pg from 'pg';
 import { NatsServer } from '../test/brokers/support/nats-server.ts';
 import { RabbitmqServer } from '../test/brokers/support/rabbitmq-server.ts';
-import { recipePages } from '../test/docs/support/pages.ts';
+import { recipePages } from '../test/project/docs/support/pages.ts';
 import { KafkaPeer } from '../test/kafka/support/kafka-peer.ts';
 import { KafkaCluster } from '../test/kafka/support/kafka-server.ts';
 import { releases } from '../test/released/releases.ts';

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import ts from 'typescript';
-import { samplePages } from '../test/docs/support/pages.ts';
+import { samplePages } from '../test/project/docs/support/pages.ts';
 import { interfaceNames } from '../test/released/interface-names.ts';
 import { entries } from '../test/released/releases.ts';
 import { startPostgres } from '../test/support/postgres.ts';

@@ -3,9 +3,9 @@
 // --postgres starts a temporary server, unless TEST_PG_URL is set.
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
-import { killRounds } from '../test/examples/kill-rounds.ts';
-import { createPlace } from '../test/examples/place.ts';
-import { problemsAfter } from '../test/examples/shop.ts';
+import { killRounds } from '../test/project/examples/kill-rounds.ts';
+import { createPlace } from '../test/project/examples/place.ts';
+import { problemsAfter } from '../test/project/examples/shop.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 
 const { values: options } = parseArgs({

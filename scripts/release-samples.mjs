@@ -2,7 +2,7 @@
 // Called by scripts/keep-release.mjs.
 import fs from 'node:fs';
 import path from 'node:path';
-import { samplesOf } from '../test/docs/support/pages.ts';
+import { samplesOf } from '../test/project/docs/support/pages.ts';
 import { root, run } from './run.mjs';
 
 /** Samples that need a server, a socket, a test runner or a process of their own are only compiled. */

@@ -34,10 +34,10 @@ const suites = {
     process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
     await (await import('../test/support/global-setup.mjs')).default();
     const hooks = major => (major === '6' ? ['--import', './test/support/mikro-orm-hooks.mjs'] : []);
-    await runWithEachMajor(major => [...hooks(major), 'test/steps/long-run.ts', ...args]);
+    await runWithEachMajor(major => [...hooks(major), 'test/features/steps/long-run.ts', ...args]);
     await (await import('../test/support/global-teardown.mjs')).default();
   },
-  matrix: args => runProgram('test/matrix/main.ts', args),
+  matrix: args => runProgram('test/faults/matrix/main.ts', args),
   simulation: args => runProgram('test/transports/simulation/main.ts', args),
   servers: args => runProgram('test/servers/main.ts', args),
 };

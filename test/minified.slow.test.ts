@@ -11,7 +11,12 @@ const folder = 'node_modules/.cache/minified';
 const options = ['--minify', '--platform=node', '--external=better-sqlite3', '--external=pg-native'];
 
 beforeAll(() => {
-  const bundler = ['node_modules/rolldown/bin/cli.mjs', 'test/processes/programs/application.ts', '--dir', folder];
+  const bundler = [
+    'node_modules/rolldown/bin/cli.mjs',
+    'test/faults/processes/programs/application.ts',
+    '--dir',
+    folder,
+  ];
   execFileSync(process.execPath, [...bundler, ...options], { stdio: 'pipe' });
 });
 afterAll(() => fs.rmSync(folder, { recursive: true }));

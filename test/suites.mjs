@@ -8,26 +8,33 @@ const ofQuickOrRest = without(testFiles, filesAt('(kafka|large|mysql|servers)/')
 const slow = [
   ...ofQuickOrRest.filter(file => file.endsWith('.slow.test.ts')),
   ...filesAt(
-    '(bench|brokers|cli|combinations|dashboard|examples|hostile|job-batches|outages|plans|poolers|processes)/',
+    '(brokers|cli|dashboard|poolers)/',
+    'faults/(hostile|outages|processes)/',
+    'features/(combinations|job-batches)/',
+    'project/(bench|examples|plans)/',
     'adapter/store/', // the conformance tests cover the stores in `npm test`
     // These have tests on PostgreSQL only.
     'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
     'entities/tenants',
-    'steps/cancel-privileges',
+    'features/steps/cancel-privileges',
     'unit-of-work/lost-connection',
   ),
 ];
 const quick = without(ofQuickOrRest, slow);
 
 /** Unless they are slow, `quick` runs these on SQLite, and `rest` on PostgreSQL. */
-const split = filesAt('(adapter|admin|dedupe|executor|limits|opentelemetry|recurring|steps)/', 'conformance/mikro-orm');
+const split = filesAt(
+  '(adapter|admin|executor|opentelemetry)/',
+  'features/(dedupe|limits|recurring|steps)/',
+  'conformance/mikro-orm',
+);
 
 /** The files of `split` that use no database, so that there is nothing to repeat. */
 const withoutDatabase = filesAt(
   'adapter/notifications',
   'admin/(control|watch-timers)',
   'executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries)',
-  'steps/(definition|races)',
+  'features/steps/(definition|races)',
 );
 
 /** The check runs these on one database: they prove the same rules on the other, and other files cover their SQL there. */
@@ -35,22 +42,22 @@ const onlyOn = {
   sqlite: filesAt(
     'cli/dead-letters',
     'dashboard/(cut-secrets|payloads)',
-    'examples/(encryption|worker-threads)',
+    'project/examples/(encryption|worker-threads)',
     'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
     'opentelemetry/(messages|prometheus|spans)',
-    'steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
-    'steps/(isolated/refusals|random-entities|random-handlers|random-workflows|shared/entities)',
+    'features/steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
+    'features/steps/(isolated/refusals|random-entities|random-handlers|random-workflows|shared/entities)',
     'testing/replay',
   ),
   postgresql: filesAt(
     'brokers/(dead-letters|replays|three-services)',
-    'combinations/',
+    'features/combinations/',
     'conformance/comments',
-    'examples/(domain-events|outbox-handler|task-outbox)',
+    'project/examples/(domain-events|outbox-handler|task-outbox)',
     'executor/(crash-isolation|problems)',
-    'hostile/thrown',
-    'job-batches/kills',
-    'processes/(once|poison|recurring|relays|steps|traces|workflows|wrong-clocks)',
+    'faults/hostile/thrown',
+    'features/job-batches/kills',
+    'faults/processes/(once|poison|recurring|relays|steps|traces|workflows|wrong-clocks)',
     'unit-of-work/crash',
   ),
 };
@@ -58,14 +65,14 @@ const onlyOn = {
 /** What runs on MikroORM at all. */
 const ofMikroOrm = without(
   filesAt(
-    '(adapter|combinations|admin|dedupe|entities|executor|hostile|job-batches|limits|migrations)/',
-    '(opentelemetry|outages|processes|recurring|relay|steps|testing|unit-of-work)/',
+    '(adapter|admin|entities|executor|features|migrations|opentelemetry|relay|testing|unit-of-work)/',
+    'faults/(hostile|outages|processes)/',
     'brokers/(dead-letters|replays)',
     'cli/(configuration|doctor|read-commands)',
     'conformance/mikro-orm',
-    'examples/domain-events',
+    'project/examples/domain-events',
   ),
-  filesAt('outages/lost-cancel'), // it tests a cancel connection that only MikroORM 7 opens
+  filesAt('faults/outages/lost-cancel'), // it tests a cancel connection that only MikroORM 7 opens
 );
 
 /** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
@@ -78,13 +85,13 @@ const ofMajor = [
     'adapter/tables/',
     'brokers/replays',
     'conformance/mikro-orm',
-    'dedupe/rules',
+    'features/dedupe/rules',
     'entities/',
     'executor/transactional',
     'migrations/(host-created|other-tools)',
-    'outages/pool-backlog',
+    'faults/outages/pool-backlog',
     'relay/outbox-store',
-    'steps/(interrupted-steps|transactions)',
+    'features/steps/(interrupted-steps|transactions)',
     'unit-of-work/consume',
   ),
 ];
@@ -93,8 +100,8 @@ const ofMajor = [
 const aboveTheDriver = filesAt(
   'adapter/(rolled-back-changes|transaction-boundary)',
   'brokers/replays',
-  'dedupe/rules',
-  'steps/(branch-tenants|deployments|random-handlers|shared/entities)',
+  'features/dedupe/rules',
+  'features/steps/(branch-tenants|deployments|random-handlers|shared/entities)',
 );
 
 /** The transaction, handler and step tests that run with MikroORM 6.6.0 and 7.0.0. */
@@ -103,8 +110,8 @@ const oldest = filesAt(
   'adapter/staging/(accepted-transactions|concurrent-rollbacks|parallel-savepoints|stage-and-flush)',
   'adapter/staging/(notify-with-commit|staged-events|unhandled-rejections|with-the-transaction)',
   'executor/(aborted-transactions|transactional)',
-  'steps/(branch-tenants|replay|shared/entities|shared/rollbacks-and-pages|transactions)',
-  'steps/isolated/',
+  'features/steps/(branch-tenants|replay|shared/entities|shared/rollbacks-and-pages|transactions)',
+  'features/steps/isolated/',
   'unit-of-work/(batches|request-context|savepoints|subscribers)',
 );
 
@@ -119,15 +126,15 @@ const onMysql = {
       'conformance/mikro-orm',
       'admin/(inbox-privileges|paging|run-again|subjects|watch)',
       'dashboard/search',
-      'dedupe/races',
+      'features/dedupe/races',
       'executor/(expiry|logs)',
-      'job-batches/failures',
-      'limits/(concurrency|rate)',
+      'features/job-batches/failures',
+      'features/limits/(concurrency|rate)',
       'migrations/(optional-table|other-tools|upgrade)',
-      'outages/(given-up-handlers|server-sessions|short-jobs|silent-connections|tcp-keepalive)',
+      'faults/outages/(given-up-handlers|server-sessions|short-jobs|silent-connections|tcp-keepalive)',
       'relay/faults',
       'released/data',
-      'steps/(interrupted-steps|lost-checkpoints|on-cancel)',
+      'features/steps/(interrupted-steps|lost-checkpoints|on-cancel)',
       'unit-of-work/(batches|dead-letter-order|outbox|savepoints|subscribers)',
     ),
     mariadb: [
@@ -140,16 +147,16 @@ const onMysql = {
         'brokers/(replay-locks|replays)',
         'cli/(dead-letters|doctor|read-commands)',
         'admin/(failure-causes|inbox|text-search)',
-        'examples/lost-updates',
+        'project/examples/lost-updates',
         'dashboard/message-search',
-        'examples/domain-events',
-        'limits/(ordered|turns)',
-        'outages/(given-up-handlers|pool-backlog|rotated-password|server-sessions|silent-connections|tcp-keepalive)',
-        'processes/closing',
-        'recurring/edits',
+        'project/examples/domain-events',
+        'features/limits/(ordered|turns)',
+        'faults/outages/(given-up-handlers|pool-backlog|rotated-password|server-sessions|silent-connections|tcp-keepalive)',
+        'faults/processes/closing',
+        'features/recurring/edits',
         'relay/(outbox-store(-busy-keys)?|resend-sent)',
         'released/data',
-        'steps/(blocked-members|cancel-privileges|cancelled-members|isolated/commits|repeated-signals|store-contract)',
+        'features/steps/(blocked-members|cancel-privileges|cancelled-members|isolated/commits|repeated-signals|store-contract)',
         'unit-of-work/(consume|prune|request-context)',
       ),
     ],
@@ -159,7 +166,7 @@ const onMysql = {
       'mysql/aborted-transactions',
       'adapter/(driver-scenario|optimistic-locks)',
       'entities/values',
-      'outages/(given-up-handlers|silent-connections|tcp-keepalive)',
+      'faults/outages/(given-up-handlers|silent-connections|tcp-keepalive)',
     ),
     // With MikroORM 6, MariaDB has a client package of its own.
     mariadb: filesAt(
@@ -167,7 +174,7 @@ const onMysql = {
       'adapter/(comments|driver-scenario|optimistic-locks|transaction-patterns)',
       'conformance/mikro-orm',
       'entities/values',
-      'outages/(given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
+      'faults/outages/(given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
       'brokers/replay-locks',
       'unit-of-work/services',
     ),
@@ -198,7 +205,7 @@ export const isolated = filesAt(
   'dashboard/handle-request',
   'executor/(idle|lease-survival|stalled-run|stop-retries)',
   'mysql/bullmq-port',
-  'steps/(attempts|failures)',
+  'features/steps/(attempts|failures)',
   'transports/(dead-letters|delivery-limits|held-messages|retries|simulation)',
   'unit-of-work/bursts',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
@@ -209,7 +216,7 @@ export const isolated = filesAt(
   'brokers/(batches|nats|nats.samples|rabbitmq|routing)',
   'executor/(crash-isolation|hung-handlers|signals)',
   'kafka/features',
-  '(nestjs|opentelemetry|plans)/',
+  '(nestjs|opentelemetry|project/plans)/',
 );
 
 export const everything = {
@@ -249,7 +256,7 @@ export const suites = {
     mikroOrm: major === 6 ? '6.6.0' : '7.0.0',
     files: {
       sqlite: oldest,
-      postgresql: without(oldest, filesAt('adapter/handler-context', 'steps/(replay|shared/entities)')),
+      postgresql: without(oldest, filesAt('adapter/handler-context', 'features/steps/(replay|shared/entities)')),
     },
     repeated: split,
   },
@@ -272,7 +279,10 @@ export const suites = {
     files: { ...on('sqlite,postgresql', kafka), ...on('mysql,mariadb', filesAt('kafka/databases')) },
   },
   'kafka-v6': { mikroOrm: '6', drivers: allDrivers, files: on(allDrivers, filesAt('kafka/databases')) },
-  large: { drivers: allDrivers, files: on(allDrivers, filesAt('large/', 'plans/(dead-letters|messages|subjects)')) },
+  large: {
+    drivers: allDrivers,
+    files: on(allDrivers, filesAt('large/', 'project/plans/(dead-letters|messages|subjects)')),
+  },
 };
 
 function on(drivers, files) {

@@ -3,8 +3,8 @@ import { TransactionContext, type EventSubscriber } from '@mikro-orm/core';
 import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
-import { fail, ignore } from '../steps/flow.ts';
-import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
+import { fail, ignore } from '../features/steps/flow.ts';
+import { forEachDatabase, type Em, type StepWorld } from '../features/steps/support.ts';
 import { isMysql, mikroOrmMajor, type Driver } from '../support/orm.ts';
 import { aMessage, gate } from '../unit-of-work/world.ts';
 

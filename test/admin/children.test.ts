@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { JobsEvent } from '../../src/core/events/events.ts';
 import type { JobControl } from '../../src/admin/jobs/job-control.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 import { aSubmission, buildReport } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 

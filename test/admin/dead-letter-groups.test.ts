@@ -3,7 +3,7 @@ import { errorPattern } from '../../src/core/input/error-pattern.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 
 test.each([
   ['connect ECONNREFUSED 10.0.0.7:5432', 'connect ECONNREFUSED …'],

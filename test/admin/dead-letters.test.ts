@@ -4,7 +4,7 @@ import type { DeadLetterFilter } from '../../src/admin/dead-letters.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 
 const mail = defineJob<object>()({ name: 'mail', queue: 'mails', maxAttempts: 1 });
 const report = defineJob<object>()({ name: 'report', queue: 'reports' });

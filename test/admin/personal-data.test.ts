@@ -3,7 +3,7 @@ import { defineJob } from '../../src/core/job/define-job.ts';
 import { AmbientTransactionError } from '../../src/core/basics/errors.ts';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 
 const mail = defineJob<{ to: string }>()({ name: 'mail', maxAttempts: 1 });
 const tables = ['durable_job', 'durable_job_attempt', 'durable_job_dependency'];

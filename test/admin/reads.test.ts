@@ -7,7 +7,7 @@ import { WaitTimeoutError } from '../../src/admin/jobs/wait.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 
 const mail = defineJob<object>()({ name: 'mail', queue: 'mails' });
 const report = defineJob<object>()({ name: 'report', queue: 'reports' });

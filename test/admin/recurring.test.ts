@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 
 const report = defineJob<object>()({ name: 'report.build' });
 

@@ -8,7 +8,7 @@ import type { Submission } from '../../src/core/job/submission.ts';
 import type { Jobs } from '../../src/jobs.ts';
 import { ManualClock } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 import { executeStandardSql } from '../support/standard-sql.ts';
 
 const charge = defineJob<object>()({ name: 'card.charge', queue: 'billing', maxAttempts: 1 });

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
-import { useSeveral } from '../processes/support/several.ts';
+import { useSeveral } from '../faults/processes/support/several.ts';
 import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
 
 const note = defineJob<string>()({ name: 'note' });

@@ -18,8 +18,8 @@ import {
 } from '../../src/index.ts';
 import type { HandleMessage, HandlesMessages } from '../../src/transports/message-handler.ts';
 import { Log } from '../executor/support/log.ts';
-import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { PostgresProxy } from '../faults/outages/support/postgres-proxy.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals';
 import { jobEntities, Jobs } from '../../src/index.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type TestOrm } from '../support/orm.ts';

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import * as amqp from 'amqplib';
 import { jobEntities, Jobs, PermanentError } from '../../src/index.ts';
-import { sectionOf } from '../docs/support/procedures.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { sectionOf } from '../project/docs/support/procedures.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { Log } from '../executor/support/log.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm } from '../support/orm.ts';

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineMessage, jobEntities, messageBatchHandler, RetryAfterError } from '../../src/index.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import { Billing, bodyOf, fail, readWith, type Options } from './support/billing.ts';

@@ -7,7 +7,7 @@ import { connect, type Channel, type ChannelModel } from 'amqplib';
 import { PermanentError, type OutgoingMessage } from '../../src/index.ts';
 import { LazyConnection } from '../../src/transports/lazy-connection.ts';
 import { rabbitmq, type Rabbitmq, type RabbitmqOptions } from '../../src/transports/rabbitmq/index.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { ids, World } from '../relay/world.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { dropOrm } from '../support/orm.ts';

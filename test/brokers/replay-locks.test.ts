@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { EntitySchema } from '@mikro-orm/core';
 import { jobEntities, Jobs, messageBatchHandler } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
 import { Billing, readWith, type Options } from './support/billing.ts';

@@ -3,7 +3,7 @@ import { jobEntities, Jobs } from '../../src/index.ts';
 import type { HandleMessage } from '../../src/transports/message-handler.ts';
 import { rabbitmq, type RabbitmqOptions } from '../../src/transports/rabbitmq/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 import { bodyOf, fail } from './support/billing.ts';

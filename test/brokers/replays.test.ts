@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import type { JobsTelemetry } from '../../src/core/telemetry/telemetry.ts';
 import { jobEntities, RetryAfterError, SnoozeError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, openOrm, type TestOrm } from '../support/orm.ts';
 import { postgresUrl } from '../support/postgres-databases.ts';

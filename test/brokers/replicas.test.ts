@@ -4,7 +4,7 @@ import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, openOrm, type TestOrm } from '../support/orm.ts';

@@ -13,7 +13,7 @@ import {
 import { ConsumeMessage } from '../../src/nestjs/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { decorate, openShop } from '../nestjs/shop.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { brokerAt, sourceAt } from './support/topic-clients.ts';
 import { topicServers, type TopicServer } from './support/topics.ts';

@@ -3,7 +3,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { SnoozeError, type Transport } from '../../src/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { Log } from '../executor/support/log.ts';
 import { World } from '../relay/world.ts';
 import { describeWith } from '../support/describe-with.ts';

@@ -12,8 +12,8 @@ import {
 import { testJobs } from '../../src/testing/index.ts';
 import { nats, type NatsOptions } from '../../src/transports/nats/index.ts';
 import { rabbitmq, type RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { aMessage, ids, World } from '../relay/world.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { dropOrm } from '../support/orm.ts';

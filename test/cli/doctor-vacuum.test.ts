@@ -10,7 +10,7 @@ import { asNobody, freePort, PostgresServer } from '../../scripts/postgres-serve
 import type { Finding } from '../../src/cli/doctor/check.ts';
 import { compareIds } from '../../src/cli/doctor/transaction-ids.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { aSubmission, ManualClock, type TestJobs } from '../support/builders.ts';
 import { closeOrm, createTables, drivers, openOrm } from '../support/orm.ts';
 import { Operator } from './support/operator.ts';

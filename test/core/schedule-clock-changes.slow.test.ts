@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf, type Micros } from '../../src/core/basics/clock.ts';
-import { changesOf, occurrencesAround, type Change } from '../processes/support/wall-clock.ts';
+import { changesOf, occurrencesAround, type Change } from '../faults/processes/support/wall-clock.ts';
 
 /** Occurrences are written as wall-clock times, with the offset that applies then. */
 type Row = [what: string, cron: string, zone: string, after: string, expected: string[]];

@@ -5,7 +5,7 @@ import type { DashboardOptions } from '../../src/dashboard/index.ts';
 import { defineJob, defineMessage, Jobs, PermanentError, type Message, type OutboxOptions } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { Log } from '../executor/support/log.ts';
-import { addMessages, addReceipts } from '../plans/rows.ts';
+import { addMessages, addReceipts } from '../project/plans/rows.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { everything, textOf, Visitor } from './support/visitor.ts';

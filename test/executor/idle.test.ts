@@ -15,7 +15,7 @@ const seconds = 3600;
 
 afterEach(() => void jest.useRealTimers());
 
-// On SQL most of these calls are one statement while there is nothing to do; `test/processes/idle.test.ts` counts those.
+// On SQL most of these calls are one statement while there is nothing to do; `test/faults/processes/idle.test.ts` counts those.
 test('all loops of an idle executor together send less than one query per three seconds', async () => {
   const asked = await askedInAnHour({});
 

@@ -3,7 +3,7 @@ import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { Executor } from '../../src/executor/executor.ts';
 import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
 import { memoryStores } from '../../src/memory/memory-stores.ts';
-import { aJob, keyed, type KeyedDefinition } from '../limits/keyed-queue.ts';
+import { aJob, keyed, type KeyedDefinition } from '../features/limits/keyed-queue.ts';
 import { until } from '../support/until.ts';
 import { claimsOf, quiet } from './support/claims.ts';
 import { forEachStore } from './support/each-store.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/index.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { forEachDriver } from '../support/orm.ts';
 import type { Taps } from './support/tap.ts';
 import { World } from './support/world.ts';

@@ -3,7 +3,7 @@ import { setInterval } from 'node:timers/promises';
 import { Jobs } from '../../src/index.ts';
 import { kafka } from '../../src/transports/kafka/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { createOrm, dbNameOf, dropOrm, type TestOrm } from '../support/orm.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';

@@ -3,7 +3,7 @@ import kafkajs from 'kafkajs';
 import { messageBatchHandler, PermanentError } from '../../src/index.ts';
 import type { KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { documentRecord } from './support/kafka-peer.ts';
 import { byKey, idsOf, notYet, useKafka, type Service } from './support/service.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { withApp, type App } from './support/exiting.ts';
 import { apiKeys } from './support/kafka-proxy.ts';

@@ -1,7 +1,7 @@
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import kafkajs, { type KafkaConfig } from 'kafkajs';
 import { defineMessage, InvalidMessageError, Jobs, MessageContractError, messageHandler } from '../../src/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { Log } from '../executor/support/log.ts';
 import { receipt } from '../nestjs/shop.ts';
 import { until } from '../support/until.ts';

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
 import { withApp } from './support/exiting.ts';
 import { documentRecord } from './support/kafka-peer.ts';

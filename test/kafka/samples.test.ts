@@ -8,8 +8,8 @@ import { z } from 'zod';
 import { defineMessage, Jobs, messageHandler, PermanentError, type Message, type Transport } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { kafka, type HandleMessage, type KafkaConsumerOptions } from '../../src/transports/kafka/index.ts';
-import { samplesOf } from '../docs/support/pages.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { samplesOf } from '../project/docs/support/pages.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
 import { charge, Payment, receipt } from '../nestjs/shop.ts';
@@ -36,7 +36,7 @@ describeWithKafka("the manual's Kafka samples", () => {
     const script = path.join(folder, 'setup.mjs');
     fs.writeFileSync(script, onCluster(samplesOf(guide, 'js')[0]!.code));
     for (const _ of ['creates', 'skips']) {
-      const child = spawnNode('test/docs/support/run-as-copied.ts', [script]);
+      const child = spawnNode('test/project/docs/support/run-as-copied.ts', [script]);
       expect([await child.exited, child.stderr()]).toEqual([{ code: 0, signal: null }, '']);
     }
     fs.rmSync(folder, { recursive: true });

@@ -4,7 +4,7 @@ import { jobEntities, Jobs } from '../../src/index.ts';
 import { brokerAt } from '../brokers/support/topic-clients.ts';
 import { topicServers } from '../brokers/support/topics.ts';
 import { buildPackage, Host, removePackage } from '../cli/processes/support/host.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, serverUrl, type Driver, type TestOrm } from '../support/orm.ts';

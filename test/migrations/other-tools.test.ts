@@ -4,7 +4,7 @@ import type { MigrationObject } from '@mikro-orm/core';
 import { jobMigrations } from '../../migrations/index.ts';
 import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { aJob, insert } from '../entities/rows.ts';
 import { createOrm, dropOrm, forEachDriver, mikroOrmMajor, serverUrl, type TestOrm } from '../support/orm.ts';
 import { catalogOf } from './catalog.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { runMatrix } from '../matrix/harness/run-matrix.ts';
+import { runMatrix } from '../faults/matrix/harness/run-matrix.ts';
 import { drivers, isMysql } from '../support/orm.ts';
 
 /** Faults that strike inside a transaction of several statements. None of these cells needs a broker. */

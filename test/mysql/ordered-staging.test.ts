@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { openHost, useHost, type Host } from '../adapter/staging/host.ts';
-import { aJob, keyed } from '../limits/keyed-queue.ts';
+import { aJob, keyed } from '../features/limits/keyed-queue.ts';
 import { onMysqlServer } from '../support/mysql.ts';
 import { closeOrm, dbNameOf } from '../support/orm.ts';
 import { forEachServer, forkOf, impatiently, withRival } from './staging-world.ts';

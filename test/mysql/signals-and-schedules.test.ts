@@ -6,8 +6,8 @@ import { latch } from '../executor/support/latch.ts';
 import { countLockWaits, untilBlocked } from '../support/lock-waits.ts';
 import { isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
-import { aDay, fail, flow, given, hour, ignore, member } from '../steps/flow.ts';
-import { forEachDatabase, type Em, type StepWorld } from '../steps/support.ts';
+import { aDay, fail, flow, given, hour, ignore, member } from '../features/steps/flow.ts';
+import { forEachDatabase, type Em, type StepWorld } from '../features/steps/support.ts';
 
 const daily = { cron: '0 9 * * *', job: member.create(1) };
 

@@ -19,7 +19,7 @@ import { ConsumeMessage, HandleJob, handlersOf, type JobsModuleOptions } from '.
 import { testJobs } from '../../src/testing/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { decorate, openShop, Payment } from './shop.ts';
 
 interface Member {

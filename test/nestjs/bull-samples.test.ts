@@ -3,7 +3,7 @@ import { Injectable, type Type } from '@nestjs/common';
 import { defineJob, Jobs, type JobDefinition } from '../../src/index.ts';
 import { HandleJob, handlersOf } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
 import { openShop } from './shop.ts';
 
 const shop = openShop();

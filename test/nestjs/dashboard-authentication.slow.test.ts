@@ -11,7 +11,7 @@ import ts from 'typescript';
 import { createDashboard } from '../../src/dashboard/index.ts';
 import { Jobs } from '../../src/index.ts';
 import { JobsDashboard } from '../../src/nestjs/dashboard/index.ts';
-import { samplesOf } from '../docs/support/pages.ts';
+import { samplesOf } from '../project/docs/support/pages.ts';
 import { charge, openShop } from './shop.ts';
 
 const shop = openShop();

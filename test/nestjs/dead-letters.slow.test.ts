@@ -8,7 +8,7 @@ import { ConsumeMessage, type ConsumeMessageOptions } from '../../src/nestjs/ind
 import { rawServers, type RawServer } from '../brokers/support/raw-queues.ts';
 import { brokerAt } from '../brokers/support/topic-clients.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { decorate, openShop, Payment } from './shop.ts';
 

@@ -7,7 +7,7 @@ import { InvalidOptionError, Jobs } from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, JobsModule, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { charge, decorate, openShop, ormModule } from './shop.ts';
 
 const shop = openShop();

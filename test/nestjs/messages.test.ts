@@ -6,7 +6,7 @@ import { defineMessage, Jobs, type Consumed, type Message, type OutgoingMessage,
 import { ConsumeMessage, JobsHealth } from '../../src/nestjs/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { openShop, decorate, Payment } from './shop.ts';
 
 const shop = openShop();

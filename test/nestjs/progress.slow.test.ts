@@ -10,7 +10,7 @@ import * as rxjs from 'rxjs';
 import ts from 'typescript';
 import { Jobs } from '../../src/index.ts';
 import { refOf, succeeded } from '../adapter/store/given.ts';
-import { samplesOf } from '../docs/support/pages.ts';
+import { samplesOf } from '../project/docs/support/pages.ts';
 import { anExecutor } from '../support/builders.ts';
 import { ManualPoll } from '../support/manual-poll.ts';
 import { until } from '../support/until.ts';

@@ -5,7 +5,7 @@ import { Jobs } from '../../src/index.ts';
 import { ConsumeMessage, HandleJob, JobsHealth } from '../../src/nestjs/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { charge, decorate, openShop } from './shop.ts';
 
 const shop = openShop();

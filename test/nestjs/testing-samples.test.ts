@@ -18,8 +18,8 @@ import { ConsumeMessage, HandleJob, handlersOf, JobsModule, type JobsModuleOptio
 import { testJobs } from '../../src/testing/index.ts';
 import { kafka } from '../../src/transports/kafka/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
-import { runSample, sampleWith } from '../docs/support/run-sample.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { runSample, sampleWith } from '../project/docs/support/run-sample.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { charge, decorate, openShop, ormModule, Payment, receipt } from './shop.ts';
 
 const page = 'docs/nestjs.md';

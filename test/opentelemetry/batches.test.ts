@@ -15,8 +15,8 @@ import {
 import { openTelemetry, type OpenTelemetryOptions } from '../../src/opentelemetry/index.ts';
 import { BrokerInbox } from '../../src/unit-of-work/broker-inbox.ts';
 import { Log } from '../executor/support/log.ts';
-import { PostgresProxy } from '../outages/support/postgres-proxy.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { PostgresProxy } from '../faults/outages/support/postgres-proxy.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 import { activeBaggage, inBaggage } from './support/baggage.ts';
 import { placeOf, Recording } from './support/recording.ts';

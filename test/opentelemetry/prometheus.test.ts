@@ -7,8 +7,8 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
-import { samplesOf } from '../docs/support/pages.ts';
-import { runSample } from '../docs/support/run-sample.ts';
+import { samplesOf } from '../project/docs/support/pages.ts';
+import { runSample } from '../project/docs/support/run-sample.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 

@@ -6,7 +6,7 @@ import { Billing } from '../brokers/support/billing.ts';
 import { rawServers, type RawServer } from '../brokers/support/raw-queues.ts';
 import { brokerAt } from '../brokers/support/topic-clients.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { closeOrm, createOrm, dbNameOf, drivers, dropOrm, openOrm, postgresUrl, type TestOrm } from '../support/orm.ts';
 import { PgBouncer } from './support/pgbouncer.ts';

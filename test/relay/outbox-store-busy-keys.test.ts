@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { MessageClaimRequest, OutboxStore } from '../../src/core/contracts/messages.ts';
 import { jobEntities } from '../../src/entities/index.ts';
-import { addMessages } from '../plans/rows.ts';
+import { addMessages } from '../project/plans/rows.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { createOrm, dropOrm, forEachDriver } from '../support/orm.ts';
 import { ids, World } from './world.ts';

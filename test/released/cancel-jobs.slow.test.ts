@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect } from '@jest/globals';
 import * as library from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { hasCommit } from '../matrix/harness/libraries.ts';
+import { hasCommit } from '../faults/matrix/harness/libraries.ts';
 import { hostWithList } from '../migrations/host.ts';
 import type { Child } from '../support/child.ts';
 import { testIf } from '../support/describe-with.ts';

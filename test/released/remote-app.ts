@@ -1,4 +1,4 @@
-import { libraryAt } from '../matrix/harness/libraries.ts';
+import { libraryAt } from '../faults/matrix/harness/libraries.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, type Driver, type TestOrm } from '../support/orm.ts';
 

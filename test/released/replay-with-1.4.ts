@@ -1,5 +1,5 @@
 // Runs a RabbitMQ consumer of 1.4.0, which rejects or handles this many messages, and prints their ids.
-import type * as Library from '../matrix/worker/library.ts';
+import type * as Library from '../faults/matrix/worker/library.ts';
 import { closeOrm, openOrm, type Driver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 

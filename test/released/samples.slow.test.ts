@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import fs from 'node:fs';
 import path from 'node:path';
-import { compile } from '../docs/support/compile.ts';
-import { textOf } from '../docs/support/pages.ts';
+import { compile } from '../project/docs/support/compile.ts';
+import { textOf } from '../project/docs/support/pages.ts';
 import { spawnNode } from '../support/child.ts';
 import { releases, root } from './releases.ts';
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect } from '@jest/globals';
 import { Billing, bodyOf } from '../brokers/support/billing.ts';
 import { rawServers, type RawServer } from '../brokers/support/raw-queues.ts';
-import { hasCommit, libraryAt } from '../matrix/harness/libraries.ts';
+import { hasCommit, libraryAt } from '../faults/matrix/harness/libraries.ts';
 import { hostWithList } from '../migrations/host.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith, testIf } from '../support/describe-with.ts';

@@ -17,7 +17,7 @@ interface Run {
 const npmTest = ['npm', 'test', '--silent', '--'];
 const checkHosts = ['npm', 'run', 'check', '--silent', '--', 'hosts'];
 
-const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/plans/plans.test.ts'];
+const ofStore = ['test/conformance/mikro-orm.test.ts', 'test/project/plans/plans.test.ts'];
 const ofPostgresql = [
   ...ofStore,
   'test/migrations/(shipped.slow|host-created).test.ts',
@@ -50,7 +50,7 @@ const onNode = (major: number): Run => ({
   tests: [
     'test/conformance/mikro-orm.test.ts',
     'test/adapter/(patches|async-storages|handler-context).test.ts',
-    'test/examples/(existing-handlers|message-guides).test.ts',
+    'test/project/examples/(existing-handlers|message-guides).test.ts',
   ],
   install: conda(`nodejs=${major}`),
 });

@@ -8,9 +8,9 @@ import { condaPrograms } from '../../scripts/conda-programs.ts';
 import { freePort } from '../../scripts/postgres-server.ts';
 import { jobEntities, Jobs, type Message, type Transport } from '../../src/index.ts';
 import { folderOf, ServerProcess } from '../brokers/support/server-process.ts';
-import { entries, samplesOf } from '../docs/support/pages.ts';
+import { entries, samplesOf } from '../project/docs/support/pages.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-temporal-'));

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import { startNatsCluster } from '../brokers/support/clusters.ts';
 import { NatsServer } from '../brokers/support/nats-server.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { postgresUrl } from '../support/orm.ts';

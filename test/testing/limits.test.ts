@@ -3,7 +3,7 @@ import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
-import { aJob, keyed, type KeyedDefinition } from '../limits/keyed-queue.ts';
+import { aJob, keyed, type KeyedDefinition } from '../features/limits/keyed-queue.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useShop } from './shop.ts';
 

@@ -3,8 +3,8 @@ import { defineJob, defineWorkflow, PermanentError, StepFailedError } from '../.
 import { testJobs, type DrainOptions } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
-import { aDay, fail, flow, hour, ignore, member, type Flow } from '../steps/flow.ts';
-import { forEachStore, type Em } from '../steps/support.ts';
+import { aDay, fail, flow, hour, ignore, member, type Flow } from '../features/steps/flow.ts';
+import { forEachStore, type Em } from '../features/steps/support.ts';
 
 const succeeded = { succeeded: 1, failed: 0 };
 

@@ -4,7 +4,7 @@ import { getEventListeners } from 'node:events';
 import { InboxMessage, Jobs } from '../../src/index.ts';
 import { aborted, latch, turns } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
-import { eventually } from '../processes/support/wait.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { spawnNode } from '../support/child.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, openOrm, type Driver } from '../support/orm.ts';
 import { aMessage, entities, Payment, sendReceipt, stored, type Em } from './world.ts';

@@ -4,7 +4,7 @@ import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { JobState } from '../../../src/core/job/states.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import { resolveAwaiting } from '../../../src/executor/maintenance/sweeps.ts';
-import { useSeveral, type Host } from '../../processes/support/several.ts';
+import { useSeveral, type Host } from '../../faults/processes/support/several.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { untilBlocked } from '../store/contention.ts';
 

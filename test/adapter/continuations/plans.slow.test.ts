@@ -10,7 +10,7 @@ import { StatementLog } from '../store/statement-log.ts';
 const count = 400;
 
 forEachDriver(driver => {
-  // The plans of MySQL and MariaDB are tested in test/plans.
+  // The plans of MySQL and MariaDB are tested in test/project/plans.
   if (isMysql(driver)) return;
 
   const log = new StatementLog();

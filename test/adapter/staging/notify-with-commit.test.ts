@@ -6,7 +6,7 @@ import { clientPoolOf } from '../../../src/adapter/patches/client-pool.ts';
 import { sha256 } from '../../../src/core/basics/text.ts';
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { Log } from '../../executor/support/log.ts';
-import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
+import { PostgresProxy } from '../../faults/outages/support/postgres-proxy.ts';
 import { PgBouncer } from '../../poolers/support/pgbouncer.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { untilBlocked } from '../../support/lock-waits.ts';

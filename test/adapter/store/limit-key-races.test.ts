@@ -1,7 +1,14 @@
 import { expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
-import { aJob, keyed, KeyedQueue, idsOf, type KeyedDefinition, type Worker } from '../../limits/keyed-queue.ts';
+import {
+  aJob,
+  keyed,
+  KeyedQueue,
+  idsOf,
+  type KeyedDefinition,
+  type Worker,
+} from '../../features/limits/keyed-queue.ts';
 import { createJobs, type TestJobs } from '../../support/builders.ts';
 import { dropOrm, forEachDriver, type OrmOptions } from '../../support/orm.ts';
 import { openTransaction, untilBlocked, useSeveralJobs } from './contention.ts';

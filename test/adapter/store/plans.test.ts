@@ -7,7 +7,7 @@ import { dropOrm, forEachDriver, isMysql } from '../../support/orm.ts';
 import { aDueJob, aRunningJob, dueJobs, someRunningJobs, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
 
-// The shapes of particular plans. That no statement's cost grows with the tables is tested in test/plans.
+// The shapes of particular plans. That no statement's cost grows with the tables is tested in test/project/plans.
 
 interface Case {
   readonly call: string;
@@ -85,7 +85,7 @@ const cases: Case[] = [
 ];
 
 forEachDriver(driver => {
-  // The plans of MySQL and MariaDB are tested in test/plans.
+  // The plans of MySQL and MariaDB are tested in test/project/plans.
   if (isMysql(driver)) return;
 
   const log = new StatementLog();

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { defineJob, jobEntities, Jobs, type Message, type Unit } from '../../../src/index.ts';
-import { runSample, sampleWith } from '../../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../../project/docs/support/run-sample.ts';
 import { openOrm } from '../../support/orm.ts';
 import { brokerAt, sourceAt } from '../support/topic-clients.ts';
 

@@ -1,6 +1,6 @@
 import { sleep } from '../../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs } from '../../../src/index.ts';
-import { runUntilTerminated } from '../../processes/programs/run-until-terminated.ts';
+import { runUntilTerminated } from '../../faults/processes/programs/run-until-terminated.ts';
 import { openOrm } from '../../support/orm.ts';
 import { brokerAt } from './broker-at.ts';
 

@@ -1,5 +1,5 @@
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
-import { runUntilTerminated, shortLease } from '../../processes/programs/run-until-terminated.ts';
+import { runUntilTerminated, shortLease } from '../../faults/processes/programs/run-until-terminated.ts';
 import { openOrm } from '../../support/orm.ts';
 import { brokerAt } from './broker-at.ts';
 

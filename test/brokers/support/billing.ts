@@ -1,7 +1,7 @@
 import { Jobs, PermanentError, type JobsOptions, type Message } from '../../../src/index.ts';
 import type { HandleMessage } from '../../../src/transports/message-handler.ts';
 import { Log } from '../../executor/support/log.ts';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import type { TestOrm } from '../../support/orm.ts';
 import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import type { RawQueue, RawServer } from './raw-queues.ts';

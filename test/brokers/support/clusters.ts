@@ -4,7 +4,7 @@ import path from 'node:path';
 import { jetstreamManager, type JetStreamManager } from '@nats-io/jetstream';
 import { connect as connectToNats, nanos } from '@nats-io/transport-node';
 import { connect, type Channel } from 'amqplib';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { LoadBalancer } from './load-balancer.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
 import { freePorts, ServerProcess } from './server-process.ts';

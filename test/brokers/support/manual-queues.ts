@@ -3,7 +3,7 @@ import { connect, headers as natsHeaders } from '@nats-io/transport-node';
 import * as amqp from 'amqplib';
 import type { Jobs, Logger } from '../../../src/index.ts';
 import type { RunningConsumer } from '../../../src/transports/consumer.ts';
-import { runSample, sampleWith } from '../../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../../project/docs/support/run-sample.ts';
 import { NatsServer } from './nats-server.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
 import { brokerAt } from './topic-clients.ts';

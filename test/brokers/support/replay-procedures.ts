@@ -8,7 +8,7 @@ import {
   runCommand,
   sectionOf,
   stepsOf,
-} from '../../docs/support/procedures.ts';
+} from '../../project/docs/support/procedures.ts';
 import { Log } from '../../executor/support/log.ts';
 import { createOrm, drivers, dropOrm } from '../../support/orm.ts';
 import { withoutReplayNotice } from '../../support/replay-notice.ts';

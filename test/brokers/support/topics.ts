@@ -1,7 +1,7 @@
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectToNats, nanos } from '@nats-io/transport-node';
 import { connect } from 'amqplib';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { NatsServer } from './nats-server.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
 

@@ -1,5 +1,5 @@
 import { jobEntities } from '../../../src/index.ts';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { spawnNode, type Child } from '../../support/child.ts';
 import { createOrm, dbNameOf, dropOrm } from '../../support/orm.ts';
 import type { Options } from '../programs/relaying-consumer.ts';

@@ -1,5 +1,5 @@
 import kafkajs, { type Admin, type Kafka, type Message, type Producer, type ProducerRecord } from 'kafkajs';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { until } from '../../support/until.ts';
 
 /** KafkaJS, as a client that shares no code with ours: it creates topics, sends records and reads a group's offsets. */

@@ -1,5 +1,5 @@
-import { BrokerProxy } from '../../matrix/brokers/proxy.ts';
-import { framer, type Link, type Wire } from '../../matrix/brokers/wire.ts';
+import { BrokerProxy } from '../../faults/matrix/brokers/proxy.ts';
+import { framer, type Link, type Wire } from '../../faults/matrix/brokers/wire.ts';
 
 export const apiKeys = { fetch: 1, metadata: 3, offsetCommit: 8, offsetFetch: 9, apiVersions: 18 };
 /** The highest versions of the requests without topic ids. */

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { installKafkaBroker } from '../../../scripts/install-kafka.ts';
-import { commandWith } from '../../docs/support/procedures.ts';
+import { commandWith } from '../../project/docs/support/procedures.ts';
 import type { KafkaCluster } from './kafka-server.ts';
 
 const run = promisify(execFile);

@@ -3,7 +3,7 @@ import type { Message as KafkaJsMessage } from 'kafkajs';
 import { jobEntities, Jobs, type JobsOptions } from '../../../src/index.ts';
 import { kafka, type HandleMessage, type KafkaConsumerOptions } from '../../../src/transports/kafka/index.ts';
 import { Log } from '../../executor/support/log.ts';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { createOrm, dropOrm, type TestOrm } from '../../support/orm.ts';
 import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import { documentRecord, KafkaPeer } from './kafka-peer.ts';

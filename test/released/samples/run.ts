@@ -6,8 +6,8 @@ import path from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import ts from 'typescript';
-import '../../docs/support/as-installed.mjs';
-import { samplesOf } from '../../docs/support/pages.ts';
+import '../../project/docs/support/as-installed.mjs';
+import { samplesOf } from '../../project/docs/support/pages.ts';
 import * as shop from './shop.ts';
 
 const [release, ...samples] = process.argv.slice(2);

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { asNobody, PostgresServer } from '../../../scripts/postgres-server.ts';
-import { eventually } from '../../processes/support/wait.ts';
+import { eventually } from '../../faults/processes/support/wait.ts';
 import { createPostgresDatabase, dropPostgresDatabase, postgresUrl } from '../../support/postgres-databases.ts';
 
 const run = promisify(execFile);

@@ -1,7 +1,7 @@
 import { defineEntity, MikroORM, p } from '@mikro-orm/postgresql';
 import { z } from 'zod';
 import { defineJob, defineMessage, jobEntities, Jobs, messageHandler, type Message } from '../../../src/index.ts';
-import { runSample, sampleWith } from '../../docs/support/run-sample.ts';
+import { runSample, sampleWith } from '../../project/docs/support/run-sample.ts';
 import { Log } from '../../executor/support/log.ts';
 import { createTables, type TestOrm } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import os from 'node:os';
-import { PostgresProxy } from '../../outages/support/postgres-proxy.ts';
+import { PostgresProxy } from '../../faults/outages/support/postgres-proxy.ts';
 import { spawnNode, type Child } from '../../support/child.ts';
 
 /** The network between one service and its database. */

@@ -2,7 +2,7 @@
 import { messageHandler, routeMessages, type Message } from '../../../../src/index.ts';
 import { nats } from '../../../../src/transports/nats/index.ts';
 import { rabbitmq } from '../../../../src/transports/rabbitmq/index.ts';
-import { runUntilTerminated } from '../../../processes/programs/run-until-terminated.ts';
+import { runUntilTerminated } from '../../../faults/processes/programs/run-until-terminated.ts';
 import { Effect, orderPaid, orderPlaced, pack } from './model.ts';
 import { crashPoint, executorOf, jobs, orm, url } from './service.ts';
 

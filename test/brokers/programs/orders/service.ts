@@ -1,7 +1,7 @@
 // What the API, the worker and the remote service have in common.
 import fs from 'node:fs';
 import { Jobs, type JobDefinition } from '../../../../src/index.ts';
-import { shortLease } from '../../../processes/programs/run-until-terminated.ts';
+import { shortLease } from '../../../faults/processes/programs/run-until-terminated.ts';
 import { openOrm, type Driver } from '../../../support/orm.ts';
 import { Effect, entities } from './model.ts';
 

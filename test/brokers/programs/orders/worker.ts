@@ -2,7 +2,7 @@
 import type { OutgoingMessage, Transport } from '../../../../src/index.ts';
 import { nats } from '../../../../src/transports/nats/index.ts';
 import { rabbitmq } from '../../../../src/transports/rabbitmq/index.ts';
-import { runUntilTerminated } from '../../../processes/programs/run-until-terminated.ts';
+import { runUntilTerminated } from '../../../faults/processes/programs/run-until-terminated.ts';
 import { invoice, orderPlaced, reserve } from './model.ts';
 import { crashPoint, executorOf, hasShortLeases, jobs, orm, url } from './service.ts';
 
