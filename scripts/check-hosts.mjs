@@ -19,7 +19,6 @@ import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
 import { v8Flags } from '../test/support/v8-flags.ts';
-import { condaPrograms } from './conda-programs.ts';
 import { inTemporaryFolder, pack, report, root, run } from './run.mjs';
 
 /** The PATH without `node_modules/.bin`, whose programs an application doesn't have. */
@@ -45,8 +44,8 @@ const recipes = {
 
 /**
  * Each scenario's commands run in its application's folder. `servers` maps an environment variable to the function that starts the
- * server whose URL it gets. Scenarios with the same function share the server. `node` returns the folder of another Node
- * than this one. The slowest scenarios come first.
+ * server whose URL it gets. Scenarios with the same function share the server.
+ * The slowest scenarios come first.
  */
 const scenarios = [
   {
@@ -89,7 +88,6 @@ const scenarios = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
     runs: ['npm start', 'npm test', 'npm run command-line', 'npm run kafka-missing'],
-    node: () => condaPrograms('nodejs-20', 'nodejs=20.19'), // the oldest that the package supports
   },
   {
     name: 'tarball with Kafka, from CommonJS',
@@ -151,8 +149,8 @@ const scenarios = [
     application: `released-${release}`,
     install: addTarballStrictly,
     servers: { NATS_URL: startNats },
-    // tsgo is seven times as fast as tsc, which other scenarios cover.
-    runs: [`"${root}/node_modules/.bin/tsgo" -p .`, 'npm test'],
+    // TypeScript 7 is seven times as fast as 6, which other scenarios cover.
+    runs: [`node "${root}/node_modules/typescript-7/bin/tsc" -p .`, 'npm test'],
   })),
   {
     name: 'tarball with the Nest example of 0.2.0',
@@ -262,7 +260,7 @@ await inTemporaryFolder(async folder => {
   }
 
   function shell(scenario, command, { timeout = 600_000, urls }) {
-    const env = { ...environment(scenario.node?.()), GIT_URL, DATABASE_URL: undefined, ...urls, ...scenario.env };
+    const env = { ...environment(), GIT_URL, DATABASE_URL: undefined, ...urls, ...scenario.env };
     return promisify(exec)(command, { cwd: folderOf(scenario), env, timeout, maxBuffer: 1 << 28 });
   }
 
@@ -308,10 +306,10 @@ function createRepository(folder) {
 }
 
 /** The environment without the variables that npm and `npm run check` set. */
-function environment(nodeFolder = path.dirname(process.execPath)) {
+function environment() {
   const isOwn = ([name]) => !/^(npm_(?!config_)|NODE_OPTIONS$|MIKRO_ORM_|TEST_)/.test(name);
   const npmOptions = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false' };
-  const PATH = nodeFolder + path.delimiter + systemPath;
+  const PATH = path.dirname(process.execPath) + path.delimiter + systemPath;
 
   return { ...Object.fromEntries(Object.entries(process.env).filter(isOwn)), PATH, ...npmOptions };
 }

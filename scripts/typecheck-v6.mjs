@@ -7,11 +7,15 @@ import { installMikroOrm } from './install-mikro-orm.mjs';
 installMikroOrm('6');
 
 const root = path.join(import.meta.dirname, '..');
-const { status, stdout } = spawnSync('tsgo', ['--noEmit', '-p', 'tsconfig.v6.json', '--listFiles'], {
-  cwd: root,
-  encoding: 'utf8',
-  maxBuffer: 1 << 28,
-});
+const { status, stdout } = spawnSync(
+  'npm',
+  ['run', '--silent', 'typecheck', '--', '-p', 'tsconfig.v6.json', '--listFiles'],
+  {
+    cwd: root,
+    encoding: 'utf8',
+    maxBuffer: 1 << 28,
+  },
+);
 const lines = stdout.split('\n').filter(Boolean);
 const files = lines.filter(line => path.isAbsolute(line) || line.startsWith(root));
 const seven = files.filter(file => file.startsWith(path.join(root, 'node_modules/@mikro-orm/')));

@@ -14,24 +14,18 @@ concurrency:
 
 jobs:
   check:
-    name: Node ${{ matrix.node }}, PostgreSQL ${{ matrix.postgresql }}
+    name: PostgreSQL ${{ matrix.postgresql }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        include:
-          # MikroORM 7 needs Node 22. Each run also tests the MikroORM 6 sample application on Node 20.
-          - { node: 22, postgresql: 13 }
-          - { node: 24, postgresql: 15 }
-          - { node: 26, postgresql: 17 }
-          - { node: 26, postgresql: 18 }
+        postgresql: [13, 15, 17, 18]
     # As root on Debian, .ci/run installs MariaDB, NATS, Redis, Java and the browser. `--init` reaps the children of killed processes.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 1g
     env:
-      CI_NODE: ${{ matrix.node }}
       CI_POSTGRESQL: ${{ matrix.postgresql }}
     steps:
       - uses: actions/checkout@v4

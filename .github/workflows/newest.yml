@@ -34,4 +34,4 @@ jobs:
       - run: npm test -- --suite oldest
       - run: npm test -- --suite mysql-v6
       - run: npm run check -- hosts
-      - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster node-22 node-24 typescript-7
+      - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster typescript-7

@@ -21,7 +21,7 @@ async function storagesOf(work: () => Promise<unknown>): Promise<unknown[]> {
 forEachDriver(driver => {
   const on = useJobs(driver);
 
-  // Before Node 24, each storage slows down every promise of the process.
+  // Each `run()` copies the async context, with every storage that it has entered.
   test("a job with a timeout enters only MikroORM's storages and the library's shared one", async () => {
     const { orm, jobs } = on;
     const request = async () => RequestContext.create(orm.em, () => orm.em.transactional(em => em.flush()));

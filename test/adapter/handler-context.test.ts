@@ -104,7 +104,7 @@ forEachDriver(driver => {
     });
   });
 
-  // Before Node 24, every enabled AsyncLocalStorage slows down every promise of the process.
+  // Each `run()` copies the async context, with every storage that it has entered.
   test('another ORM with its own `Jobs` enables no further AsyncLocalStorage', async () => {
     const run = jest.spyOn(AsyncLocalStorage.prototype, 'run');
     const disable = jest.spyOn(AsyncLocalStorage.prototype, 'disable');

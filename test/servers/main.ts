@@ -43,18 +43,6 @@ const droppedPackets: Run = {
 };
 const onV6 = (run: Run): Run => ({ ...run, tests: ['--suite', 'v6', ...run.tests] });
 
-const onNode = (major: number): Run => ({
-  driver: 'sqlite,postgresql',
-  // An npm script would run on the Node in package.json.
-  command: ['node', '--experimental-vm-modules', 'node_modules/jest/bin/jest.js'],
-  tests: [
-    'test/conformance/mikro-orm.test.ts',
-    'test/adapter/(patches|async-storages|handler-context).test.ts',
-    'test/project/examples/(existing-handlers|message-guides).test.ts',
-  ],
-  install: conda(`nodejs=${major}`),
-});
-
 const runs: Record<string, Run> = {
   'postgresql-13': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=13') },
   'postgresql-18': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=18') },
@@ -96,8 +84,6 @@ const runs: Record<string, Run> = {
   'silent-proxy-v6': onV6(silentDatabase),
   'silent-firewall-v7': droppedPackets,
   'silent-firewall-v6': onV6(droppedPackets),
-  'node-22': onNode(22),
-  'node-24': onNode(24),
   'typescript-7': { driver: 'postgresql', command: checkHosts, tests: ['TypeScript 7'] },
 };
 

@@ -1,5 +1,4 @@
 import { TestEnvironment } from 'jest-environment-node';
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { flushCompileCache } from 'node:module';
 import path from 'node:path';
 import vm from 'node:vm';
@@ -10,21 +9,6 @@ import { isolated } from '../suites.mjs';
 // A worker that does leak a handle never gets here.
 // The main process, which runs the tests in band, must reach Jest's later listener, which sets the exit code.
 if (process.send) process.on('exit', () => process.exit());
-
-/**
- * The storages that the current test file has enabled. Before Node 24, each one slows down every promise of the process until it is
- * disabled, and every isolated file loads its own copies of MikroORM and `src`, with their storages.
- */
-const enabledStorages = new Set();
-
-for (const method of ['run', 'enterWith']) {
-  const original = AsyncLocalStorage.prototype[method];
-
-  AsyncLocalStorage.prototype[method] = function (...args) {
-    enabledStorages.add(this);
-    return original.apply(this, args);
-  };
-}
 
 /**
  * Jest's Node environment, made faster. A file runs on the databases for which its suite lists it, unless `DRIVERS` has none of them.
@@ -76,9 +60,6 @@ export default class extends TestEnvironment {
   async teardown() {
     for (const server of this.#ownServers) await server.stop();
     process.chdir(this.#callersFolder);
-
-    for (const storage of enabledStorages) storage.disable();
-    enabledStorages.clear();
 
     // Node would write thousands of cache files when the worker exits, and Jest reports a slow exit as a leak.
     flushCompileCache();

@@ -50,9 +50,9 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, the con
   test('sends keep-alives before firewalls drop it', async () => {
     const asked: unknown[][] = [];
     const { setKeepAlive } = net.Socket.prototype;
-    net.Socket.prototype.setKeepAlive = function (...options) {
+    net.Socket.prototype.setKeepAlive = function (...options: unknown[]) {
       asked.push(options);
-      return setKeepAlive.apply(this, options);
+      return setKeepAlive.apply(this, options as []);
     };
 
     try {
