@@ -156,7 +156,6 @@ const filters: WrongUse[] = [
   ['an instant that is invalid', 'createdBefore', ({ admin }) => admin.list({ createdBefore: new Date(NaN) })],
   ['a scope that is not a string', 'scope', ({ admin }) => admin.list({ scope: 5 })],
   ['a recurring id that is not a string', 'recurringId', ({ admin }) => admin.list({ recurringId: 5 })],
-  ['a name together with names', 'name', ({ deadLetters }) => deadLetters.purge({ name: 'a', names: ['b'] }, { limit: 1 })],
   ['a reason that is not an array', 'reasons', ({ deadLetters }) => deadLetters.retry({ reasons: 'timeout' }, { limit: 1 })],
   ['a reason over 1 KiB', 'reason', ({ admin }) => admin.cancelAll({}, { limit: 1, reason: 'x'.repeat(1025) })],
   ['an actor that is empty', 'actor', ({ deadLetters }) => deadLetters.retry({}, { limit: 1, actor: '' })],

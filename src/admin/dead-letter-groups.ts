@@ -7,7 +7,7 @@ import type { JobLister } from '../core/contracts/store.ts';
 import { patternAfter } from '../core/internal-api/keys.ts';
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
 import { firstLine } from '../core/input/error-summary.ts';
-import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
+import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
@@ -78,23 +78,18 @@ type IdFields = readonly [
 ];
 
 /** Groups the `newest` most recently finished jobs that match the filter. */
-export async function groupsOf(
-  store: JobLister,
-  filter: JobFilter,
-  newest: number,
-  grouping: Grouping = 'cause',
-): Promise<DeadLetterGroups> {
+export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
   const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
   const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);
 
-  return Object.freeze({ groups: grouped(jobs, grouping), searchedTo: end === null ? null : dateOf(end) });
+  return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
 }
 
 /** @param jobs most recently finished first */
-function grouped(jobs: readonly BriefJob[], grouping: Grouping): readonly DeadLetterGroup[] {
+function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
   const byTraits = new Map<string, BriefJob[]>();
-  const patternOf = memoized(patternBy[grouping]);
+  const patternOf = memoized(groupPattern);
   for (const job of jobs) {
     const traits = JSON.stringify(traitsOf(job, patternOf));
     const known = byTraits.get(traits);
@@ -112,7 +107,7 @@ function grouped(jobs: readonly BriefJob[], grouping: Grouping): readonly DeadLe
     const error = errorOf(members[0]!);
 
     const group = {
-      id: encodeGroupId(grouping, fields),
+      id: encodeGroupId(fields),
       name,
       version,
       state,
@@ -146,15 +141,15 @@ interface GroupedJobs {
 
 /** @throws InvalidOptionError if `id` isn't a valid group id */
 export function jobsOfGroup(id: string): GroupedJobs {
-  const [grouping, state, name, version, reason, patternHash, last] = parsed(id);
+  const [state, name, version, reason, patternHash, last] = parsed(id);
   let pattern: string | null = null;
   const isMember = (job: JobSnapshot) => {
     const error = errorOf(job);
-    if (hashOf(error && patternBy[grouping](error)) !== patternHash) {
+    if (hashOf(error && groupPattern(error)) !== patternHash) {
       return false;
     }
 
-    pattern = error && patternBy.firstLine(error);
+    pattern = error && errorPattern(firstLine(error));
     return job.state === state && job.name === name && job.version === version && job.failureReason === reason;
   };
 
@@ -219,11 +214,6 @@ async function pageOfMembers(
   return { jobs: members, next, searchedTo: next === null || members.length >= limit ? null : (searchedTo ?? next.at) };
 }
 
-const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
-  cause: groupPattern,
-  firstLine: error => errorPattern(firstLine(error)),
-};
-
 function traitsOf(job: BriefJob, patternOf: (error: string) => string): Traits {
   const { state, name, version, failureReason } = job;
   const error = errorOf(job);
@@ -250,28 +240,19 @@ export function memoized<T>(compute: (message: string) => T): (message: string) 
   };
 }
 
-function parsed(id: string): readonly [Grouping, ...IdFields] {
-  try {
-    const { grouping, fields: decoded } = decodeGroupId(id);
-    const hasPattern = decoded.length === 2;
-    // An id from version 1.2 or earlier is a pair: the JSON of the traits, with the pattern itself, and the time.
-    const fields = hasPattern ? [...(JSON.parse(decoded[0] as string) as unknown[]), decoded[1]] : decoded;
-    const [state, name, version, reason, error, last] = fields;
-    const isText = (value: unknown) => typeof value === 'string';
-    const isReason = reason === null || failureReasons.includes(reason as FailureReason);
-    if (
-      deadStates.includes(state as DeadState) &&
-      isText(name) &&
-      isText(version) &&
-      isReason &&
-      Number.isSafeInteger(last) &&
-      (error === null || isText(error)) &&
-      fields.length === 6
-    ) {
-      return [grouping, ...([state, name, version, reason, hasPattern ? hashOf(error) : error, last] as IdFields)];
-    }
-  } catch {
-    // Falls through to the error below.
+function parsed(id: string): IdFields {
+  const fields = decodeGroupId(id);
+  const [state, name, version, reason, hash, last] = fields;
+  const isReason = reason === null || failureReasons.includes(reason as FailureReason);
+  const areTexts = [name, version, hash ?? ''].every(value => typeof value === 'string');
+  if (
+    fields.length === 6 &&
+    deadStates.includes(state as DeadState) &&
+    isReason &&
+    areTexts &&
+    Number.isSafeInteger(last)
+  ) {
+    return fields as IdFields;
   }
 
   throw new InvalidOptionError('group', 'be the `id` of a group that `groups()` returned', id);

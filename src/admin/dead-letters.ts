@@ -4,10 +4,9 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
-import { byFirstLine } from '../core/internal-api/keys.ts';
-import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
+import { checkedInteger } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
-import { failureReasons, type FailureReason } from '../core/job/states.ts';
+import type { FailureReason } from '../core/job/states.ts';
 import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadState } from './dead-letter-groups.ts';
 import {
   bulk,
@@ -32,12 +31,6 @@ import type { ControlStores, WithStores } from './with-stores.ts';
  * `cancelled`, and defaults to `failed`.
  */
 export interface ScopedDeadLetterFilter extends Omit<JobFilter, 'scope'> {
-  /** @deprecated Use `reasons`. */
-  readonly reason?: readonly FailureReason[];
-  /** @deprecated Use `names`. */
-  readonly name?: string;
-  /** @deprecated Use `queues`. */
-  readonly queue?: string;
   /**
    * The `id` of a group from `groups()`: selects its jobs, except those that finished later. Can't be combined with
    * `states`, `names`, `reasons` or `finishedBefore`, which the group determines.
@@ -131,12 +124,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     },
     groups: ({ newest = defaultNewest, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
       return on('groups', filter, async (found, { lister }) => {
-        return groupsOf(
-          lister,
-          found,
-          checkedInteger('newest', newest, 1, maxNewest),
-          byFirstLine in filter ? 'firstLine' : 'cause',
-        );
+        return groupsOf(lister, found, checkedInteger('newest', newest, 1, maxNewest));
       });
     },
     retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
@@ -212,35 +200,18 @@ function hasAttemptsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
   return attemptCount < attemptLimit;
 }
 
-const ownFields = [
-  'reason',
-  'name',
-  'queue',
-  'includeInterrupted',
-  'includeCancelled',
-  'group',
-] as const satisfies ReadonlyArray<keyof DeadLetterFilter>;
+const ownFields = ['includeInterrupted', 'includeCancelled', 'group'] as const satisfies ReadonlyArray<
+  keyof DeadLetterFilter
+>;
 
 /** @throws InvalidOptionError for an unknown field, so that a typo can't widen the change */
 function filterOf(filter: DeadLetterFilter, scope: string | undefined): JobFilter {
   checkKnown(filter, [...(scope === undefined ? ['scope'] : []), ...filterFieldsInScope, ...ownFields]);
-  for (const [short, long] of [
-    ['reason', 'reasons'],
-    ['name', 'names'],
-    ['queue', 'queues'],
-  ] as const) {
-    if (filter[short] !== undefined && filter[long] !== undefined) {
-      throw new InvalidOptionError(short, `be omitted when \`${long}\` is set`, filter[short]);
-    }
-  }
-  const { reason, name, queue, group, includeInterrupted: _, includeCancelled: __, ...others } = filter;
+  const { group, includeInterrupted: _, includeCancelled: __, ...others } = filter;
 
   return checkedFilter({
     ...others,
     ...(group === undefined ? { states: statesOf(filter) } : filterOfGroup(group, filter)),
-    ...(reason !== undefined && { reasons: checkedListOf('reason', failureReasons, reason) }),
-    ...(name !== undefined && { names: [checkedText('name', name)] }),
-    ...(queue !== undefined && { queues: [checkedText('queue', queue)] }),
     ...(scope !== undefined && { scope }),
   });
 }
@@ -257,7 +228,7 @@ function filterOfGroup(group: string, filter: DeadLetterFilter): JobFilter {
 }
 
 const groupFields = [
-  'states', 'names', 'name', 'reasons', 'reason', 'finishedBefore', 'includeInterrupted', 'includeCancelled',
+  'states', 'names', 'reasons', 'finishedBefore', 'includeInterrupted', 'includeCancelled',
 ] as const; // prettier-ignore
 
 function statesOf({ states, ...included }: ScopedDeadLetterFilter): readonly DeadState[] {

@@ -24,7 +24,7 @@ import {
   type ReceiptName,
 } from '../core/internal-api/inbox-summary.ts';
 import { searchMessages, type MessageQuery } from '../core/internal-api/message-search.ts';
-import { byFirstLine, findOvertaken, holdsBack } from '../core/internal-api/keys.ts';
+import { findOvertaken, holdsBack } from '../core/internal-api/keys.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
@@ -130,8 +130,7 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
     groups: (options: InboxFilter & { readonly newest?: number } = {}) => {
       return withInbox('inbox.groups()', ({ inbox }) => {
         const { newest = 1000, ...filter } = checkKnown(options, [...conditions.filter(x => x !== 'group'), 'newest']);
-        const grouping = byFirstLine in options ? 'firstLine' : 'cause';
-        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped), grouping);
+        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
       });
     },
     [summarizeInbox]: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),

@@ -8,9 +8,8 @@ import type {
   InboxScope,
   MessagePosition,
 } from '../core/contracts/messages.ts';
-import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
-import { comparedLength, firstLine } from '../core/input/error-summary.ts';
-import { decodeGroupId, encodeGroupId, type Grouping } from '../core/input/group-id.ts';
+import { groupPattern } from '../core/input/error-pattern.ts';
+import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
 import { maxGrouped } from '../core/internal-api/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
 
@@ -56,41 +55,30 @@ type IdFields = readonly [consumer: string, name: string, patternHash: string | 
 
 const maxExamples = 5;
 
-const patternBy: Readonly<Record<Grouping, (error: string) => string>> = {
-  cause: groupPattern,
-  // Version 1.5 cuts before it splits, so its ids count a carriage return that the cut separates from its line feed.
-  firstLine: error => errorPattern(firstLine(error.slice(0, comparedLength))),
-};
-
 /** Groups the `newest` most recent dead letters that match the filter. */
-export async function inboxGroupsOf(
-  inbox: InboxQueries,
-  filter: InboxFilter,
-  newest: number,
-  grouping: Grouping,
-): Promise<InboxGroups> {
+export async function inboxGroupsOf(inbox: InboxQueries, filter: InboxFilter, newest: number): Promise<InboxGroups> {
   const letters = await inbox.listBriefly(filter, null, newest + 1);
-  const patternOf = memoized(patternBy[grouping]);
+  const patternOf = memoized(groupPattern);
   const byTraits = new Map<string, BriefDeadLetter[]>();
   for (const letter of letters.slice(0, newest)) {
     const traits = `${letter.consumer}\0${letter.name}\0${letter.error && patternOf(letter.error)}`;
     if (byTraits.get(traits)?.push(letter) === undefined) byTraits.set(traits, [letter]);
   }
 
-  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(members => groupOf(members, grouping));
+  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(groupOf);
   const searchedTo = letters.length > newest ? dateOf(letters[newest - 1]!.at) : null;
   return Object.freeze({ groups: Object.freeze(groups), searchedTo });
 }
 
 /** @param members the most recent first */
-function groupOf(members: readonly BriefDeadLetter[], grouping: Grouping): InboxGroup {
+function groupOf(members: readonly BriefDeadLetter[]): InboxGroup {
   const { consumer, name, error, at } = members[0]!;
-  const pattern = error && patternBy[grouping](error);
+  const pattern = error && groupPattern(error);
   const last = dateOf(at);
   const fields: IdFields = [consumer, name, hashOf(pattern), last.getTime()];
 
   return Object.freeze({
-    id: encodeGroupId(grouping, fields),
+    id: encodeGroupId(fields),
     consumer,
     name,
     pattern,
@@ -107,7 +95,7 @@ export function scopeOfGroup(
   { group, ...filter }: InboxFilter & { readonly group: string },
   withLater: boolean,
 ): InboxScope {
-  const [grouping, consumer, name, patternHash, lastMs] = parsed(group);
+  const [consumer, name, patternHash, lastMs] = parsed(group);
   const only = (value: string, given: readonly string[] = [value]) => (given.includes(value) ? [value] : []);
   const isPattern = memoized(pattern => hashOf(pattern) === patternHash);
 
@@ -118,19 +106,19 @@ export function scopeOfGroup(
     // The bound is exclusive, and `last` is truncated to milliseconds.
     ...(!withLater && { before: new Date(Math.min(lastMs + 1, filter.before?.getTime() ?? Infinity)) }),
     isMember: ({ error }) =>
-      error === undefined || (error === null ? patternHash === null : isPattern(patternBy[grouping](error))),
+      error === undefined || (error === null ? patternHash === null : isPattern(groupPattern(error))),
   };
 }
 
 const maxInstantMs = Math.floor(Number.MAX_SAFE_INTEGER / 1000) - 1;
 
-function parsed(id: string): readonly [Grouping, ...IdFields] {
-  const { grouping, fields } = decodeGroupId(id);
+function parsed(id: string): IdFields {
+  const fields = decodeGroupId(id);
   const [consumer, name, hash, last] = fields as IdFields;
   const isText = (value: unknown) => typeof value === 'string' && isStorable(value);
   const isTime = Number.isInteger(last) && last >= 0 && last < maxInstantMs;
   if (typeof id === 'string' && fields.length === 4 && [consumer, name, hash ?? ''].every(isText) && isTime) {
-    return [grouping, consumer, name, hash, last];
+    return [consumer, name, hash, last];
   }
 
   throw new InvalidOptionError('group', 'be the `id` of a group that `inbox.groups()` returned', id);

@@ -30,10 +30,10 @@ forEachDriver(driver => {
 
   const filters: Array<[filter: DeadLetterFilter, expected: string, counts: object]> = [
     [{}, 'c b a', { attempts_exhausted: 1, timeout: 2 }],
-    [{ reason: ['timeout'] }, 'c b', { timeout: 2 }],
-    [{ reason: [] }, '', {}],
-    [{ name: 'mail' }, 'b a', { attempts_exhausted: 1, timeout: 1 }],
-    [{ queue: 'reports', reason: ['timeout'] }, 'c', { timeout: 1 }],
+    [{ reasons: ['timeout'] }, 'c b', { timeout: 2 }],
+    [{ reasons: [] }, '', {}],
+    [{ names: ['mail'] }, 'b a', { attempts_exhausted: 1, timeout: 1 }],
+    [{ queues: ['reports'], reasons: ['timeout'] }, 'c', { timeout: 1 }],
     [{ names: ['mail'], queues: ['mails', 'reports'], reasons: ['timeout'] }, 'b', { timeout: 1 }],
     [{ names: [] }, '', {}],
     [{ scope: 'tenant' }, 'c', { timeout: 1 }],
@@ -49,10 +49,18 @@ forEachDriver(driver => {
     [{ finishedFrom: new Date('2030-01-01T00:02Z') }, 'c b', { timeout: 2 }],
     [{ finishedBefore: new Date('2030-01-01T00:02Z') }, 'a', { attempts_exhausted: 1 }],
     [{ includeInterrupted: true }, 'interrupted c b a', { attempts_exhausted: 1, timeout: 2, lease_lapsed: 1 }],
-    [{ includeInterrupted: true, reason: ['lease_lapsed'] }, 'interrupted', { lease_lapsed: 1 }],
-    [{ reason: ['lease_lapsed', 'cancel_requested'] }, '', {}],
-    [{ includeCancelled: true, reason: ['cancel_requested'] }, 'cancelled', { cancel_requested: 1 }],
+    [{ includeInterrupted: true, reasons: ['lease_lapsed'] }, 'interrupted', { lease_lapsed: 1 }],
+    [{ reasons: ['lease_lapsed', 'cancel_requested'] }, '', {}],
+    [{ includeCancelled: true, reasons: ['cancel_requested'] }, 'cancelled', { cancel_requested: 1 }],
   ];
+
+  test.each(['name', 'queue', 'reason'])('`%s` is refused, and the error names the plural', async field => {
+    await expect(letters().purge({ [field]: 'mail' }, { limit: 'all' })).rejects.toMatchObject({
+      code: 'INVALID_OPTION',
+      message: `Unknown option \`${field}\`. Did you mean \`${field}s\`?`,
+    });
+    expect((await letters().list()).jobs).toHaveLength(3);
+  });
 
   test.each(filters)('%j selects only the matching dead letters', async (filter, expected, counts) => {
     expect((await letters().list(filter)).jobs.map(({ id }) => id).join(' ')).toBe(expected);
@@ -139,7 +147,7 @@ forEachDriver(driver => {
   });
 
   test('a purge deletes the matching jobs and their attempts, and logs the actor', async () => {
-    expect(await letters().purge({ reason: ['timeout'] }, { limit: 10, actor: 'ann' })).toEqual({ matched: 2, affected: 2 });
+    expect(await letters().purge({ reasons: ['timeout'] }, { limit: 10, actor: 'ann' })).toEqual({ matched: 2, affected: 2 });
 
     expect(await jobs().scope('').get('b')).toBeNull();
     expect(await jobs().scope('').attempts('b')).toEqual([]);
@@ -151,7 +159,7 @@ forEachDriver(driver => {
   test('a purge keeps the parents of an awaiting job', async () => {
     await jobs().submit(mail.create({}, { id: 'child', after: [{ scope: '', id: 'interrupted' }] }));
 
-    const filter = { includeInterrupted: true, reason: ['lease_lapsed'] } as const;
+    const filter = { includeInterrupted: true, reasons: ['lease_lapsed'] } as const;
     expect(await letters().purge(filter, { limit: 10 })).toEqual({ matched: 1, affected: 0 });
     expect(await jobs().scope('').get('child')).toMatchObject({ state: 'awaiting' });
   });
@@ -175,7 +183,6 @@ forEachDriver(driver => {
       ['includeCancelled', { states: ['failed'], includeCancelled: true }],
       ['text', { text: '' }],
       ['reason', { reason: 'timeout' }],
-      ['reason', { reason: ['time out'] }],
       ['name', { name: ['mail'] }],
       ['queue', { queue: '' }],
       ['finishedFrom', { finishedFrom: new Date('x') }],

@@ -7,7 +7,7 @@ import { everything, textOf, Visitor } from '../dashboard/support/visitor.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useDeadLetters } from './support/dead-letters.ts';
-import { groupsByCause, groupsOfRelease, storedErrors } from './support/failure-causes.ts';
+import { groupsByCause, storedErrors } from './support/failure-causes.ts';
 
 const pullRates = defineJob<object>()({ name: 'rates.pull' });
 const all = { limit: 'all' } as const;
@@ -50,14 +50,12 @@ forEachDriver(driver => {
       }
     });
 
-    test('the ids and keys of version 1.5 select what they selected', async () => {
-      for (const group of groupsOfRelease.jobs) {
-        expect(await members(group.id)).toBe(group.members);
-        expect(idsOf((await json('list', '--state', 'failed', '--group', group.key)).jobs)).toBe(group.members);
-      }
-      expect(await on.jobs.deadLetters.purge({ group: groupsOfRelease.jobs[0]!.id }, all)).toMatchObject({
-        affected: 4,
-      });
+    test('the id and key of a group by first line, as version 1.5 made them, select nothing', async () => {
+      const group =
+        'WyJmYWlsZWQiLCJyYXRlcy5wdWxsIiwiMSIsImF0dGVtcHRzX2V4aGF1c3RlZCIsIjNlNjRhMmQ3NDc4MzAwNzkwMzU2Y2RlMDU0ZmEyNDUxIiwxODkzNDU2MDA0MDAwXQ';
+
+      await expect(on.jobs.deadLetters.purge({ group }, all)).rejects.toThrow('a group that `groups()` returned');
+      expect((await operator.types('list', '--group', 'e40624c4')).err).toContain('No matching job');
     });
 
     test('the CLI shows the causes, and its key for an error without one selects no others', async () => {
@@ -125,29 +123,11 @@ forEachDriver(driver => {
       expect(await on.jobs.inbox.discard({ group: bare.id }, all)).toEqual({ matched: 1, affected: 1 });
     });
 
-    test('the ids and keys of version 1.5 select what they selected', async () => {
-      for (const group of groupsOfRelease.messages) {
-        const { received, inbox } = await json('messages', '--group', group.key);
+    test('the id and key of a group by first line, as version 1.5 made them, select nothing', async () => {
+      const group = 'WyJiaWxsaW5nIiwib3JkZXIucGFpZCIsIjNlNjRhMmQ3NDc4MzAwNzkwMzU2Y2RlMDU0ZmEyNDUxIiw0MDAwXQ';
 
-        expect(await members(group.id)).toBe(group.members);
-        expect(idsOf(received.messages)).toBe(group.members);
-        expect(inbox.groups).toMatchObject([{ key: group.key, id: group.id }]);
-      }
-      const { id: group, key } = groupsOfRelease.messages[0]!;
-      expect((await json('messages', '--group', key)).inbox.groups[0].pattern).toBe('TypeError: fetch failed');
-      expect(await on.jobs.inbox.replayAll({ group }, all)).toEqual({ matched: 4, affected: 4 });
-    });
-
-    test("the preview for an id of version 1.5 doesn't name its group after one of several causes", async () => {
-      await on.jobs.inbox.discard({ ids: ['bare'] }, all);
-      const text = await read({
-        page: 'bulk-messages',
-        do: 'discard-all-dead-letters',
-        group: groupsOfRelease.messages[0]!.id,
-      });
-
-      expect(text).toContain('Error TypeError: fetch failed');
-      expect(text).not.toContain('caused by');
+      await expect(on.jobs.inbox.discard({ group }, all)).rejects.toThrow('a group that `inbox.groups()` returned');
+      expect((await operator.types('messages', '--group', '5300ca3b')).err).toContain('No matching dead letter');
     });
 
     test('the dashboard shows causes and issues only with `mayReadMessages`', async () => {

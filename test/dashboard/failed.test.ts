@@ -60,13 +60,13 @@ test.each(['password=horse', 'x://app1:2-horse@db', '\u001b[1mpassword\u001b[0m=
   },
 );
 
-test('a link of version 1.2 retries its group, and the audit log masks its error', async () => {
+test('the audit log masks the error of a retried group', async () => {
   const submission = aSubmission();
   await failJob(on, submission, { error: 'password=horse' });
   await failJob(on, aSubmission(), { error: 'password=mule' });
   const until = '2030-01-01T00:00:00.000Z';
-  const traits = JSON.stringify(['failed', submission.name, '1', 'attempts_exhausted', 'password=horse']);
-  const group = Buffer.from(JSON.stringify([traits, Date.parse(until)])).toString('base64url');
+  const { groups } = await on.jobs.deadLetters.groups();
+  const group = groups.find(({ examples }) => examples[0]!.id === submission.id)!.id;
 
   await visitor.post({ page: 'bulk', view: 'failed', group }, { action: 'bulk-retry', confirmed: 'yes', until });
 

@@ -196,14 +196,14 @@ export async function operating(): Promise<void> {
   expectType<JobCounts>()(await admin.counts());
   const { deadLetters } = jobs();
   expectType<BulkAnswer>()(
-    await deadLetters.resurrect({ reason: ['timeout'] }, { limit: 500, actor: 'ann', preview: true }),
+    await deadLetters.resurrect({ reasons: ['timeout'] }, { limit: 500, actor: 'ann', preview: true }),
   );
   expectType<JobPage>()(await deadLetters.list({ includeInterrupted: true }, { limit: 10 }));
   expectType<number | undefined>()((await deadLetters.count({ scope: 'acme' })).timeout);
   // @ts-expect-error an unknown reason
-  await deadLetters.count({ reason: ['bad luck'] });
+  await deadLetters.count({ reasons: ['bad luck'] });
   // @ts-expect-error how many at most?
-  await deadLetters.purge({ reason: ['timeout'] }, { actor: 'ann' });
+  await deadLetters.purge({ reasons: ['timeout'] }, { actor: 'ann' });
   const acme = jobs().scope('acme');
   expectType<BulkAnswer>()(await acme.purge({ states: ['succeeded'] }, { limit: 'all', actor: 'ann' }));
   expectType<BulkAnswer>()(await acme.cancelAll({ names: ['mail'] }, { limit: 5, reason: 'left' }));

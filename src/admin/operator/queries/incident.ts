@@ -1,5 +1,4 @@
-import { byFirstLine } from '../../../core/internal-api/keys.ts';
-import { errorPattern, groupPattern } from '../../../core/input/error-pattern.ts';
+import { groupPattern } from '../../../core/input/error-pattern.ts';
 import { firstLine } from '../../../core/input/error-summary.ts';
 import type { ReceiptSnapshot } from '../../../core/internal-api/message-search.ts';
 import {
@@ -115,7 +114,7 @@ export async function displayedGroups(
   const sumOf = (field: 'count' | 'failedAgain') => all.reduce((sum, group) => sum + group[field], 0);
 
   return {
-    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options, byFirstLine in filter),
+    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options),
     searchedTo: found.searchedTo,
     total: { groups: all.length, count: sumOf('count'), failedAgain: sumOf('failedAgain') },
   };
@@ -129,15 +128,10 @@ async function withMaskedPatterns(
   jobs: DashboardJobs,
   groups: readonly InboxGroup[],
   options: Masking,
-  isByFirstLine: boolean,
 ): Promise<DisplayedGroup[]> {
-  const comparedPart = (error: string) => (isByFirstLine ? firstLine(error) : error);
   const isExampleOf = (group: InboxGroup, { id, lastError }: DeadLetteredMessage) => {
     const error = lastError ?? '';
-    return (
-      group.examples.includes(id) &&
-      (isByFirstLine ? errorPattern(firstLine(error)) : groupPattern(error)) === group.pattern
-    );
+    return group.examples.includes(id) && groupPattern(error) === group.pattern;
   };
 
   const examples = [];
@@ -160,7 +154,7 @@ async function withMaskedPatterns(
 
     return {
       ...group,
-      pattern: groupPattern(comparedPart(error), errorLineMask(example, options)),
+      pattern: groupPattern(error, errorLineMask(example, options)),
       firstLine: groupPattern(firstLine(error), maskLabels),
     };
   });
