@@ -130,7 +130,7 @@ const onMysql = {
       'executor/(expiry|logs)',
       'features/job-batches/failures',
       'features/limits/(concurrency|rate)',
-      'migrations/(optional-table|other-tools|upgrade)',
+      'migrations/(other-tools|upgrade)',
       'faults/outages/(given-up-handlers|server-sessions|short-jobs|silent-connections|tcp-keepalive)',
       'relay/faults',
       'released/data',

@@ -66,8 +66,6 @@ export interface Admin {
   /**
    * Returns the audit trail: every call with an `actor` that changed something. A bulk call has one entry with its
    * filter, and one for each job.
-   *
-   * @throws SchemaMissingError if the audit table hasn't been migrated yet
    */
   audit(filter?: AuditFilter, page?: MessagePageOptions): Promise<AuditPage>;
   /**

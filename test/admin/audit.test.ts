@@ -244,21 +244,18 @@ forEachDriver(driver => {
     expect((await noted(jobs())).map(({ target }) => target)).toEqual(['b']);
   });
 
-  test('without the audit table, calls succeed unaudited and log one warning', async () => {
-    const { orm, log } = hosts[0]!;
-    const em = orm.em.fork();
-    await jobs().submit([charge.create({}, { id: 'a' }), charge.create({}, { id: 'b' })]);
+  test('without the audit table, a call with an actor fails and changes nothing', async () => {
+    const em = hosts[0]!.orm.em.fork();
+    await jobs().submit(charge.create({}, { id: 'a' }));
     await em.execute('alter table durable_job_audit rename to elsewhere');
 
     try {
-      expect(await jobs().cancel('a', { actor })).toBe('cancelled');
-      const inside = orm.em.fork().transactional(em => jobs().in(em as EntityManager).cancel('b', { actor }));
-      expect(await inside).toBe('cancelled');
-      expect(await jobs().deadLetters.resurrect({ includeCancelled: true }, { limit: 10, actor })).toMatchObject({ affected: 2 });
-      expect(await jobs().queues.pause('billing', { actor })).toMatchObject({ queued: 0 });
-      expect(await jobs().store.pruneAudit!(clock.now(), 1000)).toBe(0);
-      await expect(jobs().admin.audit()).rejects.toThrow(SchemaMissingError);
-      expect(log.of('audit_missing')).toHaveLength(1);
+      await expect(jobs().cancel('a', { actor })).rejects.toThrow(SchemaMissingError);
+      await expect(jobs().admin.cancelAll({}, { limit: 10, actor })).rejects.toThrow(SchemaMissingError);
+      await expect(jobs().queues.pause('billing', { actor })).rejects.toThrow(SchemaMissingError);
+
+      expect(await jobs().get('a')).toMatchObject({ state: 'queued' });
+      expect(await em.execute('select * from durable_job_queue where paused')).toEqual([]);
     } finally {
       await em.execute('alter table elsewhere rename to durable_job_audit');
     }

@@ -150,8 +150,8 @@ forEachDriver(driver => {
     return { executor, relay, status, storage: checks.storage, schema: checks.schema };
   }
 
-  test('without a required table, or a column of any migration, nothing starts and health is down, naming it', async () => {
-    const tables = jobEntities.map(({ meta }) => meta.tableName).filter(table => table !== 'durable_inbox_content');
+  test('without a table, or a column of any migration, nothing starts and health is down, naming it', async () => {
+    const tables = jobEntities.map(({ meta }) => meta.tableName);
     const columns = [
       'durable_job.initial_queue',
       'durable_outbox_message.ordering_key',

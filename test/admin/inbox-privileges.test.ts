@@ -63,7 +63,6 @@ forEachDriver(driver => {
     expect(await jobs.inbox.replayAll({}, all)).toEqual({ matched: 1, affected: 0 });
     expect(await jobs.inbox.replayAll({ keys: ['order:1'] }, all)).toEqual({ matched: 0, affected: 0 });
     expect(await search(jobs, 'refused')).toMatchObject({ receipts: [{ id: 'a', key: null }], stoppedBy: null });
-    expect((await jobs.health()).checks.schema.status).toBe('ok');
     expect(await jobs.inbox.replay('a', 'billing')).toBe('waits_for_delivery');
   }
 

@@ -112,44 +112,21 @@ forEachDriver(driver => {
       for (const sql of addContent()) await execute(sql);
     });
 
-    test('is only advised if it is missing, so doctor exits with 0', async () => {
+    test('must exist', async () => {
       await execute('drop table durable_inbox_content');
 
       const { code, out } = await operator.types('doctor');
 
-      expect(out).toContain(
-        'i Table durable_inbox_content is missing. Only `keepDeadLetters` needs this table.\n    npx mikro-orm migration:create',
-      );
-      expect(out).toContain('No problems found');
-      expect(code).toBe(0);
+      expect(out).toContain('✗ The schema is out of date. Missing: table durable_inbox_content');
+      expect(code).toBe(1);
     });
 
-    test('is no finding in the JSON if it is missing', async () => {
-      await execute('drop table durable_inbox_content');
-
-      const all = await checks();
-
-      expect(all.flatMap(({ findings }) => findings)).toEqual([]);
-      expect(all.filter(check => 'advice' in check)).toMatchObject([{ advice: [{ level: 'advice' }] }]);
-    });
-
-    test('must have its indexes if it exists', async () => {
+    test('must have its indexes', async () => {
       await execute(`drop index durable_inbox_content_key ${isMysql(driver) ? 'on durable_inbox_content' : ''}`);
 
       const { code, out } = await operator.types('doctor');
 
       expect(out).toContain('✗ The schema is out of date. Missing: index durable_inbox_content_key.');
-      expect(code).toBe(1);
-    });
-
-    test("doesn't hide another missing object", async () => {
-      await execute('drop table durable_inbox_content');
-      await execute('alter table durable_job_audit rename to hidden');
-
-      const { code, out } = await operator.types('doctor');
-      await execute('alter table hidden rename to durable_job_audit');
-
-      expect(out).toMatch(/✗ The schema is out of date. Missing: .*table durable_job_audit/);
       expect(code).toBe(1);
     });
   });

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { jobColumns } from '../../src/adapter/sql/job-row.ts';
-import { metadataOf } from '../../src/adapter/sql/registered.ts';
+import { metadataOf } from '../../src/adapter/sql/tables.ts';
 import { Job, jobEntities } from '../../src/entities/index.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 

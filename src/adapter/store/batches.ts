@@ -74,7 +74,8 @@ export class MikroOrmBatchStore implements BatchStore {
 
   async ownersAmong(scope: string, ids: readonly string[]): Promise<string[]> {
     const { tables } = this.#deps.session;
-    const rows = ids.length === 0 ? [] : await runIfMigrated(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
+    const rows =
+      ids.length === 0 ? [] : await runIfStepsReadable(this.#deps, ownersAmong(tables, scopeHash(scope), ids));
 
     return rows.map(row => row.job_id);
   }
@@ -152,13 +153,13 @@ export class WaitingOwners {
     return rows.length > batchIds.length;
   }
 
-  /** Makes up for wake-ups that were lost: after a crash, a lock timeout, or in a process of an older version. */
+  /** Makes up for wake-ups that were lost: after a crash or a lock timeout. */
   async sweep(): Promise<void> {
     const { session, dialect, clock } = this.#deps;
 
     for (let after = ''; ; await nextTurn()) {
       const probe = dialect.steps.probe(session.tables, batchesAfter(session.tables, after, pageSize, clock.now()));
-      const page = await runIfMigrated(this.#deps, probe);
+      const page = await runIfStepsReadable(this.#deps, probe);
       await this.#wakeCompleted(page);
       if (page.length < pageSize) {
         return;
@@ -220,11 +221,11 @@ function makeDue({ state, nextRunAt }: JobRecord, { now }: TransitionContext): T
 }
 
 /**
- * Reads steps for maintenance. Returns no rows if their table or the role's privileges on it are missing, as in a
- * database that was set up for an earlier release. It looks for the table first only in an open transaction, which a
- * failed statement would abort: otherwise an idle executor would send more than one statement every three seconds.
+ * Reads steps for maintenance. Returns no rows if the role can't read their table, which only workflows need. It asks
+ * first only in an open transaction, which a failed statement would abort: otherwise an idle executor would send more
+ * than one statement every three seconds.
  */
-export async function runIfMigrated<R>(
+export async function runIfStepsReadable<R>(
   { session, dialect }: Pick<TransitionDeps, 'session' | 'dialect'>,
   command: Command<R>,
   run = session.read,

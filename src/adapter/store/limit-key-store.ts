@@ -23,7 +23,7 @@ import { hashedKey } from '../sql/job-row.ts';
 import { changeKey, findKeys, interruptedKeys, keyBacklog, limitMetadata } from '../sql/limit-keys.ts';
 import type { Session } from '../sql/session.ts';
 import { AuditTrail } from './audit-trail.ts';
-import { runIfMigrated } from './batches.ts';
+import { runIfStepsReadable } from './batches.ts';
 import { findLanes } from './lane-queries.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -74,7 +74,7 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     const holders =
       idle.length === 0
         ? []
-        : await runIfMigrated(
+        : await runIfStepsReadable(
             this.#deps,
             this.#sql.suspendedHolders(
               tables,

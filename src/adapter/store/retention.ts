@@ -25,7 +25,7 @@ import { list, sql, type Statement } from '../sql/statement.ts';
 import { pageOfStepOwners, type StepOwner } from '../sql/steps.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { Continuations } from './continuations.ts';
-import { runIfMigrated } from './batches.ts';
+import { runIfStepsReadable } from './batches.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /** Deletes finished jobs: those past their retention (prune), and those that an operator names (purge). */
@@ -87,8 +87,8 @@ export class FinishedJobs {
   }
 
   /**
-   * A database that was set up for an earlier release may lack the table of steps, or the role's privileges on it. Jobs
-   * are deleted all the same, and any steps are left to `pruneOrphanedSteps`.
+   * A role that runs no workflows may lack privileges on the table of steps. Jobs are deleted all the same, and any steps
+   * are left to `pruneOrphanedSteps`.
    */
   async #delete(
     prunable: Prunable,
@@ -223,7 +223,7 @@ async function unlessMember(
   now: Micros,
 ): Promise<Statement> {
   const { tables } = session;
-  if ((await runIfMigrated({ session, dialect }, anyBatch(tables))).length === 0) {
+  if ((await runIfStepsReadable({ session, dialect }, anyBatch(tables))).length === 0) {
     return sql``;
   }
 

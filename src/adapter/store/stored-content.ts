@@ -8,8 +8,8 @@ import type { TableRows } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
 
 /**
- * An application without `keepDeadLetters` needs neither the content table nor privileges on it. Not cached, because
- * the migration and the grant may follow at any time.
+ * An application without `keepDeadLetters` needs no privileges on the content table. Not cached, because the grant
+ * may follow at any time.
  */
 export function canReadContent({ dialect, session }: Pick<StoreDeps, 'dialect' | 'session'>, run: Run) {
   return dialect.hasTable(run, session.tables.content, 'select');

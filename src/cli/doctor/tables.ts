@@ -8,7 +8,7 @@ interface Schema {
   getUpdateSchemaSQL(options: object): Promise<string>;
 }
 
-/** An application without `keepDeadLetters` needs neither this table nor access to it. */
+/** An application without `keepDeadLetters` needs no access to this table. */
 const optionalTable = inboxContentSchema.meta.tableName;
 const onlyForOption = 'Only `keepDeadLetters` needs this table.';
 
@@ -22,10 +22,6 @@ export const tables: Check = {
 export function outdatedSchema(invocation: Invocation, missing: readonly string[]): Finding[] {
   const hasNoTables = libraryTables(invocation).every(table => missing.includes(`table ${table}`));
   const remedy = ['npx mikro-orm migration:create && npx mikro-orm migration:up'];
-
-  if (missing.includes(`table ${optionalTable}`) && missing.every(name => name.includes(optionalTable))) {
-    return [{ level: 'advice', problem: `Table ${optionalTable} is missing. ${onlyForOption}`, remedy }];
-  }
 
   return missing.length === 0
     ? []

@@ -24,8 +24,8 @@ export const maxListedValueLength = 2000;
 const permissionDenied = '42501';
 
 /**
- * A job's steps, oldest first, with their values. None if their table is missing or the database role may not read it,
- * because an application without steps needs neither.
+ * A job's steps, oldest first, with their values. None if the database role can't read their table, which only
+ * workflows need.
  */
 export async function stepsOf(
   jobs: Pick<Control, 'timeline'>,
