@@ -128,7 +128,7 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
   });
 }
 
-/** A process of an older release that calls `replaceAll()` at its start removes the schedules of the newer one. */
+/** A process of the previous deployment that calls `replaceAll()` at its start removes the schedules of the newer one. */
 function warnOfRemoved(logger: Logger, scope: string, ids: readonly string[]): void {
   logger.warn(
     { event: 'schedules_removed', scope, count: ids.length, ids: ids.slice(0, 10) },

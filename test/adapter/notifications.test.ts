@@ -36,12 +36,8 @@ test('the lanes of new jobs span the due times of the queued ones', () => {
   ]);
 });
 
-test('a notification with lanes also has the flag that older versions read', () => {
-  expect(JSON.parse(payloadOf('sender', [due(lane)]))).toMatchObject({ due: true });
-});
-
-test('a notification of an older version makes executors poll', () => {
-  expect(hintsOf('{"from":"older","cancel":[],"due":true}', 'receiver')).toEqual([{ kind: 'due' }]);
+test('a notification without lanes makes executors poll', () => {
+  expect(hintsOf('{"from":"other","cancel":[],"due":true}', 'receiver')).toEqual([{ kind: 'due' }]);
 });
 
 test('a notification has no lanes if some of its jobs may be anywhere', () => {

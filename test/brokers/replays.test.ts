@@ -252,7 +252,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect([await billing.states(), billing.queue.rejected()]).toEqual([{}, 0]);
     });
 
-    test('content follows receipts that were changed without it, as by version 1.3', async () => {
+    test('content follows receipts that were changed without it', async () => {
       await deadLetters(['replayed', 'processed', 'pruned', 'untouched']);
       await billing.queue.send('<order/>');
       await billing.reject(5);

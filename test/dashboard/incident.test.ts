@@ -97,24 +97,15 @@ forEachDriver(driver => {
       for (const query of [address!, replays]) expect(await read(query)).toContain('1 dead letter remains');
     });
 
-    test('has a filter form whose time survives its version guard', async () => {
+    test('is neither shown nor changed through a URL of version 1.6, whose time has a prefix', async () => {
       await add({ id: 'a' });
-      const { text } = await visitor.get(list);
-      const url = 'https://shop.example.org/?page=messages&view=received&since=v1.5-only_&since=2h';
+      const [group] = (await on.jobs.inbox.groups()).groups;
+      const query = { ...discardAll, group: group!.id, since: 'v1.5-only_' };
+      const form = { action: discardAll.do, confirmed: 'yes', until: '2040-01-01', count: '1', typed: '1' };
 
-      expect(text).toMatch(/name="since" value="v1.5-only_".*name="since"/s);
-      expect((await visitor.request(new Request(url), everything)).headers.get('location')).toBe(
-        '?page=messages&view=received&since=2h',
-      );
-    });
-
-    test('has links that a dashboard of 1.4 rejects, because it would ignore the group', async () => {
-      await add({ id: 'a' });
-
-      expect(linksIn(await visitor.get(groups), 'Discard group')[0]).toMatchObject({ since: 'v1.5-only_' });
-      expect(linksIn(await visitor.get({ ...list, before: '1h' }), 'Discard all')).toMatchObject([
-        { since: 'v1.5-only_' },
-      ]);
+      expect((await visitor.get(query)).status).toBe(400);
+      expect((await visitor.post(query, form)).status).toBe(400);
+      expect((await on.jobs.inbox.list()).messages).toHaveLength(1);
     });
 
     test.each<Partial<DashboardOptions>>([{}, { redact: 'all' }])(

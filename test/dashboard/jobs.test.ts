@@ -62,12 +62,12 @@ forEachDriver(driver => {
 
     test('shows how many jobs were added since, only when it is refreshed', async () => {
       await on.jobs.submit(aSubmission());
-      const since = new Date(on.clock.now() / 1000).toISOString();
+      const opened = new Date(on.clock.now() / 1000).toISOString();
       on.clock.advance(1000);
-      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).not.toContain('· Refresh');
+      expect(textOf((await visitor.get({ page: 'jobs', opened })).text)).not.toContain('· Refresh');
 
       await on.jobs.submit(someSubmissions(2));
-      expect(textOf((await visitor.get({ page: 'jobs', since })).text)).toContain('2 new jobs · Refresh');
+      expect(textOf((await visitor.get({ page: 'jobs', opened })).text)).toContain('2 new jobs · Refresh');
     });
 
     test('shows a user with two scopes one at a time, and never another scope', async () => {

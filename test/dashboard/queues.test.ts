@@ -88,7 +88,7 @@ forEachDriver(driver => {
   });
 
   test('open pages share their queries, and a newly opened page reads fresh data', async () => {
-    const open = () => visitor.get({ page: 'queues', since: 'then' });
+    const open = () => visitor.get({ page: 'queues', opened: 'then' });
     await textOfQueues();
     await on.jobs.submit(aSubmission({ definition: buildReport }));
 

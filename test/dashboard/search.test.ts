@@ -268,23 +268,14 @@ forEachDriver(driver => {
       expect(page.text).toContain('Part of the search timed out');
     });
 
-    test('appears only in URLs whose `before` a dashboard of 1.1 rejects', async () => {
+    test('is neither listed nor changed through a URL of version 1.6, whose time has a prefix', async () => {
       await failJob(on, job('a', { id: 1 }, { subject: 'order:42' }));
-      const redirectOf = async (query: string) =>
-        (await visitor.request(new Request(`https://shop.example.org/${query}`), everything)).headers.get('location');
-      const list = await visitor.get({ page: 'jobs', view: 'failed', subject: 'order:42' });
-      const befores = [
-        linkIn(list, 'Retry all')!.before,
-        ...list.text.match(/href="[^"]*subject=[^"]*/g)!.map(href => /before=([^&]*)/.exec(href)?.[1]),
-        linkIn(await visitor.get(linkIn(list, 'Group by error')), 'Delete all')!.before,
-        linkIn(await visitor.get({ page: 'jobs', view: 'failed', text: 'id=1' }), 'Retry all')!.before,
-        fieldsIn(await visitor.get({ page: 'jobs' })).before?.[0],
-      ];
+      const query = { view: 'failed', subject: 'order:42', before: 'v1.2-only_2001-01-01' };
+      const form = { action: 'bulk-retry', confirmed: 'yes', until: '2040-01-01T00:00:00.000Z' };
 
-      expect(new Set(befores)).toEqual(new Set(['v1.2-only_']));
-      expect(await redirectOf('?page=jobs&subject=a')).toBe('?page=jobs&subject=a&before=v1.2-only_');
-      expect(await redirectOf('?page=jobs&before=v1.2-only_2001-01-01')).toBe('?page=jobs&before=2001-01-01');
-      expect(idsIn(await visitor.get({ page: 'jobs', subject: 'order:42', before: '2001-01-01' }))).toEqual([]);
+      expect((await visitor.get({ page: 'jobs', ...query })).status).toBe(400);
+      expect((await visitor.post({ page: 'bulk', ...query }, form)).status).toBe(400);
+      expect(await on.jobs.get('a')).toMatchObject({ state: 'failed' });
     });
 
     test('that hundreds of jobs mask gets no link to a next page', async () => {

@@ -92,7 +92,7 @@ forEachDriver(driver => {
       expect(await consume()).toMatchObject({ outcome: 'processed' });
     });
 
-    test('does not dead-letter a suspect that version 0.2 ran, as it runs suspects side by side', async () => {
+    test('does not dead-letter a suspect whose receipt, as version 0.2 left it, shows no isolated try', async () => {
       world = await refresh(world, { maxFailures: 0 });
       await lapse();
       await lapse();

@@ -315,12 +315,12 @@ function notify(channel: string, payload: string): Statement {
 interface Notification {
   readonly from: string;
   readonly due?: true;
-  /** The lanes of all jobs that `due` announces. Without it they may be anywhere. Versions before 1.0 ignore it. */
+  /** The lanes of all jobs that `due` announces. Without it they may be anywhere. */
   readonly lanes?: readonly NotifiedLane[] | undefined;
   readonly recurring?: true;
   readonly room?: true;
   readonly message?: true;
-  /** No message that `message` announces was due earlier. Versions before 1.4 ignore it. */
+  /** No message that `message` announces was due earlier. */
   readonly messageSince?: Micros;
   readonly cancel: readonly JobKey[];
 }

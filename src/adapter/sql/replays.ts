@@ -261,7 +261,7 @@ function updateClaimed(t: Tables, { consumer, token, ids }: Claims, set: Assignm
   return updateContent(t, sql`${isContentOf(t, [consumer], ids)} and token = ${token}`, set);
 }
 
-/** Content outside a replay whose receipt isn't listed, as after a `replay()` of version 1.3. Oldest first. */
+/** Content outside a replay whose receipt isn't listed, as after a crash. Oldest first. */
 export function unlistedContent(t: Tables, consumer: string, limit: number) {
   const ofReceipt = (value: Statement) => sql`(select ${value} from ${t.inbox} r where ${isReceiptOfContent})`;
 

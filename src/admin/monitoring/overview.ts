@@ -310,7 +310,7 @@ const idleAfterMs = 60_000;
 
 /**
  * Reports queues whose jobs are long overdue although their executors are idle. This reveals executors that can't
- * report their own failure: a killed one without a lease, or one that runs an earlier release of this library.
+ * report their own failure, such as a killed one without a lease.
  */
 function stalledQueues(
   facts: StallFacts,

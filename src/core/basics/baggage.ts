@@ -34,9 +34,9 @@ export function storableBaggage(header: unknown, traceState: string | null): str
 }
 
 /**
- * The value of a `trace_state` column. The baggage is appended to the W3C `tracestate` list as one member, which
- * earlier releases of this library pass on like any tracing vendor's. A member's value can't contain `,` or `=`, so
- * they become `\` and `"`, which baggage can't contain.
+ * The value of a `trace_state` column. The baggage is appended to the W3C `tracestate` list as one member, like any
+ * tracing vendor's. A member's value can't contain `,` or `=`, so they become
+ * `\` and `"`, which baggage can't contain.
  */
 export function packTraceState(traceState: string | null, header: unknown): string | null {
   const own = typeof header === 'string' ? unpackTraceState(traceState).traceState : traceState;

@@ -117,9 +117,8 @@ export interface Redo {
 }
 
 /**
- * A store that older releases share. They delete a job without its steps. So do a manual `DELETE` and a role without
- * privileges on the steps. No other job inherits such steps, and executors that have a definition with steps delete
- * them periodically.
+ * A manual `DELETE`, or a role without privileges on the steps, deletes a job without its steps. No other job inherits
+ * such steps, and executors that have a workflow delete them periodically.
  */
 export interface PrunesOrphanedSteps {
   /**

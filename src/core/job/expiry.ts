@@ -13,10 +13,7 @@ export interface Expiry {
 /** Below this, the latency of a healthy executor would expire jobs. */
 const shortestMs = 1000;
 
-/**
- * Expiry shares the reason of the other deadline, `retry.lifetime`. `FailureReason` can't grow: programs enumerate it,
- * and older releases reject a filter or a dead-letter group with an unknown reason.
- */
+/** Expiry shares the reason of the other deadline, `retry.lifetime`. Stored rows and users' filters have this value. */
 export const expiryReason = 'retry_lifetime_expired' satisfies FailureReason;
 
 /** How the stored error of an expired job begins. */

@@ -38,8 +38,8 @@ export function traceContextOf(value: unknown): TraceContext | null {
 }
 
 /**
- * The baggage of a trace context, even without a valid `traceParent`. In a database row, and in a message sent by the
- * outbox relay of release 0.2.0, it is packed into `traceState`.
+ * The baggage of a trace context, even without a valid `traceParent`. In a database row, it is packed into
+ * `traceState`.
  */
 export function baggageIn(value: unknown): string | null {
   return baggageOf(fieldsOf(value).baggage) ?? stateIn(value).baggage;

@@ -21,7 +21,7 @@ export interface RetentionConflict {
 
 const kinds: readonly Kind[] = ['succeeded', 'cancelled', 'failed', 'interrupted', 'audit'];
 
-/** Compares the active executors that are alive and have stored their retention, which those before 1.2 don't. */
+/** Compares the active executors that are alive. */
 export function retentionConflicts(active: readonly ExecutorSnapshot[], now: Date): RetentionConflict[] {
   const leased = active.filter(({ leaseUntil }) => leaseUntil !== null && leaseUntil > now);
   // Executors with a lease never retire the row that a crashed executor without one has left.

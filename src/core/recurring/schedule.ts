@@ -234,7 +234,7 @@ const openStep = /(?<=^|,)(\d{1,2}|[a-z]{3})(?=\/\d+(?:,|$))/gi;
 
 /**
  * Expands aliases (`@daily`) and steps without an end (`0/15` to `0-59/15`), and leaves any other expression unchanged.
- * Schedules are stored expanded, because processes of version 0.2 can't parse the short forms.
+ * Schedules are stored expanded, so that an upsert of the same short form finds no change.
  */
 export function expandCron(cron: string): string {
   if (typeof cron !== 'string' || cron.length > 255) {

@@ -151,7 +151,7 @@ export class AuxiliaryPruner {
     return [ofStatistics, ofAudit].find(progress => progress !== 'done') ?? ofSteps;
   }
 
-  /** Examines one page per run, so that the cost doesn't grow with the table. Only version 0.2 and manual SQL leave any. */
+  /** Examines one page per run, so that the cost doesn't grow with the table. Such steps are rare. */
   async #pruneOrphanedSteps(mayContinue: () => boolean): Promise<TaskProgress> {
     const { store, handlers } = this.#parts;
     if (!handlers.hasSteps) {

@@ -236,7 +236,7 @@ function byLane<R extends { readonly lane: Numeric }>(lanes: readonly LaneKeys[]
   return grouped;
 }
 
-/** Due jobs that have no limit key, because they are older than the definition's `limit` or come from an older release. */
+/** Due jobs that have no limit key, because they are older than the definition's `limit`. */
 interface UnkeyedJobs {
   readonly since: Micros;
   readonly count: number;
