@@ -14,6 +14,7 @@ export default {
   includeVersion: true,
   disableSources: true,
   excludeExternals: true,
+  excludeInternal: true,
   skipErrorChecking: true, // `npm run typecheck` does that
   validation: { notExported: false },
   plugin: [nameModulesBySubpath],

@@ -25,11 +25,6 @@ export interface JobsOutbox extends OutboxControl {
    * @throws JobIdentityConflictError if a different job has the id of a subscriber's job; roll back your transaction
    */
   add(em: EntityManager, message: Message, options?: OutboxOptions): Promise<void>;
-}
-
-// An alias, because an application's declarations can inline it, but can't name an interface that isn't exported.
-/** The part of `jobs.outbox` that test doubles of `JobsOutbox` needn't have. */
-export type FlushingOutbox = {
   /**
    * Replaces `em.flush()`: writes the pending changes of `em` and adds messages as `add()` does, all or nothing. It
    * follows the rules of `stageAndFlush()`: outside a transaction, everything has committed when the promise resolves.
@@ -41,7 +36,7 @@ export type FlushingOutbox = {
    * @throws TransactionEndedError if a concurrent flush of `em` has failed, or that of an earlier call
    */
   addAndFlush(em: EntityManager, messages: Messages | (() => Messages), options?: OutboxOptions): Promise<void>;
-};
+}
 
 type Messages = Message | readonly Message[];
 
@@ -51,7 +46,7 @@ export function outboxOf(
   adapter: Pick<MikroOrmAdapter<EntityManager>, 'inTransactionOf' | 'addMessages' | 'stageAndFlush'>,
   traced: Traced,
   telemetry: JobsTelemetry | undefined,
-): JobsOutbox & FlushingOutbox {
+): JobsOutbox {
   const add = (em: EntityManager, prepare: () => Publication[]) => {
     return adapter.inTransactionOf(em, async () => {
       const publications = prepare();
@@ -65,7 +60,7 @@ export function outboxOf(
     });
   };
 
-  return Object.freeze<JobsOutbox & FlushingOutbox>({
+  return Object.freeze<JobsOutbox>({
     ...control,
     add: (em, message, options) => add(em, () => [publicationOf(message, options, traced)]),
     addAndFlush: (em, messages, options) => {

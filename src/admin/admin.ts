@@ -13,9 +13,8 @@ import {
 } from '../core/contracts/job-queries.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
-import { detailsOfAll } from '../core/internal-api/keys.ts';
 import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
-import type { JobSnapshot } from '../core/job/snapshot.ts';
+import type { JobDetails, JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
@@ -37,6 +36,8 @@ export interface Admin {
   overview(options?: OverviewOptions): Promise<Overview>;
   /** Lists matching jobs in pages, newest first by default. */
   list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
+  /** @internal Reads up to 100 jobs with their payloads in one statement. */
+  detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]>;
   /** Returns the jobs with this id in any scope, newest first. */
   find(id: string): Promise<JobSnapshot[]>;
   /** Counts matching jobs by state, queue and definition. */
@@ -96,7 +97,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     list: (filter: JobFilter = {}, page: PageOptions = {}) => {
       return withStores('admin.list()', async ({ jobs }) => listPage(jobs, checkedFilter(filter), page));
     },
-    [detailsOfAll]: (keys: readonly JobKey[]) => withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys)),
+    detailsOfAll: (keys: readonly JobKey[]) => withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys)),
     find: (id: string) => withStores('admin.find()', async ({ jobs }) => findJobs(jobs, id)),
     counts: (filter: JobFilter = {}) => {
       return withStores('admin.counts()', async ({ jobs }) => summed(await jobs.counts(checkedFilter(filter))));

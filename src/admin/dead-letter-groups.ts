@@ -4,7 +4,6 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import { sha256 } from '../core/basics/text.ts';
 import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
-import { patternAfter } from '../core/internal-api/keys.ts';
 import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
 import { firstLine } from '../core/input/error-summary.ts';
 import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
@@ -37,6 +36,8 @@ export interface DeadLetterGroup {
   readonly last: Date;
   /** Its most recent jobs, up to five. */
   readonly examples: readonly JobKey[];
+  /** @internal Masks the latest error, and returns the pattern of that. A copied group lacks it. */
+  patternAfter?(mask: (text: string) => string): string | null;
 }
 
 /** The return value of `deadLetters.groups()`. */
@@ -117,9 +118,10 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
       last,
       examples: Object.freeze(members.slice(0, maxExamples).map(({ scope, id }) => Object.freeze({ scope, id }))),
     };
+    // Not enumerable, so that a group stays plain data for JSON and comparisons.
     const value = (mask: (text: string) => string) => error && groupPattern(mask(error), mask);
 
-    return Object.freeze(Object.defineProperty(group, patternAfter, { value }));
+    return Object.freeze(Object.defineProperty(group, 'patternAfter', { value }));
   });
 
   return Object.freeze(groups.sort((a, b) => b.count - a.count));

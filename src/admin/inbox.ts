@@ -8,23 +8,24 @@ import type {
   InboxQueries,
   InboxScope,
   Overtaken,
+  OutboxMessageSnapshot,
   ReplayAnswer,
   StoredDeadLetter,
 } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import {
-  countDeadLetters,
-  findStartedReplays,
   isPreviewBound,
   maxGrouped,
   onlyReceipts,
-  summarizeInbox,
   withLaterMembers,
+  type DeadLetterCounts,
+  type InboxSummary,
   type ReceiptName,
+  type StartedReplay,
 } from '../core/internal-api/inbox-summary.ts';
-import { searchMessages, type MessageQuery } from '../core/internal-api/message-search.ts';
-import { findOvertaken, holdsBack } from '../core/internal-api/keys.ts';
+import type { MessageMatches, MessageQuery } from '../core/internal-api/message-search.ts';
+import { holdsBack } from '../core/internal-api/keys.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
@@ -42,7 +43,10 @@ export interface InboxPage {
   readonly next: string | null;
 }
 
-/** Lets operators manage received messages that failed permanently. */
+/**
+ * Lets operators manage received messages that failed permanently. The bulk calls leave out messages that are
+ * dead-lettered while they run, and their `matched` ignores the `limit`.
+ */
 export interface InboxControl {
   /** Lists dead-lettered messages, and unprocessed ones that reached their broker's delivery limit, in pages. */
   list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
@@ -51,13 +55,6 @@ export interface InboxControl {
    * for that. Otherwise it is resent if it came from this database's outbox, or you must redeliver it from your broker.
    */
   replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
-}
-
-/**
- * The methods of `jobs.inbox` that read stored dead letters (`keepDeadLetters`), and replay or discard many at once.
- * The bulk calls leave out messages that are dead-lettered while they run. `matched` ignores the `limit`.
- */
-export interface KeptDeadLetters {
   /** Returns a stored message with its unmasked content, until it is processed or discarded. Otherwise null. */
   get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
   /**
@@ -86,10 +83,6 @@ export interface KeptDeadLetters {
    * @throws SchemaMissingError if there may be content that the database role can't delete
    */
   discard(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer & { readonly running?: number }>;
-}
-
-/** The method of `jobs.inbox` that groups dead letters. */
-export interface InboxGrouping {
   /**
    * Groups the most recent dead letters by consumer, name, and error, including its innermost cause, without numbers
    * and ids. To act on a whole group, pass its `id` as `group` to another method.
@@ -98,6 +91,19 @@ export interface InboxGrouping {
    * @default 1000
    */
   groups(filter?: Omit<InboxFilter, 'group'> & { readonly newest?: number }): Promise<InboxGroups>;
+  /** @internal Null if the database role can't read the inbox. */
+  summarize(): Promise<InboxSummary | null>;
+  /** @internal */
+  count(filter: InboxFilter): Promise<DeadLetterCounts>;
+  /** @internal @param latest how many of each consumer's replays to examine, from the one that is due last; null for all */
+  startedReplays(filter: InboxFilter, latest?: number | null): Promise<readonly StartedReplay[]>;
+  /** @internal Searches the inbox and the outbox. */
+  search(query: MessageQuery): Promise<MessageMatches<OutboxMessageSnapshot>>;
+  /** @internal Counts the dead letters that a replay of `messages` would overtake, for a preview. */
+  overtaken(
+    filter: InboxFilter,
+    messages: readonly ReceiptName[],
+  ): Promise<ReadonlyArray<Readonly<Record<'stored' | 'unselectedUnstored', number>>>>;
 }
 
 interface InboxStores {
@@ -117,7 +123,7 @@ type InternalFilter = InboxFilter & {
 
 type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
 
-export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLetters & InboxGrouping {
+export function inboxControlOf(withInbox: WithInbox): InboxControl {
   return Object.freeze({
     list: (filter: InboxFilter = {}, page: MessagePageOptions = {}) => {
       return withInbox('inbox.list()', ({ inbox }) => {
@@ -133,14 +139,14 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
         return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
       });
     },
-    [summarizeInbox]: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),
-    [countDeadLetters]: (filter: InboxFilter) => {
+    summarize: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),
+    count: (filter: InboxFilter) => {
       return withInbox('inbox.list()', ({ inbox }) => inbox.count(checkedFilter(filter)));
     },
-    [findStartedReplays]: (filter: InboxFilter, latest: number | null = null) => {
+    startedReplays: (filter: InboxFilter, latest: number | null = null) => {
       return withInbox('inbox.list()', ({ inbox }) => inbox.startedReplays(checkedFilter(filter), latest));
     },
-    [searchMessages]: (query: MessageQuery) => {
+    search: (query: MessageQuery) => {
       return withInbox('inbox.list()', ({ inbox }) => {
         if (query.by === 'text' && (query.text.length > maxTextLength || !isStorable(query.text))) {
           throw new InvalidOptionError('text', `have at most ${maxTextLength} characters, without NUL`, query.text);
@@ -148,7 +154,7 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl & KeptDeadLet
         return inbox.search(query);
       });
     },
-    [findOvertaken]: (filter: InboxFilter, messages: ReadonlyArray<Pick<DeadLetteredMessage, 'id' | 'consumer'>>) => {
+    overtaken: (filter: InboxFilter, messages: readonly ReceiptName[]) => {
       return withInbox('inbox.list()', async ({ inbox }) => {
         const order = await inbox.replayOrder(checkedFilter(filter));
         for (const consumer of new Set(messages.map(message => message.consumer))) {

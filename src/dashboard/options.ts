@@ -12,10 +12,7 @@ import type { DashboardJobs } from '../admin/operator/dashboard-jobs.ts';
 
 /** The options of `createDashboard()`. */
 export interface DashboardOptions {
-  /**
-   * The `Jobs` instance to display. If you pass an object of your own, the message search works only if its `inbox` is
-   * that of a `Jobs` instance.
-   */
+  /** The `Jobs` instance to display. */
   readonly jobs: DashboardJobs;
   /**
    * Job definitions, whose schemas validate edited payloads. A payload can't be edited without its definition.
@@ -65,7 +62,7 @@ export type CheckedOptions = Required<Omit<DashboardOptions, 'maxLag'>> & Pick<D
 
 /** @throws InvalidOptionError */
 export function checkedOptions(options: DashboardOptions): CheckedOptions {
-  if (typeof options !== 'object' || options === null || typeof options.jobs?.scope !== 'function') {
+  if (typeof options !== 'object' || options === null || !isJobs(options.jobs)) {
     throw new InvalidOptionError('jobs', 'be a `Jobs` instance: `createDashboard({ jobs })`', options?.jobs);
   }
   const unknown = Object.keys(options).find(option => !known.includes(option));
@@ -99,6 +96,11 @@ const consoleLogger: Logger = {
   // oxlint-disable-next-line no-console -- for applications without a logger
   error: (fields, message) => console.error(`[mikro-orm-jobs] ${message}`, fields),
 };
+
+/** Not `instanceof`, because `Jobs` may come from the other module format. */
+function isJobs(jobs: Partial<DashboardJobs> | undefined): boolean {
+  return [jobs?.scope, jobs?.limits?.list, jobs?.admin?.detailsOfAll, jobs?.inbox?.search].every(isFunction);
+}
 
 function check(option: string, rule: string, value: unknown, isValid: (value: unknown) => boolean): void {
   if (!isValid(value)) {

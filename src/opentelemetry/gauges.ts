@@ -181,7 +181,7 @@ export class ProblemReader {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
-      this.#codes = context.with(untraced, async () => (await this.#jobs.problems?.().catch(() => [])) ?? []);
+      this.#codes = context.with(untraced, () => this.#jobs.problems().catch(() => []));
     }
 
     return this.#valuesOf(await this.#codes);

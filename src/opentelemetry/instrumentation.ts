@@ -108,7 +108,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     this.#hasBaggage = hasBaggage;
     this.#load = new LoadReader(jobs);
     this.#problems = new ProblemReader(jobs);
-    jobs.onMessaging?.(isActive => {
+    jobs.onMessaging(isActive => {
       this.#isMessaging = isActive;
       this.#problems.expire();
       addGaugeSource(this);

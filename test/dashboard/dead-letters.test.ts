@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
+import { createDashboard, type DashboardAccess, type DashboardOptions } from '../../src/dashboard/index.ts';
 import { Jobs, PermanentError } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { useJobs } from '../support/builders.ts';
@@ -356,22 +356,14 @@ forEachDriver(driver => {
     });
   }
 
-  test('an inbox without the new methods lists and replays, and offers nothing else', async () => {
-    await add('m-1', {}, null);
-    const { admin, deadLetters, outbox, queues, inbox } = on.jobs;
-    const own = { list: inbox.list.bind(inbox), replay: inbox.replay.bind(inbox) };
-    const methods = { health: () => on.jobs.health(), scope: (scope: string) => on.jobs.scope(scope) };
-    const older = new Visitor(on, { jobs: { admin, deadLetters, outbox, queues, inbox: own, ...methods } });
+  test('a hand-made inbox is refused, because it may ignore the filters', () => {
+    const { admin, deadLetters, limits, outbox, queues, inbox } = on.jobs;
+    const jobs = { admin, deadLetters, limits, outbox, queues, inbox, health: on.jobs.health, scope: on.jobs.scope };
+    const { list, replay, get, replayAll, discard, groups } = inbox;
+    const own = { list, replay, get, replayAll, discard, groups } as typeof inbox;
 
-    const text = textOf((await older.get({ ...list, consumer: 'billing' })).text);
-    expect(text).toMatch(/m-1 .* Replay/);
-    expect(text).not.toMatch(/Replay all|Discard…|not stored|Failed since/);
-    for (const query of [{ ...list, key: 'order:42' }, { ...list, since: '1h' }, replayAll]) {
-      expect((await older.get(query)).status).toBe(404);
-    }
-    const form = { id: 'm-1', consumer: 'billing' };
-    expect((await older.post(list, { action: 'discard-dead-letter', ...form })).status).toBe(404);
-    expect(await follow(await older.post(list, { action: 'replay-message', ...form }))).toContain('Redeliver it');
+    expect(() => createDashboard({ jobs })).not.toThrow();
+    expect(() => createDashboard({ jobs: { ...jobs, inbox: own } })).toThrow('must be a `Jobs` instance');
   });
 
   test('dead letters are shown, replayed and discarded without the content table', async () => {

@@ -134,15 +134,6 @@ forEachDriver(driver => {
         expect((await visitor.get(query, { ...everything, scopes: ['acme'] })).status).toBe(403);
       }
     });
-
-    test("is refused by an application's own inbox, which would ignore it", async () => {
-      await add({ id: 'a' });
-      const { list: own, replay, get, replayAll, discard } = on.jobs.inbox;
-      const jobs = Object.create(on.jobs, { inbox: { value: { list: own, replay, get, replayAll, discard } } });
-
-      expect(await read({ page: 'messages' }, everything, { jobs })).toContain('a · for billing');
-      expect((await new Visitor(on, { jobs }).get({ ...discardAll, group: 'x' })).status).toBe(404);
-    });
   });
 
   test("a row's name, key and consumer link to their filters, but a masked key doesn't", async () => {

@@ -161,14 +161,4 @@ forEachDriver(driver => {
     expect(textOf(text)).toMatch(/Limit key \S+ was paused/);
     expect(text).not.toContain('s3cr3t');
   });
-
-  test('a `jobs` object without `limits` gets an explanation', async () => {
-    const { admin, deadLetters, inbox, outbox, queues } = on.jobs;
-    const [health, scope] = [on.jobs.health.bind(on.jobs), on.jobs.scope.bind(on.jobs)];
-    const jobs = { admin, deadLetters, inbox, outbox, queues, health, scope };
-
-    const { status, text } = await new Visitor(on, { jobs }).get({ page: 'limits' });
-
-    expect([status, textOf(text)]).toEqual([404, expect.stringContaining('Pass the `Jobs` instance')]);
-  });
 });

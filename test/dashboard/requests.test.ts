@@ -139,7 +139,7 @@ test('a transaction opened for the request is reported as the cause of the error
 
 test('a search that timed out can be narrowed on the same page', async () => {
   const list = () => Promise.reject(new QueryTooSlowError('admin.list()'));
-  const jobs = { ...on.jobs, scope: () => ({}), admin: { list } } as never;
+  const jobs = { ...on.jobs, scope: () => ({}), admin: { ...on.jobs.admin, list } } as never;
 
   const { status, text } = await new Visitor(on, { jobs }).get({ page: 'jobs', queue: 'billing', text: 'x' });
   expect(status).toBe(503);
@@ -150,7 +150,11 @@ test('an internal error is logged, not shown on the page', async () => {
   const logged: unknown[] = [];
   const logger = { info: () => {}, warn: () => {}, error: (fields: object) => void logged.push(fields) };
   const error = new Error('select secret from');
-  const jobs = { ...on.jobs, scope: () => ({}), admin: { list: () => Promise.reject(error) } } as never;
+  const jobs = {
+    ...on.jobs,
+    scope: () => ({}),
+    admin: { ...on.jobs.admin, list: () => Promise.reject(error) },
+  } as never;
 
   const { status, text } = await new Visitor(on, { jobs, logger }).get({ page: 'jobs' });
 

@@ -68,14 +68,10 @@ forEachDriver(driver => {
 
     test('are omitted if counting times out, and the page still opens', async () => {
       const countByState = () => Promise.reject(new QueryTooSlowError('admin.countByState()'));
-      const { queues, outbox, inbox, deadLetters, admin } = on.jobs;
       const jobs = {
-        queues,
-        outbox,
-        inbox,
-        deadLetters,
+        ...on.jobs,
         scope: () => ({}),
-        admin: { ...admin, countByState },
+        admin: { ...on.jobs.admin, countByState },
       } as never;
 
       for (const page of ['overview', 'jobs']) {

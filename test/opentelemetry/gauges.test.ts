@@ -16,6 +16,8 @@ let state: { queues: string[]; queryMs: number; isRunning: boolean };
 const measured: MeasuredJobs = {
   isRelaying: () => state.isRunning,
   messageLagMs: async () => state.queues.length * 600_000,
+  problems: async () => [],
+  onMessaging() {},
   async backlog() {
     const backlog = state.queues.map((queue): Backlog => ({ queue, due: 1, lag: 600e6 }));
     if (state.queryMs > 0) await new Promise(resolve => setTimeout(resolve, state.queryMs));

@@ -5,8 +5,6 @@ import type {
   Health,
   HealthOptions,
   InboxControl,
-  InboxGrouping,
-  KeptDeadLetters,
   LimitControl,
   OutboxControl,
   QueueControl,
@@ -16,9 +14,8 @@ import type {
 export interface DashboardJobs {
   readonly admin: Admin;
   readonly deadLetters: DeadLetters;
-  readonly inbox: InboxControl & Partial<KeptDeadLetters & InboxGrouping>;
-  /** Without it, the Limits page is unavailable. */
-  readonly limits?: LimitControl;
+  readonly inbox: InboxControl;
+  readonly limits: LimitControl;
   readonly outbox: OutboxControl;
   readonly queues: QueueControl;
   health(options?: HealthOptions): Promise<Health>;

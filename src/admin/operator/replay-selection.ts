@@ -1,23 +1,7 @@
-import {
-  countDeadLetters,
-  findStartedReplays,
-  isPreviewBound,
-  type DeadLetterCounts,
-  type StartedReplay,
-} from '../../core/internal-api/inbox-summary.ts';
-import { findOvertaken, holdsBack } from '../../core/internal-api/keys.ts';
-import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter, KeptDeadLetters } from '../../index.ts';
+import { isPreviewBound, type StartedReplay } from '../../core/internal-api/inbox-summary.ts';
+import { holdsBack } from '../../core/internal-api/keys.ts';
+import type { BulkAnswer, DeadLetteredMessage, InboxControl, InboxFilter } from '../../index.ts';
 import { numberText } from './format.ts';
-
-/** An application's own inbox may lack `replayAll()`, and lacks the internal methods. */
-export interface Inbox extends InboxControl, Partial<Pick<KeptDeadLetters, 'replayAll'>> {
-  [countDeadLetters]?(filter: InboxFilter): Promise<DeadLetterCounts>;
-  [findStartedReplays]?(filter: InboxFilter, latest?: number | null): Promise<readonly StartedReplay[]>;
-  [findOvertaken]?(filter: InboxFilter, messages: readonly Arrival[]): Promise<readonly Overtaken[]>;
-}
-
-type Overtaken = Readonly<Record<'stored' | 'unselectedUnstored', number>>;
-type InboxWithOrder = Pick<Inbox, 'list' | typeof findOvertaken>;
 
 export type DeadLetterKind = 'stored' | 'replaying' | 'unstored' | 'unreadable';
 
@@ -79,7 +63,7 @@ const sampleSize = 3;
 
 /** Counts the matching dead letters by kind, and stops once there are more than `upTo`. */
 export async function previewSelection(
-  inbox: Pick<Inbox, 'list' | typeof findStartedReplays>,
+  inbox: InboxControl,
   filter: InboxFilter,
   upTo = Infinity,
   action: 'replay' | 'discard' = 'replay',
@@ -108,7 +92,7 @@ export async function previewSelection(
     matched += page.length;
   }
 
-  const replays = (action === 'discard' && (await inbox[findStartedReplays]?.(filter))) || [];
+  const replays = action === 'discard' ? await inbox.startedReplays(filter) : [];
   const started = { retrying: 0, running: 0, uncertain: 0, ids: replays.map(({ id }) => id) };
   replays.forEach(({ status }) => started[status]++);
   // The bound comes from the rows, because this machine's clock may differ from the consumers'.
@@ -154,15 +138,15 @@ export function countHeldBack({ ordered }: Pick<SelectionPreview, 'ordered'>, ..
 
 /** Says which older dead letters the selection leaves out, and its ordered ones would overtake. */
 export async function leftOutWarnings(
-  inbox: InboxWithOrder,
+  inbox: InboxControl,
   filter: InboxFilter,
   { ordered, isMore }: SelectionPreview,
 ): Promise<string[]> {
   const isComplete = Object.keys(filter).every(condition => condition === 'consumers');
   if (isComplete || ordered.length === 0) return [];
 
-  const overtaken = (await inbox[findOvertaken]?.(filter, ordered)) ?? [];
-  const warning = (field: keyof Overtaken, which: string) => {
+  const overtaken = await inbox.overtaken(filter, ordered);
+  const warning = (field: 'stored' | 'unselectedUnstored', which: string) => {
     const count = overtaken.reduce((sum, each) => sum + each[field], 0);
     const older = `${isMore ? 'at least ' : ''}${count.toLocaleString('en')} older dead letter${count === 1 ? '' : 's'}`;
     return count === 0 ? [] : [`The selection leaves out ${older} ${which}`];
@@ -178,9 +162,9 @@ export async function leftOutWarnings(
 }
 
 /** Counts the older stored dead letters of the same consumer and key that a replay of only `letter` would overtake. */
-export async function countOvertaken(inbox: InboxWithOrder, letter: DeadLetteredMessage): Promise<number> {
+export async function countOvertaken(inbox: InboxControl, letter: DeadLetteredMessage): Promise<number> {
   const filter = { consumers: [letter.consumer], ids: [letter.id] };
-  const overtaken = isOrdered(letter) ? await inbox[findOvertaken]?.(filter, [arrivalOf(letter)]) : undefined;
+  const overtaken = isOrdered(letter) ? await inbox.overtaken(filter, [arrivalOf(letter)]) : undefined;
 
   return overtaken?.[0]?.stored ?? 0;
 }
@@ -188,7 +172,7 @@ export async function countOvertaken(inbox: InboxWithOrder, letter: DeadLettered
 const maxExaminedForKeys = 1000;
 
 /** Says what a filter by key leaves out, with the number of dead letters without a key that match its other conditions. */
-export async function keyFilterNote(inbox: Pick<Inbox, 'list'>, { keys: _, ...others }: InboxFilter): Promise<string> {
+export async function keyFilterNote(inbox: InboxControl, { keys: _, ...others }: InboxFilter): Promise<string> {
   let [examined, count, isMore] = [0, 0, false];
   for await (const page of deadLetterPages(inbox, others)) {
     isMore = examined >= maxExaminedForKeys;
@@ -229,7 +213,7 @@ interface ReplayOptions {
 
 /** Replays the matching dead letters, stored or not, oldest first. Holds back those that could overtake a redelivery. */
 export async function replaySelection(
-  inbox: Inbox,
+  inbox: InboxControl,
   filter: InboxFilter,
   options: ReplayOptions,
 ): Promise<SelectionReplay> {
@@ -244,14 +228,14 @@ export async function replaySelection(
   const singles: Arrival[] = [];
   const ordered: Arrival[] = [];
   // Only unstored messages need the list, which takes far longer than a count.
-  const counts = waiting.size === 0 && inbox.replayAll ? await inbox[countDeadLetters]?.(filter) : undefined;
+  const counts = waiting.size === 0 ? await inbox.count(filter) : undefined;
   const isAllStored = counts?.unstored === 0;
   if (isAllStored) Object.assign(total, { matched: counts.matched, unreadable: counts.unreadable });
   for await (const page of isAllStored ? [] : deadLetterPages(inbox, filter)) {
     total.matched += page.length;
     for (const letter of page) {
       if (letter.stored?.isReplayable === false) total.unreadable++;
-      else if (!letter.stored || !inbox.replayAll) singles.push(arrivalOf(letter));
+      else if (!letter.stored) singles.push(arrivalOf(letter));
       else if (isOrdered(letter)) ordered.push(arrivalOf(letter));
     }
     onProgress?.(soFar());
@@ -274,7 +258,7 @@ export async function replaySelection(
     onProgress?.(soFar());
   }
 
-  if (inbox.replayAll && singles.length < limit && total.matched > singles.length + total.unreadable + heldBack) {
+  if (singles.length < limit && total.matched > singles.length + total.unreadable + heldBack) {
     const held = new Set(
       ordered.filter(each => isBehind(waiting, each)).map(({ consumer, id }) => `${consumer}\0${id}`),
     );
@@ -296,7 +280,7 @@ export async function replaySelection(
 
 /** Yields all matching dead letters, the most recent first. */
 export async function* deadLetterPages(
-  inbox: Pick<Inbox, 'list'>,
+  inbox: InboxControl,
   filter: InboxFilter,
 ): AsyncGenerator<readonly DeadLetteredMessage[]> {
   let cursor: string | null | undefined;

@@ -273,9 +273,9 @@ async function reportMissingIds({ jobs, stderr }: Invocation, filter: InboxFilte
   for await (const page of deadLetterPages(jobs.inbox, filter)) page.forEach(({ id }) => missing.delete(id));
 
   const found = await findMessages(jobs, { by: 'id', ids: [...missing] }, { redact: 'none' });
-  const unfinished = found?.receipts.filter(each => !each.finishedAt && filter.consumers?.includes(each.consumer));
+  const unfinished = found.receipts.filter(each => !each.finishedAt && filter.consumers?.includes(each.consumer));
   for (const id of missing) {
-    const note = unfinished?.some(each => each.id === id)
+    const note = unfinished.some(each => each.id === id)
       ? ' It is being replayed, handled or retried, and may take effect.'
       : '';
     stderr.line(styled('yellow', '! '), `No matching dead letter has the ID ${shellQuote(id)}.${note}`);

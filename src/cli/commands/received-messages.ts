@@ -57,11 +57,11 @@ export async function listFailing(
   jobs: Jobs,
   { consumers, names, keys, since, before }: ReceivedFilter,
   { limit, depth }: Bounds,
-): Promise<Listed<FoundMessages | null>> {
+): Promise<Listed<FoundMessages>> {
   const isFiltered = [consumers, keys, since, before].some(condition => condition !== undefined);
   const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
   const found = await findMessages(jobs, query, listMasking);
-  if (found === null || !isFiltered) {
+  if (!isFiltered) {
     return { list: found, hasUnknownKeys: false };
   }
 

@@ -1,13 +1,4 @@
-// The internal members of `jobs.inbox` and of its filter. See `keys.ts`.
-
-/** The method that returns an `InboxSummary`, or null if the database role can't read the inbox. */
-export const summarizeInbox: unique symbol = Symbol.for('mikro-orm-jobs.summarizeInbox');
-
-/** The method that lists the `StartedReplay`s that match a filter. */
-export const findStartedReplays: unique symbol = Symbol.for('mikro-orm-jobs.findStartedReplays');
-
-/** The method that returns the `DeadLetterCounts` of a filter. */
-export const countDeadLetters: unique symbol = Symbol.for('mikro-orm-jobs.countDeadLetters');
+// The internal conditions and results of `jobs.inbox`. See `keys.ts`.
 
 /** A filter's list of `ReceiptName`s. `ids` and `consumers` alone would also select their other combinations. */
 export const onlyReceipts: unique symbol = Symbol.for('mikro-orm-jobs.onlyReceipts');

@@ -1,6 +1,3 @@
-/** The method of `InboxControl` that searches the inbox and the outbox. See `keys.ts`. */
-export const searchMessages: unique symbol = Symbol.for('mikro-orm-jobs.searchMessages');
-
 /** Makes `outbox.list()` order by `finishedAt`, because no index orders the sent messages by creation. */
 export const byFinishTime: unique symbol = Symbol.for('mikro-orm-jobs.byFinishTime');
 

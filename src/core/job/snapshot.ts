@@ -32,8 +32,8 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   readonly failureReason: FailureReason | null;
   /** The last error, at most 8 KiB. It is kept after a later success. */
   readonly lastError: string | null;
-  /** The first line of `lastError`, such as `TypeError: amount is undefined`. A custom store may omit it. */
-  readonly lastErrorMessage?: string | null;
+  /** The first line of `lastError`, such as `TypeError: amount is undefined`. */
+  readonly lastErrorMessage: string | null;
   readonly cancelRequestedAt: Date | null;
   readonly cancelReason: string | null;
   readonly uniqueKey: string | null;
@@ -58,8 +58,8 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   /** When the job is or was due. */
   readonly nextRunAt: Date;
   readonly createdAt: Date;
-  /** When the current or last attempt started; null if none has, or the job is queued or expired. A custom store may omit it. */
-  readonly startedAt?: Date | null;
+  /** When the current or last attempt started; null if none has, or the job is queued or expired. */
+  readonly startedAt: Date | null;
   readonly finishedAt: Date | null;
   /** Incremented by every write to the job. */
   readonly revision: number;
@@ -77,8 +77,8 @@ export interface AttemptSnapshot extends JobKey {
   readonly progressMessage: string | null;
   readonly failureReason: FailureReason | null;
   readonly error: string | null;
-  /** The first line of `error`. A custom store may omit it. */
-  readonly errorMessage?: string | null;
+  /** The first line of `error`. */
+  readonly errorMessage: string | null;
   readonly resultRef: string | null;
   readonly startedAt: Date;
   readonly endedAt: Date | null;

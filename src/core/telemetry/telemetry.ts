@@ -22,12 +22,12 @@ export interface MeasuredJobs {
   /** How long ago the earliest due time of the pending outgoing messages passed, in ms. */
   messageLagMs(): Promise<number>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
-  problems?(): Promise<readonly string[]>;
+  problems(): Promise<readonly string[]>;
   /**
    * Calls `listener` when a consumer or relay starts or stops, or its problems change. `isActive`: one of them is
    * started.
    */
-  onMessaging?(listener: (isActive: boolean) => void): void;
+  onMessaging(listener: (isActive: boolean) => void): void;
 }
 
 /** A message that `jobs.unitOfWork.consume()` is about to handle. */

@@ -1,17 +1,13 @@
-import { detailsOfAll, timeLimited } from '../../core/internal-api/keys.ts';
+import { timeLimited } from '../../core/internal-api/keys.ts';
 import type {
-  Admin,
   AuditAction,
   AuditEntry,
   BoundedCount,
   Control,
-  InboxControl,
   JobDetails,
   JobKey,
   JobPage,
   JobSnapshot,
-  KeptDeadLetters,
-  LimitControl,
   PageOptions,
   StateCounts,
 } from '../../index.ts';
@@ -60,47 +56,6 @@ export class AuthorizedJobs {
     return this.#jobs;
   }
 
-  /**
-   * The API for limit keys, which all scopes share.
-   *
-   * @throws ForbiddenError if the user may see only some scopes
-   */
-  limits(): LimitControl {
-    const { limits } = this.allScopes();
-    if (limits === undefined) {
-      throw new NotFoundError('The `jobs` option of this dashboard has no `limits`. Pass the `Jobs` instance.');
-    }
-
-    return limits;
-  }
-
-  /** Whether `inbox` has the methods for stored dead letters. One that lacks them may also ignore their filters. */
-  hasKeptDeadLetters(): boolean {
-    const { inbox } = this.#jobs;
-    return inbox.get !== undefined && inbox.replayAll !== undefined && inbox.discard !== undefined;
-  }
-
-  /** Whether `inbox` can group dead letters, and so also knows the filters for a group and for selected rows. */
-  hasGroups(): boolean {
-    return this.hasKeptDeadLetters() && this.#jobs.inbox.groups !== undefined;
-  }
-
-  /**
-   * The inbox with the methods for stored dead letters.
-   *
-   * @throws ForbiddenError if the user may see only some scopes
-   */
-  keptDeadLetters(): InboxControl & KeptDeadLetters {
-    const { inbox } = this.allScopes();
-    if (!this.hasKeptDeadLetters()) {
-      throw new NotFoundError(
-        'The `jobs` option of this dashboard has no `inbox.discard()`. Pass the `Jobs` instance.',
-      );
-    }
-
-    return inbox as InboxControl & KeptDeadLetters;
-  }
-
   /** @param scope null: all scopes */
   list(scope: string | null, filter: ListFilter, page: PageOptions): Promise<JobPage> {
     if (filter.group !== undefined) {
@@ -139,10 +94,9 @@ export class AuthorizedJobs {
     return stateCountsIn(this.#jobs.admin, { scope, queues, names }, now);
   }
 
-  /** Reads a page's jobs with their payloads in one statement. Returns none if `admin` is the application's own. */
-  async detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
-    const admin: Admin & { [detailsOfAll]?: AuthorizedJobs['detailsOfAll'] } = this.#jobs.admin;
-    return admin[detailsOfAll]?.(keys.filter(({ scope }) => this.#access.maySee(scope))) ?? [];
+  /** Reads a page's jobs with their payloads in one statement. */
+  detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
+    return this.#jobs.admin.detailsOfAll(keys.filter(({ scope }) => this.#access.maySee(scope)));
   }
 
   /** The audit entries of a job, newest first. */

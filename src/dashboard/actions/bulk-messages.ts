@@ -91,12 +91,12 @@ async function replay(
   limit: number,
   waiting: Map<string, number>,
 ): Promise<Changed> {
-  const result = await replaySelection(authorized.keptDeadLetters(), filter, { actor: access.actor, limit, waiting });
+  const result = await replaySelection(authorized.allScopes().inbox, filter, { actor: access.actor, limit, waiting });
   return { ...result, isWaiting: result.waitsForDelivery > 0 };
 }
 
 function discard({ authorized, access }: Context, filter: InboxFilter, limit: number): Promise<Changed> {
-  return authorized.keptDeadLetters().discard(filter, { actor: access.actor, limit });
+  return authorized.allScopes().inbox.discard(filter, { actor: access.actor, limit });
 }
 
 /** Applies a change to the dead letters that a preview has shown, or else shows the preview. */
@@ -105,7 +105,7 @@ function confirmed(action: SelectionAction, change: typeof replay, of: 'filter' 
     const [since, until] = ['since', 'until'].map(name => parseTimestamp(form.get(name) ?? undefined));
     // A confirmation has all rows in one field.
     const rows = of === 'rows' ? form.getAll('letter').flatMap(value => value.split(' ')) : undefined;
-    const selected = rows ? selectedRowsFilter(context, rows) : await inboxFilterOf(context);
+    const selected = rows ? selectedRowsFilter(rows) : await inboxFilterOf(context);
     const filter = limitedTo({ ...selected, ...(since && { since }) }, until);
     const selection = { ...(await selectionOf(context, action, filter)), rows };
     if (form.get('confirmed') !== 'yes' || until === undefined) {

@@ -35,7 +35,7 @@ function keyAction(name: ActionName, done: string, change: Change): Action {
   return {
     notices: { done: successNotice(done) },
     run: async ({ authorized, access, query }, form) => {
-      await change(authorized.limits(), keyIn(form), { actor: access.actor }, form);
+      await change(authorized.allScopes().limits, keyIn(form), { actor: access.actor }, form);
 
       return { to: { page: 'limits', key: query.get('key'), after: query.get('after') }, code: `${name}.done` };
     },

@@ -27,8 +27,7 @@ export const replayMessage: Action = {
     const { authorized, access, query } = context;
     const { inbox } = authorized.allScopes();
     const [consumer, id] = [requiredField(form, 'consumer'), requiredField(form, 'id')];
-    const listed = authorized.hasKeptDeadLetters() ? await inbox.list({ ids: [id], consumers: [consumer] }) : null;
-    const letter = listed?.messages[0];
+    const [letter] = (await inbox.list({ ids: [id], consumers: [consumer] })).messages;
     const to = pageAfter(query, form, 'received');
     if (letter && form.get('confirmed') !== 'yes') {
       const older = await countOvertaken(inbox, letter);
@@ -53,7 +52,7 @@ export const discardDeadLetter: Action = {
   },
   run: async ({ authorized, access, query }, form) => {
     const filter = { ids: [requiredField(form, 'id')], consumers: [requiredField(form, 'consumer')] };
-    const { affected, running } = await authorized.keptDeadLetters().discard(filter, { limit: 1, actor: access.actor });
+    const { affected, running } = await authorized.allScopes().inbox.discard(filter, { limit: 1, actor: access.actor });
 
     return {
       to: pageAfter(query, form, ['replays', 'failing'].find(view => view === query.get('view')) ?? 'received'),

@@ -10,7 +10,7 @@ const maxResults = 200;
 const depths = [1, 10, 100].map(factor => factor * defaultDepth);
 
 /**
- * Searches messages, and renders the matches and how far it looked. Null if `inbox` is the application's own.
+ * Searches messages, and renders the matches and how far it looked.
  *
  * @param text null for the failing receipts
  */
@@ -18,7 +18,7 @@ export async function messageResults(
   context: Context,
   text: string | null,
   limit = maxResults,
-): Promise<{ readonly tables: Content; readonly reach: Content; readonly hasTimedOut: boolean } | null> {
+): Promise<{ readonly tables: Content; readonly reach: Content; readonly hasTimedOut: boolean }> {
   const { query, authorized } = context;
   const depth = Number(query.get('depth') ?? defaultDepth);
   if (!depths.includes(depth)) {
@@ -27,10 +27,6 @@ export async function messageResults(
 
   const sought = text === null ? ({ by: 'failure' } as const) : ({ by: 'text', text } as const);
   const found = await findMessages(authorized.allScopes(), { ...sought, depth, limit }, maskingFor(context));
-  if (found === null) {
-    return null;
-  }
-
   const { receipts, outgoing, stoppedBy, searchedTo } = found;
   const link = (label: string, depth?: number) =>
     html`<a class="button" href="${linkTo({ page: 'messages', view: text === null ? 'failing' : null, text, depth })}">${label}</a>`; // prettier-ignore

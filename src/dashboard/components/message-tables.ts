@@ -80,13 +80,11 @@ export function outgoingButtons({ access }: Context, { id, state, stopCode }: Ou
 
 type Received = DeadLetteredMessage | ReceiptSnapshot;
 
-function receivedColumns(context: Context): Array<Column<Received>> {
-  return [
-    { label: 'Message', kind: 'main', cell: message => receivedName(context, message) },
-    { label: 'Error', kind: 'wide', cell: errorCell },
-    { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
-  ];
-}
+const receivedColumns: ReadonlyArray<Column<Received>> = [
+  { label: 'Message', kind: 'main', cell: receivedName },
+  { label: 'Error', kind: 'wide', cell: errorCell },
+  { label: 'Failures', kind: 'number', cell: ({ failureCount }) => failureCount },
+];
 
 function errorCell(message: Received): Content {
   const label = 'state' in message && message.state === 'processed' && 'Earlier error: ';
@@ -94,14 +92,14 @@ function errorCell(message: Received): Content {
 }
 
 export function deadLetterTable(context: Context, messages: readonly DeadLetteredMessage[]): Html {
-  const { access, authorized } = context;
-  const canSelect = authorized.hasGroups() && access.mayDo('discard-selected-dead-letters');
+  const { access } = context;
+  const canSelect = access.mayDo('discard-selected-dead-letters');
   const rows = table({
     caption: 'Received messages that failed permanently, newest first',
     rows: messages,
     columns: [
       ...(canSelect ? [{ label: 'Select', kind: 'pick', cell: checkbox } as const] : []),
-      ...receivedColumns(context),
+      ...receivedColumns,
       failedColumn(context),
       { label: 'Actions', kind: 'actions', cell: message => deadLetterButtons(context, message) },
     ],
@@ -134,13 +132,13 @@ export function messagePager(query: URLSearchParams, next: string | null): Conte
 }
 
 export function deadLetterSample(context: Context, messages: readonly DeadLetteredMessage[]): Html {
-  const columns = [...receivedColumns(context), failedColumn(context)];
+  const columns = [...receivedColumns, failedColumn(context)];
   return html`<section><h2 class="over">Most recent matches</h2>${table({ caption: 'Sample of the dead letters', rows: messages, columns })}</section>`; // prettier-ignore
 }
 
 function failedColumn(context: Context): Column<DeadLetteredMessage> {
   const cell = (message: DeadLetteredMessage) =>
-    html`${age(message.deadLetteredAt, context.now)} <div>${storageBadge(context, message)}</div>`; // prettier-ignore
+    html`${age(message.deadLetteredAt, context.now)} <div>${storageBadge(message)}</div>`; // prettier-ignore
 
   return { label: 'Failed', kind: 'small', cell };
 }
@@ -152,12 +150,9 @@ const storageBadges: Readonly<Record<DeadLetterKind, Content>> = {
   unreadable: badge('unreadable', 'warn'),
 };
 
-/** An inbox without the methods for stored dead letters doesn't say which are stored. */
-function storageBadge({ authorized }: Context, message: Received): Content {
+function storageBadge(message: Received): Content {
   const hasFailedAgain = !('state' in message) && message.stored?.hasFailedAgain;
-  return (
-    authorized.hasKeptDeadLetters() && (hasFailedAgain ? badge('failed again', 'bad') : storageBadges[kindOf(message)])
-  );
+  return hasFailedAgain ? badge('failed again', 'bad') : storageBadges[kindOf(message)];
 }
 
 export function receiptTable(context: Context, receipts: readonly ReceiptSnapshot[]): Html {
@@ -165,7 +160,7 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
     caption: 'Received messages',
     rows: receipts,
     columns: [
-      ...receivedColumns(context),
+      ...receivedColumns,
       { label: 'State', kind: 'small', cell: receipt => receiptState(receipt, context) },
       { label: 'Actions', kind: 'actions', cell: receipt => isDiscardable(receipt) && deadLetterButtons(context, receipt) },
     ],
@@ -185,7 +180,7 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
     return described(
       state === 'processed'
         ? badge('processed', 'good')
-        : html`${badge('dead letter', 'bad')} ${storageBadge(context, receipt)}`,
+        : html`${badge('dead letter', 'bad')} ${storageBadge(receipt)}`,
       age(finishedAt, now),
     );
   }
@@ -204,7 +199,7 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
   return described(label, state === 'processing' ? 'Being processed' : html`Next attempt ${age(nextAttemptAt, now)}`);
 }
 
-function deadLetterButtons({ access, authorized }: Context, message: Received): Content {
+function deadLetterButtons({ access }: Context, message: Received): Content {
   const { id, consumer } = message;
   const isReplayable = isDeadLetter(message) && ['stored', 'unstored'].includes(kindOf(message));
   const redelivery = isUnreadable(message)
@@ -213,7 +208,7 @@ function deadLetterButtons({ access, authorized }: Context, message: Received): 
 
   return access.mayDo('discard-dead-letter') && html`<div class="row">
     ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } })}
-    ${authorized.hasKeptDeadLetters() && dropdown(
+    ${dropdown(
       'Discard…',
       'plain',
       actionForm({
@@ -233,7 +228,7 @@ function isDeadLetter(message: Received): boolean {
 }
 
 /** The name, key and consumer of a dead letter link to their filters. */
-function receivedName({ authorized }: Context, message: Received): Html {
+function receivedName(message: Received): Html {
   const { name, consumer, stored } = message;
   const key = 'key' in message ? message.key : null;
   const filter = (field: DeadLetterField, value: string) => {
@@ -241,7 +236,7 @@ function receivedName({ authorized }: Context, message: Received): Html {
     const isUsable = isDeadLetter(message) && value === value.trim();
     return isUsable ? linkTo({ page: 'messages', view: 'received', [field]: value }) : null;
   };
-  const ofKey = key && stored?.key && authorized.hasKeptDeadLetters() ? filter('key', key) : null;
+  const ofKey = key && stored?.key ? filter('key', key) : null;
   const route = html` · for ${linked(consumer, filter('consumer', consumer))}`;
 
   return messageName(message, route, { name: filter('name', name), key: ofKey });

@@ -8,10 +8,10 @@ import { countText } from './tabs.ts';
 type Tab = readonly [view: string, label: string, count?: BoundedCount | null];
 
 /** @param current the view of the current tab; null for none */
-export function messageTabs(current: string | null, inbox: InboxSummary | null, hasGroups: boolean): Html {
+export function messageTabs(current: string | null, inbox: InboxSummary | null): Html {
   const inboxTabs: Tab[] = [
-    [hasGroups ? 'groups' : 'received', 'Dead letters', inbox?.deadLetters],
-    ...(hasGroups ? [['replays', 'Replays', inbox && replayCount(inbox)] as const] : []),
+    ['groups', 'Dead letters', inbox?.deadLetters],
+    ['replays', 'Replays', inbox && replayCount(inbox)],
     ['failing', 'Failing', inbox?.failing],
   ];
   const outboxTabs: Tab[] = [

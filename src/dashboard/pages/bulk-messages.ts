@@ -69,7 +69,7 @@ export async function selectionOf(
   waiting: Waiting = waitingIn(context.query),
 ): Promise<Selection> {
   const change = action === 'replay-all-dead-letters' ? 'replay' : 'discard';
-  const preview = await previewSelection(context.authorized.keptDeadLetters(), filter, maxCounted, change);
+  const preview = await previewSelection(context.authorized.allScopes().inbox, filter, maxCounted, change);
   const { matched, counts, started } = preview;
   const count =
     change === 'replay'
@@ -87,7 +87,7 @@ export async function selectionView(context: Context, selection: Selection, erro
   const back = html`<a class="button quiet" href="${linkTo(rows ? deadLetterList(query) : pageAfterBulk(query))}"
     >Back to dead letters</a
   >`;
-  const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.keptDeadLetters(), filter)}</p>`;
+  const keyNote = filter.keys && html`<p>${await keyFilterNote(context.authorized.allScopes().inbox, filter)}</p>`;
   const warnings = isDiscard ? await discardWarnings(context, selection) : await orderWarnings(context, selection);
   const notices = warnings.map(text => notice({ kind: 'warn', text }));
   const sample = await displayedDeadLetters(context, selection.sample);
@@ -176,7 +176,7 @@ async function orderWarnings({ authorized }: Context, selection: Selection): Pro
       held + mayBeHeld === 0 &&
       selection.ordered.length > 0 &&
       'If older dead letters aren’t stored, later ones with a key will be held back.',
-    ...(await leftOutWarnings(authorized.keptDeadLetters(), filter, selection)),
+    ...(await leftOutWarnings(authorized.allScopes().inbox, filter, selection)),
   ].filter(text => text !== false);
 }
 

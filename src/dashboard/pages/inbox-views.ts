@@ -23,7 +23,7 @@ export async function deadLetterView(context: Context, summary: InboxSummary | n
   const none = next !== null ? noneSoFar : emptyStateFor(filter, summary);
 
   return {
-    tools: tools(context, summary, letters.length > 0, authorized.hasGroups() && ['groups', 'View as groups']),
+    tools: tools(context, summary, letters.length > 0, ['groups', 'View as groups']),
     body: html`${replayBanner(summary, now)} ${deadLetterFilterForm(context, 'received', letters)}
       <div data-live="messages">${letters.length === 0 ? none : deadLetterTable(context, letters)}</div>
       ${messagePager(query, next)}`,

@@ -6,7 +6,6 @@ import { messageResults } from '../components/message-results.ts';
 import { messagePager, outgoingTable } from '../components/message-tables.ts';
 import { messageTabs } from '../components/message-tabs.ts';
 import { html, type Html } from '../html.ts';
-import { NotFoundError } from '../http/http-errors.ts';
 import { pageIn } from '../queries/dead-messages.ts';
 import { inboxSummary } from '../../admin/operator/queries/incident.ts';
 import { keySearchNote, maskedForList } from '../../admin/operator/queries/messages.ts';
@@ -39,7 +38,7 @@ export const messagesPage: Page = {
     return {
       ...content,
       title: 'Messages',
-      body: html`${messageTabs(view, inbox, context.authorized.hasGroups())} ${body}`,
+      body: html`${messageTabs(view, inbox)} ${body}`,
     };
   },
 };
@@ -48,9 +47,6 @@ async function viewIn(context: Context, inbox: InboxSummary | null): Promise<Vie
   const requested = context.query.get('view') ?? '';
   const isKnown = requested === 'failing' || isOutgoing(requested) || Object.hasOwn(inboxViews, requested);
   const view = isKnown ? (requested as ViewName) : await viewThatNeedsAttention(context, inbox);
-  if (!context.authorized.hasGroups()) {
-    return view === 'groups' || view === 'replays' ? 'received' : view;
-  }
 
   return view === 'groups' && context.query.get('group')?.trim() ? 'received' : view;
 }
@@ -91,9 +87,6 @@ async function outgoingView(context: Context, view: keyof typeof outgoing): Prom
 /** @param text null for the failing receipts */
 async function searchView(context: Context, text: string | null): Promise<TabContent> {
   const results = await messageResults(context, text);
-  if (results === null) {
-    throw new NotFoundError('The `jobs` option of this dashboard can’t search messages. Pass the `Jobs` instance.');
-  }
 
   return {
     // Each refresh repeats the scan.

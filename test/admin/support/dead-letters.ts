@@ -2,7 +2,6 @@ import { beforeEach } from '@jest/globals';
 import { storedKey } from '../../../src/adapter/sql/inbox-content.ts';
 import { sha256 } from '../../../src/core/basics/text.ts';
 import {
-  searchMessages,
   type MessageMatches,
   type MessageQuery,
   type MessageSelection,
@@ -100,6 +99,6 @@ export function search(
   selection: string | MessageSelection,
   { mask = text => text, depth = 10_000 }: { readonly mask?: MessageQuery['mask']; readonly depth?: number } = {},
 ): Promise<MessageMatches<unknown>> {
-  const query = typeof selection === 'string' ? { by: 'text', text: selection, depth, limit: 50 } : selection;
-  return (inbox as unknown as Record<symbol, (query: object) => never>)[searchMessages]!({ ...query, mask });
+  const query = typeof selection === 'string' ? { by: 'text' as const, text: selection, depth, limit: 50 } : selection;
+  return inbox.search({ ...query, mask });
 }

@@ -1,37 +1,22 @@
 import { groupPattern } from '../../../core/input/error-pattern.ts';
 import { firstLine } from '../../../core/input/error-summary.ts';
 import type { ReceiptSnapshot } from '../../../core/internal-api/message-search.ts';
-import {
-  findStartedReplays,
-  maxGrouped,
-  summarizeInbox,
-  type InboxSummary,
-  type ReplayProgress,
-} from '../../../core/internal-api/inbox-summary.ts';
-import type {
-  BoundedCount,
-  DeadLetteredMessage,
-  InboxControl,
-  InboxFilter,
-  InboxGroup,
-  InboxGroups,
-} from '../../../index.ts';
+import { maxGrouped, type InboxSummary, type ReplayProgress } from '../../../core/internal-api/inbox-summary.ts';
+import type { BoundedCount, DeadLetteredMessage, InboxFilter, InboxGroup, InboxGroups } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
-import type { Inbox } from '../replay-selection.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { createRedactor } from '../redaction/secrets.ts';
 import { errorLineMask, findMessages, withKeys, type Masking } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 
-/** Null if `inbox` is the application's own, the database role can't read it, or counting takes too long. */
+/** Null if the database role can't read the inbox, or counting takes too long. */
 export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {
   return (await countInbox(jobs)).summary;
 }
 
 /** Like `inboxSummary()`, for a report that must not call a timeout healthy. */
 export async function countInbox(jobs: DashboardJobs) {
-  const inbox: InboxControl & { [summarizeInbox]?: () => Promise<InboxSummary | null> } = jobs.inbox;
-  const found = await nullIfTooSlow(Promise.all([inbox[summarizeInbox]?.()]));
+  const found = await nullIfTooSlow(Promise.all([jobs.inbox.summarize()]));
 
   return { summary: found?.[0] ?? null, hasTimedOut: found === null };
 }
@@ -75,12 +60,11 @@ export async function startedReceipts(
   options: Masking,
   latest: number | null = null,
 ): Promise<ReceiptSnapshot[]> {
-  const inbox: Inbox = jobs.inbox;
-  const started = ((await inbox[findStartedReplays]?.(filter, latest)) ?? []).slice(0, maxStarted);
+  const started = (await jobs.inbox.startedReplays(filter, latest)).slice(0, maxStarted);
   const found = await findMessages(jobs, { by: 'id', ids: started.map(({ id }) => id) }, options);
 
   return started.flatMap(({ id, consumer }) => {
-    return found?.receipts.find(each => each.id === id && each.consumer === consumer && !each.finishedAt) ?? [];
+    return found.receipts.find(each => each.id === id && each.consumer === consumer && !each.finishedAt) ?? [];
   });
 }
 
@@ -102,14 +86,14 @@ interface GroupChoice {
   readonly only?: (group: InboxGroup) => boolean;
 }
 
-/** The largest groups of dead letters, with masked patterns. None if `inbox` is the application's own. */
+/** The largest groups of dead letters, with masked patterns. */
 export async function displayedGroups(
   jobs: DashboardJobs,
   filter: Omit<InboxFilter, 'group'>,
   options: Masking,
   { limit = 50, only = () => true }: GroupChoice = {},
 ): Promise<DisplayedGroups> {
-  const found = (await jobs.inbox.groups?.({ ...filter, newest: maxGrouped })) ?? { groups: [], searchedTo: null };
+  const found = await jobs.inbox.groups({ ...filter, newest: maxGrouped });
   const all = found.groups.filter(only);
   const sumOf = (field: 'count' | 'failedAgain') => all.reduce((sum, group) => sum + group[field], 0);
 

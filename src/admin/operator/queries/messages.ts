@@ -1,8 +1,6 @@
 import { errorSummary, firstLine } from '../../../core/input/error-summary.ts';
 import {
-  searchMessages,
   type ContentHead,
-  type FoundContent,
   type MessageMatches,
   type MessageQuery,
   type MessageSelection,
@@ -12,7 +10,6 @@ import {
   InvalidOptionError,
   QueryTooSlowError,
   type DeadLetteredMessage,
-  type InboxControl,
   type JobFilter,
   type JobSnapshot,
   type OutboxMessageSnapshot,
@@ -32,21 +29,19 @@ export interface Masking extends RedactOptions {
 
 export const defaultDepth = 10_000;
 
-/** Finds messages, masked for a list. Returns null if `inbox` is the application's own. */
+/** Finds messages, masked for a list. */
 export async function findMessages(
   jobs: DashboardJobs,
   selection: MessageSelection,
   options: Masking,
-): Promise<FoundMessages | null> {
+): Promise<FoundMessages> {
   const found = await search(jobs, selection, options);
 
-  return (
-    found && {
-      ...found,
-      outgoing: maskedForList(found.outgoing, options),
-      receipts: maskedForList(found.receipts, options),
-    }
-  );
+  return {
+    ...found,
+    outgoing: maskedForList(found.outgoing, options),
+    receipts: maskedForList(found.receipts, options),
+  };
 }
 
 export const keySearchNote =
@@ -74,7 +69,7 @@ export async function withKeys(
   const found = await search(jobs, { by: 'id', ids: messages.map(({ id }) => id) }, options);
 
   return messages.map(message => {
-    const receipt = found?.receipts.find(({ id, consumer }) => id === message.id && consumer === message.consumer);
+    const receipt = found.receipts.find(({ id, consumer }) => id === message.id && consumer === message.consumer);
     return {
       ...message,
       key: receipt?.key ?? message.stored?.key ?? null,
@@ -92,7 +87,7 @@ function maskingLength({ redact }: Masking): number {
   return redact === 'none' ? 0 : listedLength;
 }
 
-function search(jobs: DashboardJobs, selection: MessageSelection, options: Masking): Promise<FoundMessages | null> {
+function search(jobs: DashboardJobs, selection: MessageSelection, options: Masking): Promise<FoundMessages> {
   // A stored message's key and error are masked in turn, and finding the secrets of a content is slow.
   let last: { readonly head: ContentHead; readonly hidden: Redacted['hidden'] } | undefined;
   const mask: MessageQuery['mask'] = (text, head, kind) => {
@@ -110,14 +105,13 @@ function search(jobs: DashboardJobs, selection: MessageSelection, options: Maski
 }
 
 /** @throws QueryTooSlowError for a lookup by id, which has no partial result */
-async function runSearch(jobs: DashboardJobs, query: MessageQuery): Promise<FoundMessages | null> {
-  const inbox: InboxControl & { [searchMessages]?: (query: MessageQuery) => Promise<FoundMessages> } = jobs.inbox;
-  const found = await inbox[searchMessages]?.(query);
-  if (query.by === 'id' && found?.stoppedBy === 'timeout') {
+async function runSearch(jobs: DashboardJobs, query: MessageQuery): Promise<FoundMessages> {
+  const found = await jobs.inbox.search(query);
+  if (query.by === 'id' && found.stoppedBy === 'timeout') {
     throw new QueryTooSlowError('outbox.get()');
   }
 
-  return found ?? null;
+  return found;
 }
 
 function redactedOf({ content, isCut }: ContentHead, { redact }: Masking): Redacted {
@@ -151,7 +145,7 @@ export async function messageReport(
   extent: 'whole' | 'head' | 'none' = 'whole',
 ): Promise<MessageReport | null> {
   const headLength = { whole: Infinity, head: shownLength, none: maskingLength(options) && shownLength }[extent];
-  const found = await unmaskedMessage(jobs, id, headLength);
+  const found = await runSearch(jobs, { by: 'id', ids: [id], withContents: true, headLength, mask: text => text });
   const contents = (found.contents ?? []).map(each => ({ ...each, redacted: redactedOf(each, options) }));
   const mask = maskerFor(contents, options);
   const shown = (content: ContentHead, redacted: Redacted): ShownContent => {
@@ -172,27 +166,6 @@ export async function messageReport(
   const isUnknown = message === null && receipts.length + subscribers.length === 0;
 
   return isUnknown ? null : { message, receipts, subscribers, kept };
-}
-
-/** If `inbox` is the application's own, only the outbox can be read, and only with its whole content. */
-async function unmaskedMessage(
-  jobs: DashboardJobs,
-  id: string,
-  headLength: number,
-): Promise<Pick<FoundMessages, 'outgoing' | 'receipts' | 'contents'>> {
-  const found = await runSearch(jobs, { by: 'id', ids: [id], withContents: true, headLength, mask: text => text });
-  const sent = found === null ? await jobs.outbox.get(id) : null;
-  if (sent === null) {
-    return found ?? { outgoing: [], receipts: [] };
-  }
-
-  const { content } = sent;
-  const head: FoundContent = {
-    consumer: null,
-    content: content.slice(0, headLength),
-    isCut: content.length > headLength,
-  };
-  return { outgoing: [sent], receipts: [], contents: [head] };
 }
 
 /** Masks the fields of a message or a receipt with the secrets of all its contents. */

@@ -1,4 +1,3 @@
-import { patternAfter } from '../../../core/internal-api/keys.ts';
 import type { DeadLetterGroup } from '../../../index.ts';
 import type { RedactOptions } from './options.ts';
 import { createRedactor } from './secrets.ts';
@@ -11,9 +10,6 @@ export function maskedPattern(group: DeadLetterGroup, options: RedactOptions): s
   return patternWith(group, createRedactor(options));
 }
 
-export function patternWith(
-  group: DeadLetterGroup & { [patternAfter]?: (mask: (text: string) => string) => string | null },
-  mask: (text: string) => string,
-): string | null {
-  return group[patternAfter]?.(mask) ?? (group.pattern && mask(group.pattern));
+export function patternWith(group: DeadLetterGroup, mask: (text: string) => string): string | null {
+  return group.patternAfter?.(mask) ?? (group.pattern && mask(group.pattern));
 }

@@ -73,7 +73,7 @@ function outcomeOf({ error, errorMessage, failureReason }: AttemptSnapshot, rend
     return reasonText(failureReason);
   }
 
-  const first = errorMessage ?? error.split('\n')[0]!;
+  const first = errorMessage!;
   return error === first
     ? renderRedacted(first)
     : html`<details>
