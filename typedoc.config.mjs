@@ -4,7 +4,7 @@ import { Converter } from 'typedoc';
 export default {
   entryPoints: [
     'src/index.ts',
-    'src/{conformance,dashboard,memory,nestjs,opentelemetry,testing}/index.ts',
+    'src/{conformance,dashboard,memory,nestjs,opentelemetry,store,testing}/index.ts',
     'src/nestjs/dashboard/index.ts',
     'src/transports/*/index.ts',
     'migrations/index.ts',

@@ -58,6 +58,8 @@ export interface Admin {
    * Counts queued jobs by queue and definition. Its cost doesn't grow with the number of jobs: a lane (one queue and
    * definition) with thousands of jobs is counted only in part, which `hasMoreDue` and `hasMoreScheduled` report. It
    * returns at most 10,000 lanes; each priority of a definition counts as one.
+   *
+   * @internal
    */
   lanes(): Promise<Lane[]>;
   /** Returns the queues with due jobs, longest lag first. A queue with thousands of jobs is counted only in part. */

@@ -6,7 +6,6 @@ import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { DoneBy } from '../core/contracts/audit-queries.ts';
 import type { Missed, Overlap, RecurringJob, RecurringStore } from '../core/contracts/recurring-store.ts';
-import type { RecurringAdminStore } from '../core/contracts/store.ts';
 import { asOption, checkedId, checkedInteger } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { JobState } from '../core/job/states.ts';
@@ -188,7 +187,7 @@ const maxLimit = 200;
 
 /** Reads one page of the recurring jobs of all scopes, with the cursor of the next. */
 export async function recurringPage(
-  store: RecurringAdminStore,
+  store: RecurringStore,
   options: RecurringPageOptions,
   now: Micros,
 ): Promise<RecurringPage> {

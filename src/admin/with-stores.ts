@@ -3,7 +3,8 @@ import type { InboxQueries, OutboxQueries } from '../core/contracts/messages.ts'
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
-import type { RecurringAdminStore, Store } from '../core/contracts/store.ts';
+import type { Store } from '../core/contracts/store.ts';
+import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { LimitKeyStore } from '../core/contracts/limits.ts';
 
 /** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
@@ -11,7 +12,7 @@ export interface ControlStores {
   readonly jobs: Store;
   readonly queues: QueueStore;
   readonly limits: LimitKeyStore;
-  readonly recurring: RecurringAdminStore;
+  readonly recurring: RecurringStore;
   readonly events: EventEmitter;
   readonly logger: Logger;
   /** This and the following members are absent for the memory store, which has neither messages nor a schema. */

@@ -2,10 +2,9 @@ import type { AttemptRef } from '../core/contracts/attempt.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
+import type { Store } from '../core/contracts/store.ts';
 import type { QueueStore } from '../core/contracts/queue-store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
-import type { JobStore } from '../core/contracts/job-store.ts';
 import type { ManualClock } from './manual-clock.ts';
 
 /** Connects the conformance kit to a store. Write one for each custom store. */
@@ -22,19 +21,18 @@ export interface Harness {
 }
 
 /**
- * The optional abilities of a harness. A harness may pass this whole array, so nothing is ever added to it.
+ * The optional abilities of a harness.
  *
  * - `severalHandles`: `open()` returns another store on the same storage, with its own connections.
  * - `deleteAttempt`, `deleteJob`: `faults` can delete a row directly, bypassing the store.
  * - `wakeUp`: `capabilities.wakeUp` isn't `none`, and the stores notify listeners accordingly.
  */
 export const abilities = ['severalHandles', 'deleteAttempt', 'deleteJob', 'wakeUp'] as const;
-/** An entry of `abilities`, or `keep`: the stores honor a job's `keep` option when it succeeds. */
-export type Ability = (typeof abilities)[number] | 'keep';
+export type Ability = (typeof abilities)[number];
 
 /** The four interfaces that a store implements. */
 export interface Handle {
-  readonly store: JobStore & JobQueries;
+  readonly store: Store;
   readonly queues: QueueStore;
   readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;

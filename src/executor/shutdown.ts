@@ -8,7 +8,7 @@ import type { AttemptWatcher } from './attempts/attempt-watcher.ts';
 import type { RunningAttempt, RunningAttempts } from './attempts/running-attempt.ts';
 import type { Settler } from './attempts/settler.ts';
 import type { StallWatch } from './attempts/stuck-handlers.ts';
-import type { CompleteHost } from './complete-host.ts';
+import type { CompleteHost } from './executor-host.ts';
 import type { AttemptStatistics } from './maintenance/attempt-statistics.ts';
 import type { LeaseKeeper } from './maintenance/lease.ts';
 import { recoverInterrupted } from './maintenance/recovery.ts';

@@ -3,8 +3,4 @@ export { MemoryJobs, type MemoryExecutorOptions, type MemoryJobsOptions } from '
 
 // The stores behind `MemoryJobs`: for a custom executor, or to simulate several processes with one `MemoryDatabase`.
 export { MemoryDatabase } from './tables/memory-database.ts';
-export { MemoryIdempotencyStore } from './memory-idempotency-store.ts';
-export { MemoryJobStore, type MemoryStoreParts } from './memory-job-store.ts';
-export { MemoryQueueStore } from './memory-queue-store.ts';
-export { MemoryRecurringStore } from './memory-recurring-store.ts';
 export { memoryStores, type MemoryStores } from './memory-stores.ts';

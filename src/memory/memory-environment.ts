@@ -4,7 +4,7 @@ import type { JobStore, SettleAnswer } from '../core/contracts/job-store.ts';
 import type { StepAttempt, StepEnvironment, StepMode } from '../core/contracts/step-environment.ts';
 import type { MemoryStepStore } from './memory-step-store.ts';
 
-type Store = Pick<JobStore, 'settle'> & Partial<Pick<JobStore, 'status'>> & { readonly steps?: MemoryStepStore };
+type Store = Pick<JobStore, 'settle' | 'status'> & { readonly steps: MemoryStepStore };
 
 /** Runs handlers without a database: they get no EntityManager and no transaction to roll back. */
 export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEnvironment<undefined> {
@@ -32,7 +32,10 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
   ): Promise<T> {
     const result = await work(em);
-    const store: Store = { steps: this.#store.steps, settle: settlements => this.#settleAllOrNone(settlements) };
+    const store = {
+      steps: this.#store.steps,
+      settle: (settlements: readonly Settlement[]) => this.#settleAllOrNone(settlements),
+    };
     await settle(store, result);
 
     return result;
@@ -40,7 +43,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
 
   /** Without a rollback, the successes of a batch must not be written unless all of them can be. */
   async #settleAllOrNone(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
-    const statuses = settlements.length > 1 ? await this.#store.status?.(settlements) : undefined;
+    const statuses = settlements.length > 1 ? await this.#store.status(settlements) : undefined;
 
     return statuses?.some(status => status !== 'active')
       ? statuses.map(status => (status === 'active' ? { answer: 'settled', state: 'succeeded' } : { answer: 'lost' }))
@@ -57,7 +60,7 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
       },
       transaction: async ({ work, checkpoint }) => {
         const result = await work(undefined);
-        await checkpoint({ steps: this.#store.steps!.inHandlerTransaction() }, result);
+        await checkpoint({ steps: this.#store.steps.inHandlerTransaction() }, result);
 
         return result;
       },

@@ -21,7 +21,7 @@ import { JobPoll, jobPoll } from '../admin/jobs/job-poll.ts';
 import { WithoutScope } from '../admin/jobs/without-scope.ts';
 import { healthOf, type Health, type HealthOptions } from '../admin/monitoring/health.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { JobQueries } from '../core/contracts/job-queries.ts';
+import type { Store } from '../core/contracts/store.ts';
 import { limitControlOf, type LimitControl } from '../admin/limits/limit-control.ts';
 import { queueControlOf, type QueueControl } from '../admin/queue-control.ts';
 import type { WithStores } from '../admin/with-stores.ts';
@@ -29,7 +29,6 @@ import type { RecurringControl } from '../admin/recurring.ts';
 import { enqueueWithSuccessors } from '../core/job/successors.ts';
 import { SharedKeyWarning } from '../core/rules/insert-rules.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
-import type { JobStore } from '../core/contracts/job-store.ts';
 import { testBench, type TestBench } from '../core/contracts/test-bench.ts';
 import { Executor } from '../executor/executor.ts';
 import type { RunningHost } from '../executor/executor-host.ts';
@@ -91,7 +90,7 @@ export class MemoryJobs extends WithoutScope {
    * The store that executors use to claim jobs and record their outcomes, in all scopes. Application code uses `submit`
    * and `scope`.
    */
-  readonly store: JobStore & JobQueries;
+  readonly store: Store;
   /** Pauses queues and sets their concurrency limits, across all executors. */
   readonly queues: QueueControl;
   /** Pauses limit keys and overrides their limits, across all executors. */

@@ -1,7 +1,10 @@
 import { CreationClock, type Clock } from '../core/basics/clock.ts';
+import type { IdempotencyStore } from '../core/contracts/idempotency-store.ts';
+import type { QueueStore } from '../core/contracts/queue-store.ts';
+import type { RecurringStore } from '../core/contracts/recurring-store.ts';
+import type { Store } from '../core/contracts/store.ts';
 import { MemoryDatabase } from './tables/memory-database.ts';
 import { MemoryIdempotencyStore } from './memory-idempotency-store.ts';
-import type { MemoryJobStore } from './memory-job-store.ts';
 import { MemoryQueueStore } from './memory-queue-store.ts';
 import { MemoryRecurringStore } from './memory-recurring-store.ts';
 import { MemoryAdminStore } from './memory-admin-store.ts';
@@ -9,10 +12,10 @@ import { MemoryLimitKeyStore } from './memory-limit-key-store.ts';
 
 /** What `memoryStores()` returns: stores that share one `MemoryDatabase`. */
 export interface MemoryStores {
-  readonly jobs: MemoryJobStore;
-  readonly queues: MemoryQueueStore;
-  readonly recurring: MemoryRecurringStore;
-  readonly idempotency: MemoryIdempotencyStore;
+  readonly jobs: Store;
+  readonly queues: QueueStore;
+  readonly recurring: RecurringStore;
+  readonly idempotency: IdempotencyStore;
 }
 
 /**
@@ -25,7 +28,7 @@ export function memoryStores(clock: Clock, database: MemoryDatabase = new Memory
   return internalMemoryStores(clock, database);
 }
 
-/** Like `memoryStores`, but `jobs` has the type `MemoryAdminStore`, whose extra methods the admin API needs. */
+/** Like `memoryStores`, with the classes as types, and the store of limit keys. */
 export function internalMemoryStores(clock: Clock, database: MemoryDatabase) {
   const parts = { database, clock, creationClock: new CreationClock(clock) };
 

@@ -240,7 +240,7 @@ forEachDriver(driver => {
     const between = clock.now();
     await jobs().cancel('b', { actor });
 
-    expect(await jobs().store.pruneAudit!(between, 1000)).toBe(1);
+    expect(await jobs().store.pruneAudit(between, 1000)).toBe(1);
     expect((await noted(jobs())).map(({ target }) => target)).toEqual(['b']);
   });
 

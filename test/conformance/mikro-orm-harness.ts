@@ -64,7 +64,7 @@ export async function mikroOrmHarness(
   return {
     name: `${driver}${file ? ' file' : ''}`,
     // The attempt row can't be missing, since the job row describes a running attempt.
-    abilities: ['severalHandles', 'deleteJob', 'wakeUp', 'keep'],
+    abilities: ['severalHandles', 'deleteJob', 'wakeUp'],
     create: async () => {
       const clock = new ManualClock();
       let opened = 0;

@@ -34,7 +34,7 @@ forEachDriver(driver => {
 
   test('an empty queue can be paused too', async () => {
     const definitions = [{ queue: 'letters', name: 'letter.send', version: '1', ...noCounts(), started: 1 }];
-    await on.store.writeStatistics?.({ since: on.clock.now(), executorId: 'executor-1', definitions });
+    await on.store.writeStatistics({ since: on.clock.now(), executorId: 'executor-1', definitions });
     on.clock.advance(1000);
 
     expect(await textOfQueues()).toContain('letters Pause');

@@ -41,7 +41,7 @@ forEachDriver(driver => {
 
   test("statistics that executors store once a minute aren't reread every few seconds", async () => {
     const definitions = [{ queue: 'mail', name: 'mail.send', version: '1', ...noCounts(), started: 1 }];
-    await on.store.writeStatistics!({ since: on.clock.now(), executorId: 'executor-1', definitions });
+    await on.store.writeStatistics({ since: on.clock.now(), executorId: 'executor-1', definitions });
     const readsOf = async (ms: number) => {
       on.clock.advance(ms);
       statements.length = 0;

@@ -1,19 +1,13 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { dateOf } from '../../src/core/basics/clock.ts';
 import type { ExpiringStore } from '../../src/core/contracts/expiry.ts';
-import { Executor } from '../../src/executor/executor.ts';
 import { defineJob, defineWorkflow, SnoozeError, type AnyDefinition } from '../../src/index.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { anExecutor } from '../support/builders.ts';
 import { until } from '../support/until.ts';
 import { claimsOf, quiet } from './support/claims.ts';
 import { forEachStore } from './support/each-store.ts';
 import { EventRecorder } from './support/event-recorder.ts';
-import { Log } from './support/log.ts';
-import { ManualClock } from './support/manual-clock.ts';
 
 const period = 300_000;
 const options = { name: 'code', expiresAfter: '5m', retry: { base: '1h', cap: '1h', jitter: 0 } } as const;
@@ -343,22 +337,4 @@ test('only a definition takes the option, and its jobs cannot be mergeable', () 
       expect.objectContaining({ code: 'INVALID_SUBMISSION', field: 'dedupe' }),
     );
   }
-});
-
-test('a custom store is refused, because it cannot expire jobs', () => {
-  const clock = new ManualClock();
-  const { jobs, ...stores } = memoryStores(clock);
-  const store = { capabilities: jobs.capabilities } as typeof jobs;
-  const host = {
-    ...stores,
-    store,
-    environment: new MemoryEnvironment(jobs),
-    clock,
-    logger: new Log(),
-    random: Math.random,
-  };
-
-  expect(() => new Executor(host, [registerHandler(code, () => {})])).toThrow(
-    expect.objectContaining({ code: 'INVALID_OPTION', option: 'expiresAfter' }),
-  );
 });

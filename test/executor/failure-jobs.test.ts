@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { definitionsMetadata, failureJobLookup } from '../../src/core/rules/executor-metadata.ts';
 import {
   defineJob,
@@ -252,15 +251,6 @@ test.each<[string, unknown]>([
 ])('onFailure must %s: %p', (rule, onFailure) => {
   expect(() => reportWith({ onFailure: onFailure as never })).toThrow(
     expect.objectContaining({ code: 'INVALID_OPTION', option: 'onFailure', rule }),
-  );
-});
-
-test('an executor with a custom store refuses a definition with onFailure', () => {
-  const host = { store: { capabilities: { wakeUp: 'none' } }, environment: {}, logger: new Log() } as never;
-
-  expect(() => new Executor(host, [registerHandler(reportFailed, () => {})])).not.toThrow();
-  expect(() => new Executor(host, [registerHandler(report, () => {})])).toThrow(
-    expect.objectContaining({ code: 'INVALID_OPTION', option: 'onFailure' }),
   );
 });
 

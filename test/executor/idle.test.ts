@@ -2,13 +2,8 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { registerHandler } from '../../src/core/attempts/handler.ts';
-import type { IdempotencyStore } from '../../src/core/contracts/idempotency-store.ts';
-import type { RecurringStore } from '../../src/core/contracts/recurring-store.ts';
-import type { JobStore } from '../../src/core/contracts/job-store.ts';
 import { Executor } from '../../src/executor/executor.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
-import { Log } from './support/log.ts';
+import { memoryHost } from './support/memory-host.ts';
 import { ManualClock } from './support/manual-clock.ts';
 
 const seconds = 3600;
@@ -51,16 +46,13 @@ async function askedInAnHour(options: ExecutorOptions): Promise<string[]> {
   jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
   const clock = new ManualClock();
   const asked: string[] = [];
-  const { jobs, recurring, idempotency } = memoryStores(clock);
+  const real = memoryHost(clock);
   const handler = registerHandler(defineJob<object>()({ name: 'step' }), () => {});
   const host = {
-    store: counting(jobs as JobStore, asked),
-    recurring: counting(recurring as RecurringStore, asked),
-    idempotency: counting(idempotency as IdempotencyStore, asked),
-    environment: new MemoryEnvironment(jobs),
-    clock,
-    logger: new Log(),
-    random: () => 0.5,
+    ...real,
+    store: counting(real.store, asked),
+    recurring: counting(real.recurring, asked),
+    idempotency: counting(real.idempotency, asked),
   };
   const executor = new Executor(host, [handler], options);
   await executor.start();

@@ -4,11 +4,10 @@ import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { systemClock, type Clock } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { Executor } from '../../src/executor/executor.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { until } from '../support/until.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { latch, turns } from './support/latch.ts';
+import { memoryHost } from './support/memory-host.ts';
 import { Log } from './support/log.ts';
 import { Note } from './support/note.entity.ts';
 import { tapped, type Taps } from './support/tap.ts';
@@ -67,16 +66,8 @@ describe('with default options, in simulated time', () => {
   function aFleet() {
     jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
     const clock: Clock = systemClock;
-    const log = new Log();
-    const { jobs, recurring, idempotency } = memoryStores(clock);
-    const host = {
-      recurring,
-      idempotency,
-      environment: new MemoryEnvironment(jobs),
-      clock,
-      logger: log,
-      random: () => 0.5,
-    };
+    const host = memoryHost(clock);
+    const { store: jobs, logger: log } = host;
 
     return {
       log,

@@ -1,16 +1,10 @@
 import { expect, jest, test } from '@jest/globals';
-import { registerHandler } from '../../src/core/attempts/handler.ts';
-import { Executor } from '../../src/executor/executor.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { aJob, keyed, type KeyedDefinition } from '../features/limits/keyed-queue.ts';
 import { until } from '../support/until.ts';
 import { claimsOf, quiet } from './support/claims.ts';
 import { forEachStore } from './support/each-store.ts';
 import { HeldJobs } from './support/held-jobs.ts';
 import { turns } from './support/latch.ts';
-import { Log } from './support/log.ts';
-import { ManualClock } from './support/manual-clock.ts';
 
 const one = keyed({ concurrency: 1 });
 const ordered = keyed({ ordered: true });
@@ -258,16 +252,4 @@ forEachStore(app => {
 
     expect(app.log.of('crash_suspect_started')).toHaveLength(3);
   });
-});
-
-test('a custom store is refused, because it would ignore the limit', () => {
-  const clock = new ManualClock();
-  const { jobs, recurring, idempotency } = memoryStores(clock);
-  const store = { capabilities: jobs.capabilities } as typeof jobs;
-  const environment = new MemoryEnvironment(jobs);
-  const host = { store, recurring, idempotency, environment, clock, logger: new Log(), random: Math.random };
-
-  expect(() => new Executor(host, [registerHandler(one, () => {})])).toThrow(
-    expect.objectContaining({ code: 'INVALID_OPTION', option: 'limit' }),
-  );
 });

@@ -282,14 +282,6 @@ forEachDriver(driver => {
     expect(await lines()).toEqual([]);
   });
 
-  test('with a custom store, the lines go to the logger', async () => {
-    Object.defineProperty(jobs.store, 'replaceAttemptLog', { value: undefined });
-    await start(job => job.log('sent'), never);
-    await untilState('succeeded');
-
-    expect([await lines(), forwarded()]).toEqual([[], ['sent']]);
-  });
-
   if (driver !== 'sqlite') {
     test("background writes fail neither the handler's SERIALIZABLE transaction nor transactional()", async () => {
       const written = [latch(), latch()];

@@ -1,16 +1,10 @@
 import { expect, test } from '@jest/globals';
-import { registerHandler } from '../../src/core/attempts/handler.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
-import { Executor } from '../../src/executor/executor.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { until } from '../support/until.ts';
 import { claimsOf, quiet } from './support/claims.ts';
 import { forEachStore } from './support/each-store.ts';
 import { HeldJobs } from './support/held-jobs.ts';
 import { turns } from './support/latch.ts';
-import { Log } from './support/log.ts';
-import { ManualClock } from './support/manual-clock.ts';
 
 const work = defineJob<null>()({ name: 'work' });
 const jobsIn = (queue: string, count: number, from = 0) =>
@@ -185,16 +179,4 @@ forEachStore(app => {
       { code: 'slots_stalled', message: expect.stringContaining('queue "reports"') },
     ]);
   });
-});
-
-test('a custom store is refused, because it would ignore the slots of each queue', () => {
-  const clock = new ManualClock();
-  const { jobs, recurring, idempotency } = memoryStores(clock);
-  const store = { capabilities: jobs.capabilities } as typeof jobs;
-  const environment = new MemoryEnvironment(jobs);
-  const host = { store, recurring, idempotency, environment, clock, logger: new Log(), random: Math.random };
-
-  expect(() => new Executor(host, [registerHandler(work, () => {})], { queues: { mail: 1 } })).toThrow(
-    expect.objectContaining({ code: 'INVALID_OPTION', option: 'queues' }),
-  );
 });

@@ -9,7 +9,6 @@ import type { ResultSettlement } from '../../src/core/contracts/store.ts';
 import { groupSize } from '../../src/executor/attempts/settler.ts';
 import {
   defineJob,
-  Executor,
   NoResultError,
   PermanentError,
   type JobOf,
@@ -18,8 +17,6 @@ import {
   type Submission,
 } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
-import { MemoryEnvironment } from '../../src/memory/memory-environment.ts';
-import { memoryStores } from '../../src/memory/memory-stores.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { succeeded } from '../adapter/store/given.ts';
 import { aClaim, anExecutor } from '../support/builders.ts';
@@ -27,7 +24,6 @@ import { drivers, type Driver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { latch } from './support/latch.ts';
 import { Log } from './support/log.ts';
-import { ManualClock } from './support/manual-clock.ts';
 import { Note } from './support/note.entity.ts';
 import { World } from './support/world.ts';
 
@@ -482,15 +478,4 @@ test('`result` must be `true` or a schema', () => {
   for (const result of [false, null, 'json', {}, String]) {
     expect(() => defineJob<null, null>()({ name: 'a', result: result as never })).toThrow(/`result`/);
   }
-});
-
-test('an executor on a custom store refuses to start with a definition that has `result`', async () => {
-  const clock = new ManualClock();
-  const { jobs, recurring, idempotency } = memoryStores(clock);
-  const store = Object.assign(jobs, { results: undefined });
-  const host = { store, recurring, idempotency, environment: new MemoryEnvironment(store), clock, logger: new Log() };
-  const executor = new Executor({ ...host, random: Math.random }, [new MemoryJobs().handler(echo, () => 1)]);
-
-  await expect(executor.start()).rejects.toMatchObject({ code: 'INVALID_OPTION', option: 'result' });
-  expect(await jobs.executors({ onlyActive: false })).toEqual([]);
 });

@@ -151,12 +151,12 @@ forEachDriver(driver => {
 
   test('statistics are pruned up to a limit, the oldest first', async () => {
     const { store } = world.jobs;
-    for (const since of [3, 1, 2, 9]) await store.writeStatistics!({ since, executorId: 'e', definitions: [] });
+    for (const since of [3, 1, 2, 9]) await store.writeStatistics({ since, executorId: 'e', definitions: [] });
 
-    expect(await store.pruneStatistics!(9, 2)).toBe(2);
+    expect(await store.pruneStatistics(9, 2)).toBe(2);
 
-    expect((await store.statistics!(0, 10)).map(({ since }) => since).sort()).toEqual([3, 9]);
-    expect(await store.pruneStatistics!(9)).toBe(1);
+    expect((await store.statistics(0, 10)).map(({ since }) => since).sort()).toEqual([3, 9]);
+    expect(await store.pruneStatistics(9)).toBe(1);
   });
 
   test('no retry is scheduled past the job\'s lifetime, and a resurrection sets no new lifetime', async () => {

@@ -69,9 +69,9 @@ forEachDriver(driver => {
 
   test('periods before the given one are pruned', async () => {
     const { store } = world.jobs;
-    for (const since of [1, 2]) await store.writeStatistics!({ since, executorId: 'e', definitions: [] });
-    await store.pruneStatistics!(2);
-    expect(await store.statistics!(0, 10)).toEqual([{ since: 2, executorId: 'e', definitions: [] }]);
+    for (const since of [1, 2]) await store.writeStatistics({ since, executorId: 'e', definitions: [] });
+    await store.pruneStatistics(2);
+    expect(await store.statistics(0, 10)).toEqual([{ since: 2, executorId: 'e', definitions: [] }]);
   });
 });
 

@@ -1,8 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { Attempt } from '../../src/core/contracts/attempt.ts';
-import type { JobQueries } from '../../src/core/contracts/job-queries.ts';
-import type { JobStore } from '../../src/core/contracts/job-store.ts';
+import type { Store } from '../../src/core/contracts/store.ts';
 import { UnknownAttempts } from '../../src/executor/maintenance/unknown-attempts.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
@@ -84,9 +83,7 @@ forEachDriver(driver => {
     'after more attempts than are remembered, only a later one is released (the store lists start times: %s)',
     async listsStarts => {
       const real = world.jobs.store;
-      const store: JobStore & JobQueries = listsStarts
-        ? real
-        : tapped(real, { running: () => real.running({ limit: 10 }) });
+      const store: Store = listsStarts ? real : tapped(real, { running: () => real.running({ limit: 10 }) });
       const lease = { executorId: 'e', isLost: false };
       const { events, log: logger } = world;
       const unknown = new UnknownAttempts({

@@ -3,8 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { microsOf, type Clock, type Micros } from '../../src/core/basics/clock.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { AnyDefinition } from '../../src/core/job/definition.ts';
-import type { JobQueries } from '../../src/core/contracts/job-queries.ts';
-import type { ClaimRequest, ExecutorRegistration, JobStore } from '../../src/core/contracts/job-store.ts';
+import type { Store } from '../../src/core/contracts/store.ts';
+import type { ClaimRequest, ExecutorRegistration } from '../../src/core/contracts/job-store.ts';
 import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
@@ -74,7 +74,7 @@ export interface TestJobs {
   readonly driver: Driver;
   readonly orm: TestOrm;
   readonly jobs: Jobs;
-  readonly store: JobStore & JobQueries;
+  readonly store: Store;
   readonly clock: ManualClock;
 }
 

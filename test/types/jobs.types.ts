@@ -14,7 +14,6 @@ import {
   type JobPage,
   type JobSnapshot,
   type JobState,
-  type JobStore,
   type Logger,
   type MarkSucceededAnswer,
   type RecurringControl,
@@ -23,6 +22,7 @@ import {
   type RunNowAnswer,
   type StageResult,
 } from '../../src/index.ts';
+import type { JobStore } from '../../src/store/index.ts';
 import {
   coreOrm,
   makeJobs,

@@ -3,8 +3,6 @@ import type {
   AbortWhy,
   AttemptAbortedError,
   EventName,
-  ExecutorEnvironment,
-  ExecutorHost,
   ExecutorOptions,
   FailureReason,
   Health,
@@ -14,7 +12,9 @@ import type {
   JobState,
   TraceContext,
 } from '../../src/index.ts';
-import { EventStream, Executor, Jobs, MiddlewareError } from '../../src/index.ts';
+import type { ExecutorHost } from '../../src/store/index.ts';
+import { Executor, Jobs, MiddlewareError } from '../../src/index.ts';
+import { EventStream } from '../../src/store/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { makeJobs, pgOrm, sendInvoice, sendInvoiceV1, type CoreEntityManager, type PgEntityManager } from './hosts.ts';
 import { expectType } from './same-type.ts';
@@ -60,7 +60,7 @@ export function events(): void {
 
 export async function eventsOfAnExecutorOnAnyStore(
   host: Omit<ExecutorHost<undefined>, 'environment' | 'events'>,
-  environment: ExecutorEnvironment<undefined>,
+  environment: ExecutorHost<undefined>['environment'],
 ): Promise<void> {
   const events = new EventStream(host.logger);
   events.subscribe(({ event }) => void (event satisfies EventName));

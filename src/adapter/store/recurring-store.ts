@@ -11,7 +11,6 @@ import type {
   RecurringUpsert,
   Resumption,
 } from '../../core/contracts/recurring-store.ts';
-import type { RecurringBatchReads } from '../../core/contracts/store.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { refuseUnreadable } from '../../core/job/stored-fields.ts';
@@ -46,7 +45,7 @@ import { insertOrGet } from './inserts.ts';
 
 type RecurringStoreDeps = AuditDeps & Pick<StoreDeps, 'clock' | 'hints'>;
 
-export class MikroOrmRecurringStore implements RecurringStore, RecurringBatchReads {
+export class MikroOrmRecurringStore implements RecurringStore {
   readonly #deps: RecurringStoreDeps;
   readonly #audit: AuditTrail;
   readonly #clock: Clock;

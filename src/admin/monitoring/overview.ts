@@ -145,8 +145,7 @@ async function readFacts(
   const { lanes: listed, isMore } = await read(() => jobs.lanes(undefined, late));
   // The lanes come from the same skip scan as the executors' polls, so a fault that hides jobs from them hides them here.
   const dueBefore = microsOfMs(Math.max(0, nowMs - stalledAfterMs));
-  const overdue =
-    isMore || executors.length === 0 ? [] : ((await read(() => jobs.sampleDueJobs?.(dueBefore, late))) ?? []);
+  const overdue = isMore || executors.length === 0 ? [] : await read(() => jobs.sampleDueJobs(dueBefore, late));
   const lanes = withMissedJobs(listed, overdue);
   const settings = await read(() => queues.queueSettings());
   const withoutKeys: KeyFacts = { lagging: lanes, startable: lanes, problems: [] };

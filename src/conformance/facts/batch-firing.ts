@@ -1,8 +1,7 @@
 import { assert } from '../assert.ts';
-import type { FireAnswer, Firing } from '../../core/contracts/recurring-store.ts';
 import { jobOf, storedRecurring } from '../arrange.ts';
 import { aClaim, aFiring, keyOf } from '../builders.ts';
-import { fact, group, type FactContext } from '../fact.ts';
+import { fact, group } from '../fact.ts';
 
 const hour = 3_600_000_000;
 
@@ -19,7 +18,7 @@ export const batchFiring = group('Firing several at once', [
     await on.recurring.pauseRecurring(keyOf(jobs[3]!));
     const several = { ...aFiring(jobs[1]!, clock.now() - hour), occurrences: [clock.now() - hour, clock.now()] };
 
-    const answers = await fireBatch(on, [
+    const answers = await on.recurring.fireAll([
       aFiring(jobs[0]!, clock.now()),
       several,
       aFiring(jobs[2]!, clock.now() - hour),
@@ -57,31 +56,12 @@ export const batchFiring = group('Firing several at once', [
     const busy = await storedRecurring(on, clock.now() - hour, { overlap: 'skip' });
     const idle = await storedRecurring(on, clock.now(), { overlap: 'skip' });
     const queueing = await storedRecurring(on, clock.now() - hour);
-    await fireBatch(on, [aFiring(busy, clock.now() - hour), aFiring(queueing, clock.now() - hour)]);
+    await on.recurring.fireAll([aFiring(busy, clock.now() - hour), aFiring(queueing, clock.now() - hour)]);
 
-    assert.deepEqual(
-      await fireBatch(
-        on,
-        [busy, idle, queueing].map(job => aFiring(job, clock.now())),
-      ),
-      [
-        { won: true, created: 0 },
-        { won: true, created: 1 },
-        { won: true, created: 1 },
-      ],
-    );
+    assert.deepEqual(await on.recurring.fireAll([busy, idle, queueing].map(job => aFiring(job, clock.now()))), [
+      { won: true, created: 0 },
+      { won: true, created: 1 },
+      { won: true, created: 1 },
+    ]);
   }),
 ]);
-
-/** Uses the optional `fireAll()` if the store has it, otherwise one `fire()` call per firing. */
-async function fireBatch({ recurring }: FactContext, firings: readonly Firing[]): Promise<FireAnswer[]> {
-  if (recurring.fireAll !== undefined) {
-    return recurring.fireAll(firings);
-  }
-
-  const answers: FireAnswer[] = [];
-  for (const firing of firings) {
-    answers.push(await recurring.fire(firing));
-  }
-  return answers;
-}

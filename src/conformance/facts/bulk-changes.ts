@@ -13,19 +13,19 @@ const options = { actor: 'ann' };
 const cancel = { ...options, reason: 'too many' };
 const unknownKey: JobKey = { scope: '', id: 'nobody' };
 
-/** Each single-job call with its optional bulk variant. If a store lacks the bulk call, there is nothing to test. */
+/** Each single-job call with its bulk variant. */
 const calls = {
   cancel: {
     one: (store: Store, key: JobKey) => store.cancel(key, cancel),
-    many: (store: Store, keys: readonly JobKey[]) => store.cancelAll?.(keys, cancel),
+    many: (store: Store, keys: readonly JobKey[]) => store.cancelAll(keys, cancel),
   },
   retry: {
     one: async (store: Store, key: JobKey) => requeuedState(await store.retry(key, options)),
-    many: (store: Store, keys: readonly JobKey[]) => store.retryAll?.(keys, options),
+    many: (store: Store, keys: readonly JobKey[]) => store.retryAll(keys, options),
   },
   resurrection: {
     one: async (store: Store, key: JobKey) => requeuedState(await store.resurrect(key, options)),
-    many: (store: Store, keys: readonly JobKey[]) => store.resurrectAll?.(keys, options),
+    many: (store: Store, keys: readonly JobKey[]) => store.resurrectAll(keys, options),
   },
 };
 const names = Object.keys(calls) as Array<keyof typeof calls>;
@@ -38,10 +38,8 @@ export const bulkChanges = group('Changing many at once', [
 
       const answers = await calls[name].many(on.store, together);
 
-      if (answers !== undefined) {
-        assert.deepEqual(answers, await mapInOrder(alone, key => calls[name].one(on.store, key)));
-        assert.deepEqual(await snapshotsOf(on, together), await snapshotsOf(on, alone));
-      }
+      assert.deepEqual(answers, await mapInOrder(alone, key => calls[name].one(on.store, key)));
+      assert.deepEqual(await snapshotsOf(on, together), await snapshotsOf(on, alone));
     }),
   ),
 
@@ -50,11 +48,9 @@ export const bulkChanges = group('Changing many at once', [
     const child = await submitted(on, { after: parents });
     const grandchild = await submitted(on, { after: [child] });
 
-    const answers = await calls.cancel.many(on.store, parents.map(keyOf));
+    await calls.cancel.many(on.store, parents.map(keyOf));
 
-    if (answers !== undefined) {
-      assert.deepEqual(await statesOf(on, [child, grandchild]), ['cancelled', 'cancelled']);
-    }
+    assert.deepEqual(await statesOf(on, [child, grandchild]), ['cancelled', 'cancelled']);
   }),
 
   (['retry', 'resurrection'] as const).map(name =>
@@ -66,16 +62,14 @@ export const bulkChanges = group('Changing many at once', [
 
       const answers = await calls[name].many(on.store, [third, first, second].map(keyOf));
 
-      if (answers !== undefined) {
-        assert.deepEqual(answers, ['awaiting', 'queued', 'awaiting']);
-        assert.deepEqual(await statesOf(on, [first, second, third]), ['queued', 'awaiting', 'awaiting']);
-      }
+      assert.deepEqual(answers, ['awaiting', 'queued', 'awaiting']);
+      assert.deepEqual(await statesOf(on, [first, second, third]), ['queued', 'awaiting', 'awaiting']);
     }),
   ),
 
   names.map(name =>
     fact(`a ${name} of none does nothing`, async on => {
-      assert.deepEqual((await calls[name].many(on.store, [])) ?? [], []);
+      assert.deepEqual(await calls[name].many(on.store, []), []);
     }),
   ),
 
@@ -88,7 +82,7 @@ export const bulkChanges = group('Changing many at once', [
       calls.cancel.many(other!.store, [...keys].reverse()),
     ]);
 
-    assert.ok(answers.flat().every(answer => answer === undefined || answer === 'cancelled'));
+    assert.ok(answers.flat().every(answer => answer === 'cancelled'));
   }),
 ]);
 

@@ -37,12 +37,10 @@ export const counting = group('Counts', [
 
   fact('a count up to a number ends there, and says whether there are more', async on => {
     await on.store.submit([...someSubmissions(3, { scope: 'a' }), ...someSubmissions(3, { scope: 'b' })]);
-    const counted = async (upTo: number) => on.store.countUpTo?.({ scope: 'a', states: ['queued'] }, upTo);
+    const counted = async (upTo: number) => on.store.countUpTo({ scope: 'a', states: ['queued'] }, upTo);
 
-    if ((await counted(1)) !== undefined) {
-      assert.deepEqual(await counted(2), { count: 2, isMore: true });
-      assert.deepEqual(await counted(3), { count: 3, isMore: false });
-    }
+    assert.deepEqual(await counted(2), { count: 2, isMore: true });
+    assert.deepEqual(await counted(3), { count: 3, isMore: false });
   }),
 
   fact('jobs are counted by the reason why they ended', async on => {

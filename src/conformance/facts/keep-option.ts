@@ -4,10 +4,9 @@ import { aSubmission, failed, keyOf, rescheduled, succeeded } from '../builders.
 import { fact, group } from '../fact.ts';
 
 const plain = { resultRef: null };
-const needs = { needs: ['keep'] } as const;
 
 export const keepOption = group('What remains of a success', [
-  fact('nothing remains of a job that says so, and its identity is free', needs, async on => {
+  fact('nothing remains of a job that says so, and its identity is free', async on => {
     const attempt = await started(on, { keep: 'nothing' });
 
     await settled(on, succeeded(attempt, plain));
@@ -18,7 +17,7 @@ export const keepOption = group('What remains of a success', [
     assert.equal(again!.created, true);
   }),
 
-  fact('nothing remains of it either if it has reported progress', needs, async on => {
+  fact('nothing remains of it either if it has reported progress', async on => {
     const attempt = await started(on, { keep: 'nothing' });
     await on.store.progress([{ ...attempt, value: 50, message: 'half' }]);
 
@@ -27,7 +26,7 @@ export const keepOption = group('What remains of a success', [
     assert.equal(await on.store.get(keyOf(attempt)), null);
   }),
 
-  fact('a job without its attempt still tells of it', needs, async on => {
+  fact('a job without its attempt still tells of it', async on => {
     const attempt = await started(on, { keep: 'job' });
     const startedAt = on.clock.date();
     on.clock.advance(5000);
@@ -43,7 +42,7 @@ export const keepOption = group('What remains of a success', [
     });
   }),
 
-  fact('a job with a result remains', needs, async on => {
+  fact('a job with a result remains', async on => {
     const attempt = await started(on, { keep: 'nothing' });
 
     await settled(on, succeeded(attempt, { resultRef: 'mail/1' }));
@@ -51,7 +50,7 @@ export const keepOption = group('What remains of a success', [
     assertHas((await on.store.get(keyOf(attempt)))!, { state: 'succeeded', resultRef: 'mail/1' });
   }),
 
-  fact('a job that has failed remains, also when its retry has succeeded', needs, async on => {
+  fact('a job that has failed remains, also when its retry has succeeded', async on => {
     const first = await started(on, { keep: 'nothing' });
     await settled(on, rescheduled(first, on.clock.now()));
     const second = (await on.store.tryStart(keyOf(first), 'executor-1'))!;
@@ -63,7 +62,7 @@ export const keepOption = group('What remains of a success', [
     assertHas((await on.store.get(keyOf(other)))!, { state: 'failed' });
   }),
 
-  fact('no job can wait for one that will not remain', needs, async on => {
+  fact('no job can wait for one that will not remain', async on => {
     const parent = aSubmission({ keep: 'nothing' });
     const child = aSubmission({ after: [parent] });
 

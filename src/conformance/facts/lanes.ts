@@ -29,15 +29,13 @@ export const lanes = group('Lanes, where a store lists them', [
     const dueAt = on.clock.now() + minute * 1000;
     await settled(on, rescheduled(await startOf(on, await submitted(on, { queue: 'again' })), dueAt));
 
-    const list = await on.store.lanes?.();
+    const list = await on.store.lanes();
 
-    if (list !== undefined) {
-      const waiting = list.lanes.filter(({ queue }) => queue !== 'default');
-      assert.deepEqual(
-        waiting.map(({ queue, due, scheduled, firstDueAt }) => [queue, due, scheduled, firstDueAt.getTime()]),
-        [['again', 0, 1, dueAt / 1000]],
-      );
-    }
+    const waiting = list.lanes.filter(({ queue }) => queue !== 'default');
+    assert.deepEqual(
+      waiting.map(({ queue, due, scheduled, firstDueAt }) => [queue, due, scheduled, firstDueAt.getTime()]),
+      [['again', 0, 1, dueAt / 1000]],
+    );
   }),
 
   fact('as many jobs are counted before a job as a claim starts before it', async on => {
@@ -56,20 +54,18 @@ export const lanes = group('Lanes, where a store lists them', [
     on.clock.advance(1000);
     const isMail = ({ name }: { readonly name: string }) => name === 'mail.send';
 
-    if (on.store.countBefore !== undefined) {
-      const counts = [];
-      for (const job of inOrder) {
-        counts.push(await on.store.countBefore(keyOf(job), isMail, 4));
-      }
-
-      assert.deepEqual(
-        counts,
-        inOrder.map((_, index) => ({ count: Math.min(index, 4), isMore: index > 4 })),
-      );
-      const { attempts } = await on.store.claim(aClaim());
-      assert.deepEqual(attempts.map(keyOf), inOrder.map(keyOf));
-      assert.deepEqual(await on.store.countBefore(keyOf(inOrder[6]!), isMail, 4), { count: 0, isMore: false });
+    const counts = [];
+    for (const job of inOrder) {
+      counts.push(await on.store.countBefore(keyOf(job), isMail, 4));
     }
+
+    assert.deepEqual(
+      counts,
+      inOrder.map((_, index) => ({ count: Math.min(index, 4), isMore: index > 4 })),
+    );
+    const { attempts } = await on.store.claim(aClaim());
+    assert.deepEqual(attempts.map(keyOf), inOrder.map(keyOf));
+    assert.deepEqual(await on.store.countBefore(keyOf(inOrder[6]!), isMail, 4), { count: 0, isMore: false });
   }),
 
   fact('parents that have not succeeded are named, with their states', async on => {
@@ -81,22 +77,18 @@ export const lanes = group('Lanes, where a store lists them', [
     ];
     const child = await submitted(on, { after: parents });
 
-    const awaited = await on.store.awaitedParents?.(child);
+    const awaited = await on.store.awaitedParents(child);
 
-    if (awaited !== undefined) {
-      assert.deepEqual(awaited, [
-        { id: 'a', state: 'queued' },
-        { id: 'b', state: 'queued' },
-        { id: 'c', state: 'interrupted' },
-      ]);
-      assert.deepEqual(await on.store.awaitedParents?.(parents[0]!), []);
-    }
+    assert.deepEqual(awaited, [
+      { id: 'a', state: 'queued' },
+      { id: 'b', state: 'queued' },
+      { id: 'c', state: 'interrupted' },
+    ]);
+    assert.deepEqual(await on.store.awaitedParents(parents[0]!), []);
   }),
 ]);
 
 async function isListed({ store }: FactContext, lanes: readonly object[]): Promise<void> {
-  const list = await store.lanes?.();
-  if (list !== undefined) {
-    assert.deepEqual(list, { lanes, isMore: false });
-  }
+  const list = await store.lanes();
+  assert.deepEqual(list, { lanes, isMore: false });
 }

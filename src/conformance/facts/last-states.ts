@@ -39,17 +39,15 @@ export const lastStates = group('The last job of a recurring job', [
     const made = await on.recurring.runRecurringNow(keyOf(jobs[1]!));
 
     const listed: RecurringJob[] = [];
-    for (let page = await on.recurring.pageOfRecurring?.(null, 2); (page?.length ?? 0) > 0;) {
-      listed.push(...page!);
-      page = await on.recurring.pageOfRecurring!(listed.at(-1)!, 2);
+    for (let page = await on.recurring.pageOfRecurring(null, 2); page.length > 0;) {
+      listed.push(...page);
+      page = await on.recurring.pageOfRecurring(listed.at(-1)!, 2);
     }
 
-    if (on.recurring.pageOfRecurring !== undefined) {
-      assert.deepEqual(listed.map(({ scope }) => scope).sort(), ['', 'a', 'b']);
-      assert.ok(
-        listed.every(({ scope, lastJobId: last = null }) => last === null || (scope === 'a' && last === made!.id)),
-      );
-    }
+    assert.deepEqual(listed.map(({ scope }) => scope).sort(), ['', 'a', 'b']);
+    assert.ok(
+      listed.every(({ scope, lastJobId: last = null }) => last === null || (scope === 'a' && last === made!.id)),
+    );
   }),
 
   fact('a recurring job of the same id in another scope has a last state of its own', async on => {

@@ -10,23 +10,21 @@ export const repairs = group('Repairing jobs that wait', [
   fact('a queued job is claimed as it was repaired, and keeps its identity and unique key', async on => {
     const job = await submitted(on, { uniqueKey: 'mail' });
 
-    if (on.store.repair !== undefined) {
-      assert.equal(await on.store.repair(keyOf(job), { repair, queue: 'slow', priority: 3 }), 'repaired');
+    assert.equal(await on.store.repair(keyOf(job), { repair, queue: 'slow', priority: 3 }), 'repaired');
 
-      assertHas(only(await on.store.submit([job])), { matched: 'identity' });
-      assertHas(only(await on.store.submit([aSubmission({ uniqueKey: 'mail' })])), { matched: 'uniqueKey' });
-      const { attempts } = await on.store.claim(aClaim({ queues: ['slow'] }));
-      assertHas(only(attempts), { id: job.id, payload: repair.payload });
-    }
+    assertHas(only(await on.store.submit([job])), { matched: 'identity' });
+    assertHas(only(await on.store.submit([aSubmission({ uniqueKey: 'mail' })])), { matched: 'uniqueKey' });
+    const { attempts } = await on.store.claim(aClaim({ queues: ['slow'] }));
+    assertHas(only(attempts), { id: job.id, payload: repair.payload });
   }),
 
   fact('a repair changes nothing else of a job that waits, and nothing of any other', async on => {
-    for (const state of on.store.repair === undefined ? [] : jobStates) {
+    for (const state of jobStates) {
       const key = await aJobIn(on, state);
       const before = await jobOf(on, key);
       const waits = state === 'queued' || state === 'awaiting';
 
-      assert.equal(await on.store.repair!(key, { priority: 3, actor: 'ann' }), waits ? 'repaired' : 'not_waiting');
+      assert.equal(await on.store.repair(key, { priority: 3, actor: 'ann' }), waits ? 'repaired' : 'not_waiting');
 
       const changes = { priority: 3, changedBy: 'ann', revision: before.revision + 1 };
       assert.deepEqual(await jobOf(on, key), { ...before, ...(waits && changes) });
@@ -36,9 +34,7 @@ export const repairs = group('Repairing jobs that wait', [
   fact('a waiting job refuses the payload of another version', async on => {
     const key = await aJobIn(on, 'queued');
 
-    if (on.store.repair !== undefined) {
-      const how = { repair: { ...repair, version: 'other' } };
-      await assertUnchanged(on, key, () => assertRejects(() => on.store.repair!(key, how), 'REPAIR_MISMATCH'));
-    }
+    const how = { repair: { ...repair, version: 'other' } };
+    await assertUnchanged(on, key, () => assertRejects(() => on.store.repair(key, how), 'REPAIR_MISMATCH'));
   }),
 ]);

@@ -17,13 +17,11 @@ export const requeueingDependents = group('Bringing jobs back with their childre
 
         const family = await requeueWithChildren(on, first!, { budget, actor: 'ann' });
 
-        if (family !== undefined) {
-          assert.equal(family.answer, 'queued');
-          assert.deepEqual(byId(family.children), byId([second!, third!].map(key => ({ ...key, state: 'awaiting' }))));
-          assert.deepEqual(await statesOf(on, [first!, second!, third!]), ['queued', 'awaiting', 'awaiting']);
-          assertHas(await jobOf(on, third!), { failureReason: null, finishedAt: null, changedBy: 'ann' });
-          assertHas(await jobOf(on, first!), { attemptLimit: budget === 'rest' ? 10 : 11 });
-        }
+        assert.equal(family.answer, 'queued');
+        assert.deepEqual(byId(family.children), byId([second!, third!].map(key => ({ ...key, state: 'awaiting' }))));
+        assert.deepEqual(await statesOf(on, [first!, second!, third!]), ['queued', 'awaiting', 'awaiting']);
+        assertHas(await jobOf(on, third!), { failureReason: null, finishedAt: null, changedBy: 'ann' });
+        assertHas(await jobOf(on, first!), { attemptLimit: budget === 'rest' ? 10 : 11 });
       },
     ),
   ),
@@ -31,11 +29,11 @@ export const requeueingDependents = group('Bringing jobs back with their childre
   fact('what comes back with its parent runs when that one has succeeded', async on => {
     const [first, second, third] = await aFailedChain(on);
 
-    if ((await requeueWithChildren(on, first!, { budget: 'rest' })) !== undefined) {
-      await settled(on, succeeded(await startOf(on, first!)));
-      await settled(on, succeeded(await startOf(on, second!)));
-      assert.deepEqual(await statesOf(on, [second!, third!]), ['succeeded', 'queued']);
-    }
+    await requeueWithChildren(on, first!, { budget: 'rest' });
+
+    await settled(on, succeeded(await startOf(on, first!)));
+    await settled(on, succeeded(await startOf(on, second!)));
+    assert.deepEqual(await statesOf(on, [second!, third!]), ['succeeded', 'queued']);
   }),
 
   fact('a child that a person has cancelled stays so, with what waits for it', async on => {
@@ -48,10 +46,8 @@ export const requeueingDependents = group('Bringing jobs back with their childre
 
     const family = await requeueWithChildren(on, parent, { budget: 'fresh' });
 
-    if (family !== undefined) {
-      assert.deepEqual(idsOf(family.children), [other.id]);
-      assert.deepEqual(await statesOf(on, [withdrawn, below, other]), ['cancelled', 'cancelled', 'awaiting']);
-    }
+    assert.deepEqual(idsOf(family.children), [other.id]);
+    assert.deepEqual(await statesOf(on, [withdrawn, below, other]), ['cancelled', 'cancelled', 'awaiting']);
   }),
 
   fact('what also waits for another job that ended in vain stays cancelled, until that one comes back', async on => {
@@ -65,12 +61,10 @@ export const requeueingDependents = group('Bringing jobs back with their childre
 
     const family = await requeueWithChildren(on, one, { budget: 'rest' });
 
-    if (family !== undefined) {
-      assert.deepEqual(idsOf(family.children), [between.id]);
-      assert.deepEqual(await statesOf(on, all), ['awaiting', 'cancelled', 'cancelled']);
-      await requeueWithChildren(on, other, { budget: 'rest' });
-      assert.deepEqual(await statesOf(on, all), ['awaiting', 'awaiting', 'awaiting']);
-    }
+    assert.deepEqual(idsOf(family.children), [between.id]);
+    assert.deepEqual(await statesOf(on, all), ['awaiting', 'cancelled', 'cancelled']);
+    await requeueWithChildren(on, other, { budget: 'rest' });
+    assert.deepEqual(await statesOf(on, all), ['awaiting', 'awaiting', 'awaiting']);
   }),
 
   fact('the children come back, too, when the job is back already or has succeeded', async on => {
@@ -82,12 +76,10 @@ export const requeueingDependents = group('Bringing jobs back with their childre
 
     const family = await requeueWithChildren(on, done!, { budget: 'fresh' });
 
-    if (family !== undefined) {
-      assert.deepEqual([again!.answer, again!.children.length], ['not_finished', 2]);
-      assert.deepEqual(await statesOf(on, [second!, third!]), ['awaiting', 'awaiting']);
-      assert.equal(family.answer, 'succeeded');
-      assertHas(await jobOf(on, child!), { state: 'queued', nextRunAt: on.clock.date() });
-    }
+    assert.deepEqual([again!.answer, again!.children.length], ['not_finished', 2]);
+    assert.deepEqual(await statesOf(on, [second!, third!]), ['awaiting', 'awaiting']);
+    assert.equal(family.answer, 'succeeded');
+    assertHas(await jobOf(on, child!), { state: 'queued', nextRunAt: on.clock.date() });
   }),
 
   fact('nothing comes back with a job that has no starts left, or that is not there', async on => {
@@ -97,14 +89,12 @@ export const requeueingDependents = group('Bringing jobs back with their childre
 
     const family = await requeueWithChildren(on, spent, { budget: 'rest' });
 
-    if (family !== undefined) {
-      assert.deepEqual(family, { answer: 'no_starts_left', children: [] });
-      assert.deepEqual(await requeueWithChildren(on, { scope: '', id: 'nobody' }, { budget: 'fresh' }), {
-        answer: 'not_found',
-        children: [],
-      });
-      assert.deepEqual(await statesOf(on, [spent, child]), ['failed', 'cancelled']);
-    }
+    assert.deepEqual(family, { answer: 'no_starts_left', children: [] });
+    assert.deepEqual(await requeueWithChildren(on, { scope: '', id: 'nobody' }, { budget: 'fresh' }), {
+      answer: 'not_found',
+      children: [],
+    });
+    assert.deepEqual(await statesOf(on, [spent, child]), ['failed', 'cancelled']);
   }),
 
   fact('a child that is to start later keeps its time', async on => {
@@ -113,32 +103,28 @@ export const requeueingDependents = group('Bringing jobs back with their childre
     const child = await submitted(on, { after: [keyOf(parent)], notBefore });
     await settled(on, failed(parent));
 
-    if ((await requeueWithChildren(on, parent, { budget: 'rest' })) !== undefined) {
-      assertHas(await jobOf(on, child), { nextRunAt: notBefore });
-    }
+    await requeueWithChildren(on, parent, { budget: 'rest' });
+
+    assertHas(await jobOf(on, child), { nextRunAt: notBefore });
   }),
 
   fact('the children that were cancelled because of a parent are counted while they are', async on => {
     const [first, second] = await aFailedChain(on);
 
-    if (on.store.cancelledChildren !== undefined) {
-      assert.equal(await on.store.cancelledChildren(first!), 1);
-      await on.store.retry(first!, {});
-      await on.store.retry(second!, {});
-      assert.equal(await on.store.cancelledChildren(first!), 0);
-      await on.store.cancel(second!, {});
-      assert.equal(await on.store.cancelledChildren(first!), 0);
-    }
+    assert.equal(await on.store.cancelledChildren(first!), 1);
+    await on.store.retry(first!, {});
+    await on.store.retry(second!, {});
+    assert.equal(await on.store.cancelledChildren(first!), 0);
+    await on.store.cancel(second!, {});
+    assert.equal(await on.store.cancelledChildren(first!), 0);
   }),
 
   fact('of several jobs, those are parents that another one of their scope has waited for', async on => {
     const [first, second, third] = await aFailedChain(on);
 
-    if (on.store.areParents !== undefined) {
-      const answers = await on.store.areParents([third!, first!, { scope: 'another', id: first!.id }, second!]);
-      assert.deepEqual(answers, [false, true, false, true]);
-      assert.deepEqual(await on.store.areParents([]), []);
-    }
+    const answers = await on.store.areParents([third!, first!, { scope: 'another', id: first!.id }, second!]);
+    assert.deepEqual(answers, [false, true, false, true]);
+    assert.deepEqual(await on.store.areParents([]), []);
   }),
 ]);
 
@@ -152,9 +138,8 @@ async function aFailedChain(on: FactContext): Promise<JobKey[]> {
   return [first, second, third].map(keyOf);
 }
 
-/** Returns undefined if the store lacks the optional `returnFamily()`, in which case there is nothing to test. */
 async function requeueWithChildren({ store }: FactContext, key: JobKey, options: FamilyReturn) {
-  return store.returnFamily?.(keyOf(key), options);
+  return store.returnFamily(keyOf(key), options);
 }
 
 function byId(children: ReadonlyArray<{ readonly id: string }>): unknown[] {

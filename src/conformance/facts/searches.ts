@@ -9,16 +9,14 @@ export const searches = group('Searches, where a store has them', [
     const job = { id: '77:charge', metadata: { orderId: '77' }, payload: { note: '100% "tea"' }, uniqueKey: 'card_1' };
     await submitted(on, job);
     await submitted(on, { id: '7:charge', metadata: { orderId: '7' }, payload: { note: '100 tea' } });
-    const found = async (filter: JobFilter) => (await searched(on, filter, 'created'))?.join();
+    const found = async (filter: JobFilter) => (await searched(on, filter, 'created')).join();
 
-    if ((await found({})) !== undefined) {
       for (const filter of [{ ids: ['77:charge', 'x'] }, { idPrefix: '77' }, { metadata: { orderId: '77' } }, { text: '100%' }, { text: '"tea"' }, { text: 'card_' }]) {
         assert.deepEqual([filter, await found(filter)], [filter, '77:charge']);
       }
       for (const filter of [{ ids: [] }, { idPrefix: '%' }, { metadata: { orderId: '77', a: 'b' } }, { text: 't_a' }, { text: '77', textIn: ['error'] as const }]) {
         assert.deepEqual([filter, await found(filter)], [filter, '']);
       }
-    }
   }), // prettier-ignore
 
   fact('jobs are found by when they were created, ended or are due, in pages that miss none', async on => {
@@ -45,33 +43,28 @@ export const searches = group('Searches, where a store has them', [
   fact('a job is found by its id in every scope', async on => {
     await on.store.submit([...['a', 'b'].map(scope => aSubmission({ id: 'wanted', scope })), ...someSubmissions(2)]);
 
-    const found = await on.store.find?.('wanted');
+    const found = await on.store.find('wanted');
 
-    assert.deepEqual(found?.map(({ scope }) => scope).sort() ?? ['a', 'b'], ['a', 'b']);
+    assert.deepEqual(found.map(({ scope }) => scope).sort(), ['a', 'b']);
   }),
 
   fact('a family has the parents and children of a job, and who waits for whom', async on => {
     const parent = aSubmission({ id: 'parent' });
     await on.store.submit([parent, aSubmission({ id: 'child', after: [parent] }), aSubmission({ id: 'other' })]);
 
-    const family = await on.store.family?.(keyOf(parent), 10);
+    const family = await on.store.family(keyOf(parent), 10);
 
-    if (family !== undefined) {
-      assert.deepEqual(idsOf(family.jobs), ['parent', 'child']);
-      assert.deepEqual([family.edges, family.isMore], [[{ parentId: 'parent', childId: 'child' }], false]);
-    }
+    assert.deepEqual(idsOf(family.jobs), ['parent', 'child']);
+    assert.deepEqual([family.edges, family.isMore], [[{ parentId: 'parent', childId: 'child' }], false]);
   }),
 ]);
 
-/** Collects the ids from all pages, with one job per page. Returns undefined if the store has no `search()`. */
-async function searched({ store }: FactContext, filter: JobFilter, order: JobOrder): Promise<string[] | undefined> {
+/** Collects the ids from all pages, with one job per page. */
+async function searched({ store }: FactContext, filter: JobFilter, order: JobOrder): Promise<string[]> {
   const ids: string[] = [];
 
   for (let after: SearchPosition | null = null, isMore = true; isMore;) {
-    const page: SearchAnswer | undefined = await store.search?.(filter, { order, after, limit: 1, examine: null });
-    if (page === undefined) {
-      return undefined;
-    }
+    const page: SearchAnswer = await store.search(filter, { order, after, limit: 1, examine: null });
     ids.push(...idsOf(page.jobs));
     after = page.next;
     isMore = after !== null;

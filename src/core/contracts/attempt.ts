@@ -33,7 +33,7 @@ export interface Attempt extends AttemptRef, StoredOptions {
   readonly scheduledFor: Micros;
   readonly metadata: Readonly<Record<string, string>>;
   /**
-   * What the job is about, such as `order:42`. Absent unless it has a subject. A custom store must copy it from the
+   * What the job is about, such as `order:42`. Absent unless it has a subject. A store must copy it from the
    * submission, or handlers don't get it.
    */
   readonly subject?: string;

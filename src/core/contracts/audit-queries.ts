@@ -86,18 +86,17 @@ export interface BulkCall {
 }
 
 /**
- * The audit trail. A call that changes something records its `actor` in the same transaction. All methods are optional:
- * a store without them has no audit trail.
+ * The audit trail. A call that changes something records its `actor` in the same transaction.
  */
 export interface AuditQueries {
   /**
-   * Records a bulk call before it changes anything. Returns the `callId` of its changes, or null if it wasn't recorded.
+   * Records a bulk call before it changes anything. Returns the `callId` of its changes, or null without an actor.
    */
-  noteCall?(call: BulkCall): Promise<string | null>;
+  noteCall(call: BulkCall): Promise<string | null>;
   /** Lists entries, newest first. Scans a bounded number of entries for any filter. `page.after` is an entry id. */
-  audit?(filter: AuditFilter, page: { readonly after: string | null; readonly limit: number }): Promise<AuditAnswer>;
+  audit(filter: AuditFilter, page: { readonly after: string | null; readonly limit: number }): Promise<AuditAnswer>;
   /** Deletes at most `limit` entries older than `before`, and returns how many it deleted. */
-  pruneAudit?(before: Micros, limit: number): Promise<number>;
+  pruneAudit(before: Micros, limit: number): Promise<number>;
 }
 
 /** A page of the audit trail, as a store returns it. */

@@ -11,7 +11,7 @@ export interface DueLane {
   readonly count: number;
 }
 
-/** A `DueLane` with what the built-in stores add to it. The public type, which custom stores use, is frozen. */
+/** A `DueLane` with what a notification can add to it. */
 export interface NotifiedLane extends DueLane {
   /** None of the jobs was due earlier, so a claim can skip the index entries before this time. */
   readonly since?: Micros;

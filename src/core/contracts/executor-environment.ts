@@ -34,7 +34,7 @@ export interface ExecutorEnvironment<Em> {
     readonly hasLimits: boolean;
     readonly hasSteps?: boolean;
     readonly hasExpiry?: boolean;
-    /** @internal Whether one has `onCancel`. */
+    /** Whether one has `onCancel`. */
     readonly hasCancelJobs?: boolean;
   }): Promise<{ readonly connections: number | null }>;
 

@@ -29,11 +29,11 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
    */
   backlog(late?: AbortSignal): Promise<Backlog[]>;
   /** Counts the children of a job that are cancelled because of a parent. */
-  cancelledChildren?(key: JobKey): Promise<number>;
+  cancelledChildren(key: JobKey): Promise<number>;
   /**
    * Returns, for up to a few hundred jobs, whether each has children. It saves a `cancelledChildren` call for each job.
    */
-  areParents?(keys: readonly JobKey[]): Promise<boolean[]>;
+  areParents(keys: readonly JobKey[]): Promise<boolean[]>;
   /**
    * Lists executors, most recently started first. Includes stopped and `lapsed` ones (declared dead after their lease
    * expired) unless `onlyActive` is true.
@@ -109,7 +109,7 @@ export interface ExecutorSnapshot {
   readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** The ids of the recurring jobs that its `@HandleJob` decorators declare. Absent if there are none. */
   readonly schedules?: readonly string[];
-  /** Its `retention` in milliseconds; null means forever. Absent for an executor of a version before 1.2. */
+  /** Its `retention` in milliseconds; null means forever. Absent in a row that a version before 1.2 has left. */
   readonly retentionMs?: Readonly<Record<FinishedState | 'audit', number | null>>;
   /** How many jobs it is running. */
   readonly running: number;
@@ -171,20 +171,19 @@ export const searchedTexts = ['id', 'uniqueKey', 'metadata', 'error', 'payload']
 export type SearchedText = (typeof searchedTexts)[number];
 
 /**
- * Queries for operators whose cost barely depends on the number of stored jobs. All methods are optional: executors
- * never call them.
+ * Queries for operators whose cost barely depends on the number of stored jobs.
  */
 export interface OperatorQueries {
   /** Lists matching jobs in the given order, from a cursor. Each statement scans a bounded number of jobs. */
-  search?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
+  search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
   /** Like `search`, with fewer fields, for calls that aggregate many jobs, such as the grouping of failed jobs. */
-  searchBriefly?(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
+  searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
   /** Returns the jobs with this id in any scope, most recently created first. */
-  find?(id: string): Promise<JobSnapshot[]>;
+  find(id: string): Promise<JobSnapshot[]>;
   /** A job with its payload; null if there is none. */
-  details?(key: JobKey): Promise<JobDetails | null>;
+  details(key: JobKey): Promise<JobDetails | null>;
   /** Returns the job's dependency graph; empty if the job is unknown. */
-  family?(key: JobKey, limit: number): Promise<JobFamily>;
+  family(key: JobKey, limit: number): Promise<JobFamily>;
 }
 
 /**
@@ -235,8 +234,7 @@ export interface SearchPosition {
 }
 
 /**
- * Bounded queries for queue depth and for why a job is waiting. All methods are optional: without them an executor
- * reads every queued job instead.
+ * Bounded queries for queue depth and for why a job is waiting.
  */
 export interface LaneQueries {
   /**
@@ -246,22 +244,22 @@ export interface LaneQueries {
    * @default all
    * @param late aborted when the caller has stopped waiting; a store may then stop and reject
    */
-  lanes?(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
+  lanes(isAsked?: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean, late?: AbortSignal): Promise<LaneList>;
   /** Counts, up to `upTo`, the running jobs whose executor was declared dead, has stopped or was deleted. */
-  countOrphans?(upTo: number): Promise<number>;
+  countOrphans(upTo: number): Promise<number>;
   /** Counts matching jobs up to `upTo`. Scans a bounded number of jobs for any filter. */
-  countUpTo?(filter: JobFilter, upTo: number): Promise<BoundedCount>;
+  countUpTo(filter: JobFilter, upTo: number): Promise<BoundedCount>;
   /**
    * Counts the due jobs that executors would claim before this one, in the lanes for which `isCounted` is true; 0 if it
    * isn't queued.
    */
-  countBefore?(
+  countBefore(
     key: JobKey,
     isCounted: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
     upTo: number,
   ): Promise<BoundedCount>;
   /** The parents of a job that haven't succeeded, sorted by id. */
-  awaitedParents?(key: JobKey): Promise<AwaitedParent[]>;
+  awaitedParents(key: JobKey): Promise<AwaitedParent[]>;
 }
 
 /** The queued jobs of one queue and definition. */

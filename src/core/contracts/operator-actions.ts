@@ -48,12 +48,11 @@ export type RunNowAnswer = 'due' | 'not_queued' | 'not_found';
 
 export interface Repairs {
   /**
-   * Changes a queued or awaiting job in place, keeping its state, due time, attempts and unique key. Optional:
-   * executors never call it.
+   * Changes a queued or awaiting job in place, keeping its state, due time, attempts and unique key.
    *
    * @throws RepairMismatchError if the payload belongs to another definition or version
    */
-  repair?(key: JobKey, how: Repair): Promise<RepairAnswer>;
+  repair(key: JobKey, how: Repair): Promise<RepairAnswer>;
 }
 
 /** The changes that an operator makes with `repair()` to a waiting job, or with `resurrect()` to a finished one. */
@@ -71,8 +70,7 @@ export type RepairAnswer = 'repaired' | 'not_waiting' | 'not_found';
 export type Resurrection = Repair;
 
 /**
- * A filter that a job must still match when an operator's call, such as `cancel`, changes it. Only the library's own
- * stores are given one, so a custom store can ignore it.
+ * A filter that a job must still match when an operator's call, such as `cancel`, changes it.
  */
 export interface Conditional {
   /** Evaluated atomically with the write. A job that doesn't match is left unchanged and treated as not found. */
@@ -80,24 +78,21 @@ export interface Conditional {
 }
 
 /**
- * Operations on many jobs in few statements. A call has up to a few hundred keys. All are optional: executors never
- * call them. Results are returned in the order of the keys, and each job is changed independently.
+ * Operations on many jobs in few statements. A call has up to a few hundred keys.
+ * Results are returned in the order of the keys, and each job is changed independently.
  */
 export interface BulkChanges {
   /** Like `JobStore.cancel`, for each job. */
-  cancelAll?(
-    keys: readonly JobKey[],
-    how: { readonly reason?: string } & DoneBy & Conditional,
-  ): Promise<CancelAnswer[]>;
+  cancelAll(keys: readonly JobKey[], how: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer[]>;
 
   /**
    * Like `JobStore.retry`, due now. A job whose parent is requeued by the same call can be requeued too, whatever the
    * order of the keys.
    */
-  retryAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
+  retryAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /** Like `retryAll`, but grants new attempts, as `JobStore.resurrect` does. */
-  resurrectAll?(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
+  resurrectAll(keys: readonly JobKey[], how: DoneBy & Conditional): Promise<ReturnAnswer[]>;
 
   /**
    * Like `retry` or `resurrect`, and in the same transaction requeues, with the same `budget` of attempts, all
@@ -107,7 +102,7 @@ export interface BulkChanges {
    * descendant without attempts left stays as it is. One whose `nextRunAt` has passed is due now, and its `retryUntil`
    * moves by the same time. If `how` has a `repair` and the job itself isn't requeued, nothing changes.
    */
-  returnFamily?(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
+  returnFamily(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
 }
 
 /**

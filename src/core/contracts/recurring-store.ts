@@ -54,7 +54,7 @@ export type RecurringUpsert = Omit<
   'lastFireAt' | 'isPaused' | 'lastState' | 'lastJobId' | 'unreadable'
 > & {
   /**
-   * @internal The schedule's latest occurrence up to now. If an unpaused recurring job has been due since then or
+   * The schedule's latest occurrence up to now. If an unpaused recurring job has been due since then or
    * longer, that occurrence hasn't fired, so the stored `nextFireAt` stays even though the schedule changed.
    */
   readonly previousFireAt?: Micros | null;
@@ -68,7 +68,7 @@ export interface Firing {
   readonly next: Micros | null;
   /** The occurrences that get a job, earliest first; empty to skip them. */
   readonly occurrences: readonly Micros[];
-  /** @internal The schedule from which `next` was computed. It is compared too, because an edit can keep `expected`. */
+  /** The schedule from which `next` was computed. It is compared too, because an edit can keep `expected`. */
   readonly schedule?: Pick<RecurringJob, 'cron' | 'timeZone'>;
 }
 
@@ -100,10 +100,13 @@ export interface RecurringStore {
   /** Atomically upserts these recurring jobs and removes all others of the scope. Returns the removed ids. */
   replaceRecurring(scope: string, jobs: readonly RecurringUpsert[]): Promise<string[]>;
   getRecurring(key: JobKey): Promise<RecurringJob | null>;
+  /** Returns those of the recurring jobs that exist, in no particular order. It may omit their last job. */
+  recurringWithIds(scope: string, ids: readonly string[]): Promise<RecurringJob[]>;
+
   /** Ordered by next occurrence, then id; those without a next occurrence come last. */
   listRecurring(scope: string): Promise<RecurringJob[]>;
-  /** Lists the recurring jobs of all scopes in a stable order, starting after `after`. Executors never call it. */
-  pageOfRecurring?(after: JobKey | null, limit: number): Promise<RecurringJob[]>;
+  /** Lists the recurring jobs of all scopes in a stable order, starting after `after`. */
+  pageOfRecurring(after: JobKey | null, limit: number): Promise<RecurringJob[]>;
   /** Leaves the jobs that it already created. Returns false if the key is unknown. */
   removeRecurring(key: JobKey, by?: DoneBy): Promise<boolean>;
   /** A paused recurring job doesn't fire. Returns false if the key is unknown. */
@@ -132,20 +135,20 @@ export interface RecurringStore {
   fire(firing: Firing): Promise<FireAnswer>;
   /**
    * Like `fire`, for several recurring jobs in one transaction, with results in the same order. Each `expected` is
-   * compared independently; if the call rejects, nothing was stored. Without it, executors call `fire` for each. Lock
-   * the recurring jobs in a fixed order, because several executors fire them concurrently.
+   * compared independently; if the call rejects, nothing was stored. Lock the
+   * recurring jobs in a fixed order, because several executors fire them concurrently.
    */
-  fireAll?(firings: readonly Firing[]): Promise<FireAnswer[]>;
+  fireAll(firings: readonly Firing[]): Promise<FireAnswer[]>;
   /**
-   * Returns each cron expression and time zone of the unpaused recurring jobs, with its latest `nextFireAt`. Without
-   * this and `putBack`, occurrences that a fast clock advanced too far aren't corrected.
+   * Returns each cron expression and time zone of the unpaused recurring jobs, with its latest `nextFireAt`. With
+   * `putBack`, it corrects occurrences that a fast clock advanced too far.
    */
-  farthest?(): Promise<Array<Pick<RecurringJob, 'cron' | 'timeZone'> & { readonly nextFireAt: Micros }>>;
+  farthest(): Promise<Array<Pick<RecurringJob, 'cron' | 'timeZone'> & { readonly nextFireAt: Micros }>>;
   /**
    * Rewinds the next occurrence of the schedule's unpaused recurring jobs. Skips those whose creation time is in the
    * future, because then it is the caller's clock that is behind. Returns how many it changed.
    */
-  putBack?(schedule: PutBack): Promise<number>;
+  putBack(schedule: PutBack): Promise<number>;
   /**
    * Creates one job now, or with overlap `skip` returns the active one. Keeps the schedule. Null if the key is unknown.
    *

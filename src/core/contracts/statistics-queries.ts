@@ -57,14 +57,14 @@ export interface PeriodCounts {
 /** The counters of one definition in one queue; with nulls, the sum of the definitions beyond the first 100. */
 export type DefinitionCounts = AttemptCounts & Pick<DefinitionNumbers, 'queue' | 'name' | 'version'>;
 
-/** Storage for executor statistics. All methods are optional: a store without them keeps no statistics. */
+/** Storage for executor statistics. */
 export interface StatisticsQueries {
   /** Stores the counters, replacing those of the same executor and period. */
-  writeStatistics?(counts: PeriodCounts): Promise<void>;
+  writeStatistics(counts: PeriodCounts): Promise<void>;
   /** Returns the counters from `from` (inclusive) to `before` (exclusive), in no guaranteed order. */
-  statistics?(from: Micros, before: Micros): Promise<PeriodCounts[]>;
-  /** Deletes the counters of periods before this time. A store that applies `limit` returns how many it deleted. */
-  pruneStatistics?(before: Micros, limit?: number): Promise<number | void>;
+  statistics(from: Micros, before: Micros): Promise<PeriodCounts[]>;
+  /** Deletes at most `limit` stored counters of periods before this time, and returns how many it deleted. */
+  pruneStatistics(before: Micros, limit?: number): Promise<number>;
 }
 
 /** A duration histogram: counts by bucket index. Bucket 0 is below 1 ms; each further bucket is √2 times as wide. */

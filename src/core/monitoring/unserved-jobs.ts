@@ -1,4 +1,4 @@
-import type { ExecutorStore } from '../contracts/executor-contract.ts';
+import type { Store } from '../contracts/store.ts';
 import type { ExecutorSnapshot, Lane } from '../contracts/job-queries.ts';
 
 /** Queued jobs that no active executor handles, because of their definition or queue. */
@@ -12,11 +12,11 @@ export interface UnknownJobs {
   readonly isMore?: boolean;
 }
 
-type Store = Pick<ExecutorStore, 'counts' | 'executors' | 'lanes'>;
+type Queries = Pick<Store, 'counts' | 'executors' | 'lanes'>;
 
 /** @param isAsked definitions for which it returns false are left out, which saves counting their jobs */
 export async function unservedJobs(
-  store: Store,
+  store: Queries,
   isAsked: (definition: Pick<UnknownJobs, 'name' | 'version'>) => boolean = () => true,
 ): Promise<UnknownJobs[]> {
   const executors = await store.executors({ onlyActive: true, skipsRunning: true });
@@ -40,7 +40,7 @@ export function serves(
 
 /** @param isAsked lanes (combinations of queue and definition) for which it returns false needn't be counted */
 async function queuedJobs(
-  store: Store,
+  store: Queries,
   isAsked: (lane: Pick<Lane, 'queue' | 'name' | 'version'>) => boolean,
 ): Promise<UnknownJobs[]> {
   const list = await store.lanes(isAsked);

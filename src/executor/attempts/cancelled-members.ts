@@ -2,7 +2,7 @@ import { microsOf, microsOfMs, msBetween, type Clock, type Micros } from '../../
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { emitCancelled, type EventEmitter } from '../../core/events/event-stream.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { cancellingMembersSince, cancelRows } from '../../core/job/cancel-job.ts';
@@ -21,7 +21,7 @@ const shortestDelayMs = 250;
 const longestDelayMs = 5000;
 
 interface Parts {
-  readonly store: ExecutorStore;
+  readonly store: Store;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: EventEmitter;

@@ -1,7 +1,7 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, msBetween, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, Settlement } from '../../core/contracts/attempt.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { countDuration, noCounts } from '../../core/monitoring/attempt-counts.ts';
 import type { SettleAnswer } from '../../core/contracts/job-store.ts';
 import type { DefinitionCounts } from '../../core/contracts/statistics-queries.ts';
@@ -29,7 +29,7 @@ interface Ended {
 }
 
 interface AttemptStatisticsParts {
-  readonly store: Pick<ExecutorStore, 'writeStatistics'>;
+  readonly store: Pick<Store, 'writeStatistics'>;
   /** The ID under which the counters are stored. */
   readonly executorId: () => string;
   /** With `statistics: false`, nothing is counted. */

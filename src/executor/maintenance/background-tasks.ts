@@ -1,7 +1,8 @@
 import type { ResolvedExecutorOptions } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, msBetween, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorRecurringStore, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
@@ -23,8 +24,8 @@ import { UnservedWarning } from './unserved-warning.ts';
 const lapseSlackMs = 50;
 
 interface BackgroundTasksParts {
-  readonly store: ExecutorStore;
-  readonly recurring: ExecutorRecurringStore;
+  readonly store: Store;
+  readonly recurring: RecurringStore;
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
   readonly lease: Pick<LeaseKeeper, 'isOverdue' | 'executorId'>;

@@ -1,12 +1,12 @@
 import { microsOf, microsOfMs, uptime, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { ClockJumpGuard } from '../../core/loops/clock-jump-guard.ts';
 
 interface ClockCheckParts {
-  readonly store: Pick<ExecutorStore, 'executors'>;
+  readonly store: Pick<Store, 'executors'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly problems: Pick<Problems, 'report' | 'clear'>;

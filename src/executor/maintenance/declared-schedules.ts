@@ -1,7 +1,7 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import type { ExecutorRecurringStore, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { storedOptionsOf } from '../../core/job/stored-options.ts';
@@ -14,9 +14,9 @@ import type { ClockCheck } from './clock-check.ts';
 const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
 
 interface DeclaredSchedulesParts {
-  readonly recurring: ExecutorRecurringStore;
+  readonly recurring: RecurringStore;
   /** Lists the other executors. Without it, this one always writes. */
-  readonly store?: Pick<ExecutorStore, 'executors'>;
+  readonly store?: Pick<Store, 'executors'>;
   readonly lease?: { readonly executorId: string };
   readonly clock: Clock;
   readonly logger: Logger;
@@ -136,7 +136,7 @@ function settingsOf({ cron, timeZone, missed, overlap, template }: DeclaredSched
 }
 
 interface ScheduleRepairParts {
-  readonly recurring: Pick<ExecutorRecurringStore, 'farthest' | 'putBack'>;
+  readonly recurring: Pick<RecurringStore, 'farthest' | 'putBack'>;
   /** How far other executors' clocks may be ahead of this one. */
   readonly clockSkewMs: number;
   readonly clock: Clock;

@@ -1,10 +1,10 @@
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth, Problems, type DatabaseWatch, type MessagingProblems } from '../../core/events/problems.ts';
 import { WakeUp } from '../../core/loops/waiting.ts';
 
 interface ProblemPublisherParts {
-  readonly store: Pick<ExecutorStore, 'updateExecutor'>;
+  readonly store: Pick<Store, 'updateExecutor'>;
   readonly executorId: () => string;
   /** The metadata that the executor registered with. */
   readonly metadata: Readonly<Record<string, unknown>>;

@@ -1,7 +1,7 @@
 import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
@@ -99,7 +99,7 @@ function instantsBefore(retention: ResolvedRetention, now: Micros): Record<Finis
 const statisticsKeptMs = 7 * 86_400_000;
 
 export interface AuxiliaryPrunerParts {
-  readonly store: ExecutorStore;
+  readonly store: Store;
   readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'>; readonly hasSteps: boolean };
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
@@ -141,7 +141,7 @@ export class AuxiliaryPruner {
     const { audit } = retention;
 
     const ofStatistics = await this.#prune(this.#statistics, mayContinue, async ({ at }, limit) => {
-      return (await store.pruneStatistics(at - microsOfMs(statisticsKeptMs), limit)) || 0;
+      return store.pruneStatistics(at - microsOfMs(statisticsKeptMs), limit);
     });
     const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
       return audit === null ? 0 : store.pruneAudit(at - microsOfMs(audit), limit);

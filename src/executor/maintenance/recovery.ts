@@ -1,9 +1,8 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, AttemptRef } from '../../core/contracts/attempt.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
 import type { JobStore, RecoverAnswer, Recovered } from '../../core/contracts/job-store.ts';
-import type { CrashAnswer } from '../../core/contracts/store.ts';
+import type { CrashAnswer, Store } from '../../core/contracts/store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { eventAttempt, type EventAttempt } from '../../core/events/events.ts';
 import type { FailureReason } from '../../core/job/states.ts';
@@ -60,7 +59,7 @@ const orphansPerPage = 100;
  * @returns how many attempts were recovered
  */
 export async function recoverOrphans(
-  { store, events, logger }: { readonly store: ExecutorStore; readonly events: EventStream; readonly logger: Logger },
+  { store, events, logger }: { readonly store: Store; readonly events: EventStream; readonly logger: Logger },
   hasLease: boolean,
 ): Promise<number> {
   if (!hasLease) {

@@ -1,12 +1,12 @@
 import { dateOf, type Clock } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import { LoopHealth } from '../../core/events/problems.ts';
 import { describeConflict, retentionConflicts } from '../../core/monitoring/retention-conflicts.ts';
 
 interface Parts {
-  readonly store: Pick<ExecutorStore, 'executors'>;
+  readonly store: Pick<Store, 'executors'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly events: EventStream;

@@ -1,7 +1,7 @@
 import type { Logger } from '../../core/basics/logger.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, RunningAttempt } from '../../core/contracts/attempt.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { isRecovered } from '../../core/rules/attempt-status.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
@@ -12,7 +12,7 @@ import { recover, release } from './recovery.ts';
 const maxRemembered = 10_000;
 
 interface UnknownAttemptsParts {
-  readonly store: Pick<ExecutorStore, 'running' | 'release' | 'recover' | 'attempts'>;
+  readonly store: Pick<Store, 'running' | 'release' | 'recover' | 'attempts'>;
   readonly lease: Pick<LeaseKeeper, 'executorId' | 'isLost'>;
   /** Whether the attempt's handler is running, or its outcome is still to be written. */
   readonly knows: (token: string) => boolean;

@@ -1,9 +1,9 @@
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
-import type { ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { isStillStored } from '../../core/contracts/step-store.ts';
 import { listedName, StepError, type Checkpoint } from '../../core/job/steps.ts';
 
-export type CheckpointReader = Pick<ExecutorStore, 'steps' | 'status'>;
+export type CheckpointReader = Pick<Store, 'steps' | 'status'>;
 
 /**
  * Detects that a failover has lost checkpoints of a running attempt. Each write requires the newest checkpoints, and

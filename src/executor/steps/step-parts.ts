@@ -2,7 +2,8 @@ import type { AbortWhy } from '../../core/attempts/handler.ts';
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt, AttemptRef, Progress } from '../../core/contracts/attempt.ts';
-import type { CompleteEnvironment, ExecutorStore } from '../../core/contracts/executor-contract.ts';
+import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import type { Stage } from '../../core/contracts/step-environment.ts';
 import type { StepReplay } from '../../core/contracts/step-replay.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
@@ -11,7 +12,7 @@ import type { UnknownWorkflows } from './unknown-workflows.ts';
 
 /** What the steps of all attempts of an executor share. */
 export interface StepParts {
-  readonly store: ExecutorStore;
+  readonly store: Store;
   readonly environment: CompleteEnvironment<unknown>;
   readonly stage: Stage;
   readonly clock: Clock;

@@ -191,13 +191,17 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
 }
 
 /** The row of a recurring job, deeply frozen. */
-export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'>;
+export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'> & { readonly createdAt: Micros };
 
 /**
  * Merges an upsert into the stored row. Keeps `lastFireAt` and `isPaused`, and also `nextFireAt` unless cron or time
  * zone changed and no occurrence of the new schedule is due.
  */
-export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | undefined): StoredRecurringJob {
+export function upserted(
+  job: RecurringUpsert,
+  stored: StoredRecurringJob | undefined,
+  now: Micros,
+): StoredRecurringJob {
   const { scope, id, cron, timeZone, missed, overlap } = job;
   const isDue = stored?.isPaused === false && (stored.nextFireAt ?? Infinity) <= (job.previousFireAt ?? -Infinity);
   const keepsNext = stored !== undefined && (isDue || hasSchedule(stored, job));
@@ -205,6 +209,7 @@ export function upserted(job: RecurringUpsert, stored: StoredRecurringJob | unde
   return {
     scope,
     id,
+    createdAt: stored?.createdAt ?? now,
     cron,
     timeZone,
     template: templateOf(job.template, scope),

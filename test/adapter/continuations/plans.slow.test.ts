@@ -48,12 +48,12 @@ forEachDriver(driver => {
       const stuck = someSubmissions(count, { after: [parent, stranger] });
       const below = [...children, ...stuck].map(child => aSubmission({ after: [child, parent] }));
       await on.store.submit([parent, stranger, ...children, ...stuck, ...below]);
-      await on.store.cancelAll!([parent, stranger].map(keyOf), {});
+      await on.store.cancelAll([parent, stranger].map(keyOf), {});
       await analyze(statistics === 'with statistics');
 
       let returned: unknown[] = [];
       const statements = await log.of(async () => {
-        returned = (await on.store.returnFamily!(keyOf(parent), { budget: 'rest' })).children.slice();
+        returned = (await on.store.returnFamily(keyOf(parent), { budget: 'rest' })).children.slice();
       });
 
       expect(returned).toHaveLength(2 * count);

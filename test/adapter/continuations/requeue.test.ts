@@ -19,7 +19,7 @@ forEachDriver(driver => {
 
       await race(
         round,
-        () => one.store.returnFamily!(keyOf(failed), { budget: 'rest' }),
+        () => one.store.returnFamily(keyOf(failed), { budget: 'rest' }),
         () => other.store.settle([outcomes.failed(running)]),
       );
 
@@ -36,7 +36,7 @@ forEachDriver(driver => {
       await one.store.submit([...children, ...below]);
       await one.store.settle(parents.map(outcomes.failed));
 
-      const bringBack = (on: typeof one, parent: (typeof parents)[number]) => on.store.returnFamily!(keyOf(parent), { budget: 'rest' });
+      const bringBack = (on: typeof one, parent: (typeof parents)[number]) => on.store.returnFamily(keyOf(parent), { budget: 'rest' });
       await race(round, () => bringBack(one, parents[0]), () => bringBack(other, parents[1]));
       await bringBack(one, parents[0]);
 

@@ -39,7 +39,7 @@ const cases: Case[] = [
     ] satisfies Array<[string, JobFilter, JobOrder, string]>
   ).map(([what, filter, order, index]) => ({
     call: `search for ${what}`,
-    ask: ({ store }: TestJobs) => store.search!(filter, { order, after: null, limit: 50, examine: null }),
+    ask: ({ store }: TestJobs) => store.search(filter, { order, after: null, limit: 50, examine: null }),
     index,
   })),
   {
@@ -56,13 +56,13 @@ const cases: Case[] = [
     ] satisfies Array<[AuditFilter, string]>
   ).map(([filter, index]): Case => ({
     call: `audit of ${JSON.stringify(filter)}`,
-    ask: ({ store }) => store.audit!(filter, { after: null, limit: 50 }),
+    ask: ({ store }) => store.audit(filter, { after: null, limit: 50 }),
     index,
   })),
-  { call: 'statistics', ask: ({ store }) => store.statistics!(1, 4), index: 'durable_job_statistics_pkey' },
+  { call: 'statistics', ask: ({ store }) => store.statistics(1, 4), index: 'durable_job_statistics_pkey' },
   {
     call: 'countBefore',
-    ask: async on => on.store.countBefore!(await aDueJob(on, { priority: -1 }), () => true, 1000),
+    ask: async on => on.store.countBefore(await aDueJob(on, { priority: -1 }), () => true, 1000),
     index: 'durable_job_claim',
   },
   { call: 'pause of a queue', ask: ({ jobs }) => jobs.queues.pause('exports'), index: 'durable_job_claim' },
@@ -79,7 +79,7 @@ const cases: Case[] = [
     ] satisfies Array<[JobFilter, string]>
   ).map(([filter, index]): Case => ({
     call: `count of ${JSON.stringify(filter)}`,
-    ask: ({ store }) => store.countUpTo!(filter, 100),
+    ask: ({ store }) => store.countUpTo(filter, 100),
     index,
   })),
 ];
@@ -140,7 +140,7 @@ forEachDriver(driver => {
       });
 
       test('the statements that list lanes or their jobs stay below the JIT cost threshold', async () => {
-        const list = async () => [await on.store.lanes!(), await on.jobs.admin.list({}, { order: 'due', limit: 200 })];
+        const list = async () => [await on.store.lanes(), await on.jobs.admin.list({}, { order: 'due', limit: 200 })];
         const statements = (await log.of(list)).filter(isQuery);
 
         const [settings] = await on.orm.em.fork().execute('show jit_above_cost');

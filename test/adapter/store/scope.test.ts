@@ -24,12 +24,12 @@ const keyed: Array<[call: string, ask: (on: TestJobs, key: JobKey) => Promise<un
   ['cancel', ({ store }, key) => store.cancel(key, {}), 'not_found'],
   ['retry', ({ store }, key) => store.retry(key, {}), 'not_found'],
   ['resurrect', ({ store }, key) => store.resurrect(key, {}), 'not_found'],
-  ['cancelAll', ({ store }, key) => store.cancelAll!([key], {}), ['not_found']],
-  ['retryAll', ({ store }, key) => store.retryAll!([key], {}), [null]],
-  ['resurrectAll', ({ store }, key) => store.resurrectAll!([key], {}), [null]],
+  ['cancelAll', ({ store }, key) => store.cancelAll([key], {}), ['not_found']],
+  ['retryAll', ({ store }, key) => store.retryAll([key], {}), [null]],
+  ['resurrectAll', ({ store }, key) => store.resurrectAll([key], {}), [null]],
   ['purge', ({ store }, key) => store.purge([key], ['failed']), 0],
   ['markSucceeded', ({ store }, key) => store.markSucceeded(key, { resultRef: null }), 'not_found'],
-  ['repair', ({ store }, key) => store.repair!(key, { priority: 1 }), 'not_found'],
+  ['repair', ({ store }, key) => store.repair(key, { priority: 1 }), 'not_found'],
   ['runNow', ({ store }, key) => store.runNow(key), 'not_found'],
 ];
 

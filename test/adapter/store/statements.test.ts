@@ -131,8 +131,8 @@ forEachDriver(driver => {
         await sent(() => on.store.status(attempts)),
         await sent(() => on.store.settle(half.map(attempt => succeeded(attempt)))),
         await sent(() => on.store.recover(otherHalf, { requeue: 'never', reason: 'shutdown' })),
-        await sent(() => on.store.resurrectAll!(otherHalf.map(keyOf), {})),
-        await sent(() => on.store.cancelAll!(otherHalf.map(keyOf), {})),
+        await sent(() => on.store.resurrectAll(otherHalf.map(keyOf), {})),
+        await sent(() => on.store.cancelAll(otherHalf.map(keyOf), {})),
       ];
     };
 

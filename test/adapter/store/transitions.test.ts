@@ -55,7 +55,7 @@ forEachDriver(driver => {
 
       test('is left alone if it no longer matches onlyIf', async () => {
         const key = await aDueJob(on);
-        const store = storeInterruptedBy(on, () => on.store.repair!(key, { queue: 'other' }));
+        const store = storeInterruptedBy(on, () => on.store.repair(key, { queue: 'other' }));
 
         expect(await store.cancel(key, { onlyIf: { queues: ['default'] } })).toBe('not_found');
         expect(await on.store.get(key)).toMatchObject({ state: 'queued' });

@@ -37,9 +37,9 @@ const startIt: Call = async (store, job) => (await store.tryStart(keyOf(job), 'e
 const retry: Call = (store, job) => store.retry(keyOf(job), {});
 const mark: Call = (store, job) => store.markSucceeded(keyOf(job), { resultRef: null });
 const runNow: Call = (store, job) => store.runNow(keyOf(job));
-const repair: Call = (store, job) => store.repair!(keyOf(job), { priority: 5 });
-const cancelMany: Call = async (store, job) => (await store.cancelAll!([keyOf(job)], {}))[0];
-const retryMany: Call = async (store, job) => (await store.retryAll!([keyOf(job)], {}))[0];
+const repair: Call = (store, job) => store.repair(keyOf(job), { priority: 5 });
+const cancelMany: Call = async (store, job) => (await store.cancelAll([keyOf(job)], {}))[0];
+const retryMany: Call = async (store, job) => (await store.retryAll([keyOf(job)], {}))[0];
 
 /** The first call runs in a transaction that stays open; the second call's result depends on how it ends. */
 const cases: Array<{

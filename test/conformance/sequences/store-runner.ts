@@ -128,7 +128,7 @@ export class StoreRunner {
 
   async #read(snapshot: JobSnapshot, operation: Operation, known: KnownJob | undefined): Promise<KnownJob> {
     const { store } = this.#subject;
-    const details = (await store.details!(snapshot))!;
+    const details = (await store.details(snapshot))!;
     const attempts = await store.attempts(snapshot);
     // Only PostgreSQL increments the revision of a running job that gets a child (`touchParents`), so that isn't counted.
     const isTouchable = known?.job.state === 'running' && parentCountOf(operation) > 0;
@@ -172,7 +172,7 @@ export class StoreRunner {
       case 'runNow':
         return store.runNow(operation.key, operation.how);
       case 'repair':
-        return store.repair!(operation.key, operation.how);
+        return store.repair(operation.key, operation.how);
       case 'markSucceeded':
         return store.markSucceeded(operation.key, operation.how);
       case 'retry':
@@ -180,7 +180,7 @@ export class StoreRunner {
       case 'resurrect':
         return store.resurrect(operation.key, operation.how);
       case 'returnFamily': {
-        const { answer, children } = await store.returnFamily!(operation.key, operation.how);
+        const { answer, children } = await store.returnFamily(operation.key, operation.how);
         // The contract gives the children no order.
         return { answer, children: replaced([...children], this.#aliases).sort((a, b) => (a.id < b.id ? -1 : 1)) };
       }

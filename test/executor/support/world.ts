@@ -1,7 +1,7 @@
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { systemClock, type Clock } from '../../../src/core/basics/clock.ts';
 import { EventStream } from '../../../src/core/events/event-stream.ts';
-import type { ExecutorEnvironment } from '../../../src/core/contracts/executor-environment.ts';
+import type { HostEnvironment } from '../../../src/core/contracts/executor-contract.ts';
 import type { ExecutorOptions } from '../../../src/core/attempts/executor-options.ts';
 import type { RegisteredHandler } from '../../../src/core/attempts/handler.ts';
 import type { IdempotencyStore } from '../../../src/core/contracts/idempotency-store.ts';
@@ -73,7 +73,7 @@ export class World {
   ): Executor<EntityManager> {
     const { environment: real, stores } = this.#adapter;
     const inTransaction = taps.settleInTransaction === undefined ? {} : { settle: taps.settleInTransaction };
-    const environment: ExecutorEnvironment<EntityManager> = {
+    const environment: HostEnvironment<EntityManager> = {
       check: () => real.check(),
       hasUnflushed: em => real.hasUnflushed(em),
       hasOpenTransaction: em => real.hasOpenTransaction(em),
@@ -85,6 +85,8 @@ export class World {
 
         return result;
       },
+      stepMode: (...args) => real.stepMode(...args),
+      resolvesTo: (...args) => real.resolvesTo(...args),
       transactional: (em, work, settle, cut) => {
         const settleTapped: typeof settle = (store, result) => settle(tapped(store, inTransaction), result);
         const call = () => real.transactional(em, work, settleTapped, cut);
@@ -95,7 +97,17 @@ export class World {
     const { recurring } = stores;
     const idempotency = tapped(this.idempotency, taps);
     const executor = new Executor<EntityManager>(
-      { store, recurring, idempotency, environment, clock: this.clock, logger: this.log, events, random: () => 0.5 },
+      {
+        store,
+        recurring,
+        idempotency,
+        environment,
+        stage: (em, all) => this.jobs.stage(em as EntityManager, all),
+        clock: this.clock,
+        logger: this.log,
+        events,
+        random: () => 0.5,
+      },
       handlers,
       { lease: false, ...options },
     );

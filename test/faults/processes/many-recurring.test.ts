@@ -3,7 +3,6 @@ import { EventStream } from '../../../src/core/events/event-stream.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { Firing, RecurringStore } from '../../../src/core/contracts/recurring-store.ts';
 import { dateOf } from '../../../src/core/basics/clock.ts';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { fireDue, FiringPass } from '../../../src/executor/maintenance/scheduler.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { useSeveral, type Host } from './support/several.ts';
@@ -29,7 +28,7 @@ forEachDriver(driver => {
         fireAll: (firings: readonly Firing[]) => {
           calls++;
           clock.advance(50_000);
-          return recurring.fireAll!(firings);
+          return recurring.fireAll(firings);
         },
       };
 
@@ -37,19 +36,6 @@ forEachDriver(driver => {
 
       expect((await first().jobs.admin.counts()).total).toBe(600);
       expect(calls).toBeLessThan(10);
-    });
-
-    test('are fired one by one by a store without batch firing', async () => {
-      await first().jobs.recurring.replaceAll(named(120, daily));
-      clock.advance((day / 24) * 9);
-      const { recurring } = first();
-
-      await fireAllDue({
-        dueRecurring: limit => recurring.dueRecurring(limit),
-        fire: firing => recurring.fire(firing),
-      });
-
-      expect((await first().jobs.admin.counts()).total).toBe(120);
     });
 
     test('are missed if no scheduler polled in time', async () => {
@@ -90,7 +76,7 @@ forEachDriver(driver => {
       await first().jobs.recurring.upsert('r', { ...daily, timeZone: 'Europe/Kyiv' });
       const { nextFireAt } = (await first().jobs.recurring.get('r'))!;
       clock.set(nextFireAt!.getTime() * 1000);
-      const older = { store: completeRecurring(first().recurring), clock, events: new EventStream(first().log) };
+      const older = { store: first().recurring, clock, events: new EventStream(first().log) };
       const pass = new FiringPass();
 
       unknownHere('Europe/Kyiv');
@@ -117,7 +103,7 @@ forEachDriver(driver => {
     let nextFireAt;
     do {
       const fired = await fireDue(
-        { store: completeRecurring(store as RecurringStore), clock, events: new EventStream(host!.log) },
+        { store: store as RecurringStore, clock, events: new EventStream(host!.log) },
         undefined,
         pass,
       );

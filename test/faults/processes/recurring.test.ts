@@ -7,7 +7,6 @@ import { recurringControlOf } from '../../../src/admin/recurring.ts';
 import type { RecurringStore, Resumption } from '../../../src/core/contracts/recurring-store.ts';
 import { Schedule } from '../../../src/core/recurring/schedule.ts';
 import { dateOf, microsOf } from '../../../src/core/basics/clock.ts';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { fireDue, Scheduler } from '../../../src/executor/maintenance/scheduler.ts';
 import { spawnNode } from '../../support/child.ts';
 import { dbNameOf, forEachDriver, isMysql } from '../../support/orm.ts';
@@ -145,7 +144,7 @@ forEachDriver(driver => {
       clock.advance(2 * minuteMs);
 
       const fired = await fireDue({
-        store: completeRecurring(first().recurring),
+        store: first().recurring,
         clock,
         events: new EventStream(first().log),
       });
@@ -483,7 +482,7 @@ forEachDriver(driver => {
   function startScheduler(host: Host, intervalMs = 20): void {
     const stopping = new AbortController();
     const scheduler = new Scheduler({
-      store: completeRecurring(host.recurring),
+      store: host.recurring,
       intervalMs,
       clock,
       events: new EventStream(host.log),

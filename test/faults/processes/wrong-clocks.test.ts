@@ -3,7 +3,6 @@ import { systemClock, type Clock } from '../../../src/core/basics/clock.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import { EventStream } from '../../../src/core/events/event-stream.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { fireDue } from '../../../src/executor/maintenance/scheduler.ts';
 import { ScheduleRepair } from '../../../src/executor/maintenance/declared-schedules.ts';
 import { dbNameOf, forEachDriver, openOrm } from '../../support/orm.ts';
@@ -89,13 +88,13 @@ forEachDriver(driver => {
       const { jobs, recurring, orm, log } = hosts[0]!;
       const ahead = hostOn(driver, orm, { now: () => clock.now() + 5 * hour * 1000 });
       const fire = (by: Host, now: Clock) =>
-        fireDue({ store: completeRecurring(by.recurring), clock: now, events: new EventStream(by.log) });
+        fireDue({ store: by.recurring, clock: now, events: new EventStream(by.log) });
       const began = clock.now();
       await jobs.recurring.upsert('hourly', { cron: '0 * * * *', missed, job: work.create({}) });
 
       await fire(ahead, { now: () => clock.now() + 5 * hour * 1000 });
       await new ScheduleRepair({
-        recurring: completeRecurring(recurring),
+        recurring: recurring,
         clock,
         clockSkewMs: 5000,
         logger: log,

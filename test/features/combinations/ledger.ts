@@ -108,7 +108,7 @@ export class Ledger {
     this.stored.forEach(entry => (entry.isRetried ||= entry.isActive && entry.before?.finishedAt != null));
 
     for (const entry of this.stored.filter(({ isNew }) => isNew)) {
-      entry.first = (await store.details!(entry.key))!;
+      entry.first = (await store.details(entry.key))!;
       entry.alias = `${entry.key.scope}/${entry.first.name}-${++this.#count}`;
       entry.type = this.types.find(({ definition }) => definition.name === entry.first.name)!;
       entry.payload = JSON.parse(entry.first.payload);

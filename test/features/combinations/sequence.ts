@@ -1,10 +1,10 @@
 import { expect } from '@jest/globals';
 import * as build from '../../../src/conformance/builders.ts';
 import { dateOf } from '../../../src/core/basics/clock.ts';
+import type { Firing } from '../../../src/core/contracts/recurring-store.ts';
 import { testBench } from '../../../src/core/contracts/test-bench.ts';
 import { finishedStates, type JobState } from '../../../src/core/job/states.ts';
 import type { Submission, SubmissionOptions } from '../../../src/core/job/submission.ts';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { fireDue } from '../../../src/executor/maintenance/scheduler.ts';
 import type { flow } from '../steps/flow.ts';
 import type { Em, StepWorld } from '../steps/support.ts';
@@ -113,7 +113,7 @@ export class Sequence {
       case 'repair':
         return onJob(['awaiting', 'queued'], entry => {
           entry.payload = entry.payload === 'a' ? 'b' : 'a';
-          return jobs.store.repair!(entry.key, { repair: entry.type.definition.create(entry.payload) });
+          return jobs.store.repair(entry.key, { repair: entry.type.definition.create(entry.payload) });
         });
       case 'purge':
         return onJob(finishedStates, entry => {
@@ -247,10 +247,14 @@ export class Sequence {
 
   async #fire(): Promise<void> {
     const { recurring } = await this.#world.jobs[testBench].place(undefined);
-    // Without `fireAll`, schedules fire in the order of their due times.
-    const store = { dueRecurring: recurring.dueRecurring.bind(recurring), fire: recurring.fire.bind(recurring) };
+    // One at a time, schedules fire in the order of their due times.
+    const store = {
+      dueRecurring: recurring.dueRecurring.bind(recurring),
+      fire: recurring.fire.bind(recurring),
+      fireAll: (firings: readonly Firing[]) => Array.fromAsync(firings.values(), firing => recurring.fire(firing)),
+    };
     const { errors } = await fireDue({
-      store: completeRecurring(store as never),
+      store: store as never,
       clock: this.#world.clock,
       events: { emit: () => {} },
     });

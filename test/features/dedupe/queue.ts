@@ -5,7 +5,6 @@ import type { JobsEvent } from '../../../src/core/events/events.ts';
 import type { DedupeOptions } from '../../../src/core/job/dedupe.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import type { Identity, Submission, SubmissionOptions } from '../../../src/core/job/submission.ts';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import { sweepMerges } from '../../../src/executor/maintenance/sweeps.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { MemoryJobs } from '../../../src/memory/memory-jobs.ts';
@@ -59,7 +58,7 @@ export class Queue<J extends Jobs | MemoryJobs = Jobs | MemoryJobs> {
   async sweep(): Promise<void> {
     const { store } = this.jobs;
     const { hasUnmergedKeys }: CrashAnswer = await store.recoverLapsed(10);
-    if (hasUnmergedKeys) await sweepMerges(completeStore(store));
+    if (hasUnmergedKeys) await sweepMerges(store);
   }
 
   /** The time `ms` from now. */

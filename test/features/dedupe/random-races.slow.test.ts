@@ -3,7 +3,6 @@ import { IsolationLevel } from '@mikro-orm/core';
 import { isLockTimeout, isTransient } from '../../../src/adapter/sql/database-errors.ts';
 import { PermanentError, SnoozeError } from '../../../src/core/basics/handler-errors.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import { sweepMerges } from '../../../src/executor/maintenance/sweeps.ts';
 import { turns } from '../../executor/support/latch.ts';
 import { World } from '../../executor/support/world.ts';
@@ -85,7 +84,7 @@ async function changeAtRandom(driver: Driver, isolationLevel: IsolationLevel, se
     // On an overloaded machine, a merge may time out. Any other job that stays awaiting is stranded.
     const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_failed').length > 0);
     await until(async () => {
-      if (hasTimedOut()) await sweepMerges(completeStore(first.jobs.store));
+      if (hasTimedOut()) await sweepMerges(first.jobs.store);
       return (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0;
     });
 

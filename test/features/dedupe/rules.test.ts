@@ -2,7 +2,6 @@ import { describe, expect, test } from '@jest/globals';
 import { InvalidOptionError, InvalidSubmissionError } from '../../../src/core/basics/errors.ts';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
-import { refuseCircle } from '../../../src/index.ts';
 import { ended, rescheduled, succeeded } from '../../adapter/store/given.ts';
 import { active, change, forEachStore, reindex, replacing, waiting, type Queue } from './queue.ts';
 
@@ -31,11 +30,6 @@ describe('the dedupe option', () => {
   ])('an invalid `%s` is refused by create(): %j', (field, options) => {
     expect(() => reindex.create({ rev: 1 }, options)).toThrow(InvalidSubmissionError);
     expect(() => reindex.create({ rev: 1 }, options)).toThrow(expect.objectContaining({ field }));
-  });
-
-  test('the check that custom stores call for every submit refuses it', () => {
-    expect(() => refuseCircle([change(1, active)])).toThrow(expect.objectContaining({ field: 'dedupe' }));
-    expect(() => refuseCircle([parent])).not.toThrow();
   });
 
   test("`while` is 'active' by default, and 'waiting' with `replace`", () => {

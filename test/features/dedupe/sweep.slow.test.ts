@@ -4,7 +4,6 @@ import { randomUUID } from 'node:crypto';
 import { dedupeHashOf } from '../../../src/core/job/dedupe.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
 import { jobEntities } from '../../../src/entities/index.ts';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import { MergeSweep } from '../../../src/executor/maintenance/sweeps.ts';
 import type { Jobs } from '../../../src/jobs.ts';
 import { setColumns } from '../../adapter/store/given.ts';
@@ -69,7 +68,7 @@ forEachDriver(driver => {
     const duplicate = again(jobs[0]!);
     await commitUnmerged(on.orm, q.clock, [...jobs, duplicate]);
     const unpin = await pin(duplicate);
-    const sweep = new MergeSweep(completeStore(q.jobs.store));
+    const sweep = new MergeSweep(q.jobs.store);
     const onePage = (pages = 0) => (sweep.request(), sweep.run(() => pages++ === 0));
 
     try {

@@ -70,7 +70,7 @@ forEachStore(queue => {
   test.each(['resume', 'set'] as const)('`%s` wakes an executor that waits for its next poll', async call => {
     const { limits } = queue.jobs;
     const hints: string[] = [];
-    const unsubscribe = queue.store.subscribe!(({ kind }) => void hints.push(kind));
+    const unsubscribe = queue.store.subscribe(({ kind }) => void hints.push(kind));
 
     await (call === 'set' ? limits.set('a', null) : limits.resume('a'));
 

@@ -1,5 +1,4 @@
 import { describe, expect, test } from '@jest/globals';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { fireDue } from '../../../src/executor/maintenance/scheduler.ts';
 import { defineJob, type Jobs, type RecurringOptions } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
@@ -107,7 +106,7 @@ forEachDriver(driver => {
     await Promise.all(
       hosts.map(async ({ jobs, recurring }) => {
         await jobs.recurring.upsert('close', twiceDaily);
-        await fireDue({ store: completeRecurring(recurring), clock, events: { emit() {} } });
+        await fireDue({ store: recurring, clock, events: { emit() {} } });
       }),
     );
 
@@ -122,7 +121,7 @@ forEachDriver(driver => {
     "a firing that was planned before an edit doesn't store the old schedule's next time (%#)",
     async (edited, next) => {
       const { jobs, recurring } = hosts[0]!;
-      const store = completeRecurring(recurring);
+      const store = recurring;
       await makeDue();
       const editingAfterRead = Object.assign(Object.create(store), {
         dueRecurring: (limit: number) =>

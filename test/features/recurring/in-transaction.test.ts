@@ -1,7 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { EventStream } from '../../../src/core/events/event-stream.ts';
-import { completeRecurring } from '../../../src/executor/complete-host.ts';
 import { Scheduler } from '../../../src/executor/maintenance/scheduler.ts';
 import { defineJob } from '../../../src/index.ts';
 import { useSeveral } from '../../faults/processes/support/several.ts';
@@ -120,7 +119,7 @@ forEachDriver(driver => {
   if (driver !== 'sqlite') {
     const scheduler = () => {
       return new Scheduler({
-        store: completeRecurring(host().recurring),
+        store: host().recurring,
         clock,
         events: new EventStream(host().log),
         intervalMs: dayMs,

@@ -1,13 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, Executor, SnoozeError } from '../../../src/index.ts';
-import { memoryStores } from '../../../src/memory/index.ts';
-import { MemoryEnvironment } from '../../../src/memory/memory-environment.ts';
+import { defineJob, SnoozeError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { latch, turns } from '../../executor/support/latch.ts';
-import { Log } from '../../executor/support/log.ts';
 import { Note } from '../../executor/support/note.entity.ts';
-import { ManualClock } from '../../support/builders.ts';
 import { aDay, errorOf, flow, given, ignore, member, type Flow } from './flow.ts';
 import { forEachStore, inMemory } from './support.ts';
 
@@ -187,25 +183,5 @@ inMemory(world => {
     await turns(1);
 
     await expect(job.step('b', ignore)).rejects.toMatchObject({ code: 'ATTEMPT_SETTLED' });
-  });
-
-  test('an executor on a custom store does not start with steps', async () => {
-    const clock = new ManualClock();
-    const { jobs: store, ...stores } = memoryStores(clock);
-    const host = {
-      ...stores,
-      store,
-      environment: new MemoryEnvironment(store),
-      clock,
-      logger: new Log(),
-      random: () => 0,
-    };
-
-    await expect(
-      new Executor(host, [(await given(world, ignore)) as never], { lease: false }).start(),
-    ).rejects.toMatchObject({
-      code: 'INVALID_OPTION',
-      message: expect.stringContaining('"flow" has `steps` or `signals`'),
-    });
   });
 });

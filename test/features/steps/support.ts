@@ -3,7 +3,6 @@ import type { EntitySchema } from '@mikro-orm/core';
 import type { RegisteredHandler } from '../../../src/core/attempts/handler.ts';
 import type { StepStore } from '../../../src/core/contracts/step-store.ts';
 import type { EventName } from '../../../src/core/events/events.ts';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import {
   jobEntities,
   Jobs,
@@ -40,7 +39,7 @@ export class StepWorld {
   }
 
   get steps(): StepStore {
-    return completeStore(this.jobs.store).steps;
+    return this.jobs.store.steps;
   }
 
   open(): void {

@@ -1,12 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import ts from 'typescript';
-import { frozenContract } from './frozen-contract.ts';
 import { layers } from './layers.ts';
 import * as rules from './rules.ts';
 import type { Manifest, Rule } from './rules.ts';
-import { readTree, parse } from './source-tree.ts';
+import { readTree } from './source-tree.ts';
 
 const root = path.join(import.meta.dirname, '../../..');
 const tree = readTree(root, ['src', 'migrations']);
@@ -271,26 +269,4 @@ test('every rule has a test case', () => {
   const known: unknown[] = cases.map(({ rule }) => rule);
 
   expect(Object.entries(rules).filter(([, rule]) => !known.includes(rule))).toEqual([]);
-});
-
-// Users implement these interfaces, so new store operations belong in the internal `Store` (src/core/contracts/store.ts).
-describe('the public store contract is frozen', () => {
-  const interfaces = [...tree]
-    .filter(([file]) => file.startsWith('src/core/contracts/'))
-    .flatMap(([file, text]) => parse(file, text).statements.filter(ts.isInterfaceDeclaration));
-
-  /** Includes inherited members. An optional member ends in `?`. */
-  function membersOf(name: string): string[] {
-    const declarations = interfaces.filter(declaration => declaration.name.text === name);
-    expect([name, declarations.length]).toEqual([name, 1]);
-
-    return declarations.flatMap(({ members, heritageClauses = [] }) => [
-      ...members.map(member => member.name!.getText() + (member.questionToken ? '?' : '')),
-      ...heritageClauses.flatMap(({ types }) => types.flatMap(base => membersOf(base.getText()))),
-    ]);
-  }
-
-  test.each(Object.entries(frozenContract))('%s has exactly its recorded members', (name, members) => {
-    expect(membersOf(name).sort()).toEqual(members.trim().split(/\s+/).sort());
-  });
 });

@@ -122,7 +122,7 @@ export const layers: readonly Layer[] = [
   // Never sees an EntityManager: it works on a store and on handlers.
   folder('executor/claims', ['core'], []),
   folder('executor/steps', ['core'], ['node:crypto']),
-  folder('executor/attempts', ['core', 'executor/steps'], ['node:events', 'node:util']),
+  folder('executor/attempts', ['core', 'executor/steps'], ['node:events']),
   folder('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
   folder('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
   // Sends outgoing messages; it also works on a store.
@@ -148,6 +148,9 @@ export const layers: readonly Layer[] = [
   folder('memory', ['core', 'memory/tables', 'memory/operations'], []),
   file('memory/memory-jobs.ts', ['core', 'admin', 'executor', 'memory', 'memory/tables'], []),
   file('memory/index.ts', ['memory', 'memory/tables', 'memory/memory-jobs.ts'], []),
+
+  // The subpath that exports the store contract.
+  folder('store', ['core', 'executor'], []),
 
   // Kits for testing custom stores and application jobs.
   folder('conformance', ['core'], ['node:assert/strict', 'node:util']),
@@ -233,7 +236,7 @@ export const layers: readonly Layer[] = [
   folder('admin/operator', ['index.ts', 'core/input', 'core/internal-api'], []),
   folder(
     'dashboard',
-    ['index.ts', 'core/input', 'core/internal-api', 'admin/operator'],
+    ['index.ts', 'core/input', 'core/internal-api', 'core/loops', 'admin/operator'],
     ['node:crypto', 'node:timers/promises', 'type node:http'],
   ),
   // The dashboard's subpath, which is all that the CLI's `dashboard` command needs.

@@ -67,10 +67,9 @@ function knownOptions(): Map<string, string[]> {
 function typesOfOptions(): Array<[string, ts.Symbol[]]> {
   const checker = program.getTypeChecker();
   const exported = Object.entries(entries)
-    .filter(([entry]) => entry !== 'mikro-orm-jobs/conformance')
+    .filter(([entry]) => !/\/(conformance|store)$/.test(entry))
     .flatMap(([, file]) => checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!))
-    .filter(({ name }) => /(Options?|Filter)$|^(Identity|RateLimit|RetryPolicy|Retention|Message|Webhook)$/.test(name))
-    .filter(({ name }) => name !== 'RunningFilter');
+    .filter(({ name }) => /(Options?|Filter)$|^(Identity|RateLimit|RetryPolicy|Retention|Message|Webhook)$/.test(name));
 
   return exported.map(symbol => {
     const isAlias = (symbol.flags & ts.SymbolFlags.Alias) !== 0;

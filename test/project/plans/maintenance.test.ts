@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import { UnservedWarning } from '../../../src/executor/maintenance/unserved-warning.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { Log } from '../../executor/support/log.ts';
@@ -34,7 +33,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     const logger = new Log();
     let now = Date.now() * 1000;
     const clock = { now: () => now };
-    const warning = new UnservedWarning({ store: completeStore(jobs.store), clock, logger, graceMs: 0 });
+    const warning = new UnservedWarning({ store: jobs.store, clock, logger, graceMs: 0 });
 
     await warning.run();
     expect(costly()).toHaveLength(1);

@@ -11,7 +11,6 @@ import { scopeHash } from '../../../src/core/job/option-checks.ts';
 import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import { declaredSchedule, withSchedule } from '../../../src/core/recurring/recurring-options.ts';
 import { createDashboard } from '../../../src/dashboard/index.ts';
-import { completeStore } from '../../../src/executor/complete-host.ts';
 import type { Jobs } from '../../../src/jobs.ts';
 import { ended, keyOf, rescheduled, succeeded } from '../../adapter/store/given.ts';
 import { sweepMerges } from '../../../src/executor/maintenance/sweeps.ts';
@@ -109,7 +108,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     for (const hasSteps of [false, true]) {
       await jobs.submit([1, 2, 3, 4].map(() => sendMail.create({}, { queue, priority, notBefore: new Date(0) })));
       const request = { executorId: 'executor-1', lane, expiry: { afterMs: 1000, hasSteps }, limit: 4 };
-      expect(await completeStore(jobs.store).expireLane(request)).toHaveLength(4);
+      expect(await jobs.store.expireLane(request)).toHaveLength(4);
     }
   },
 
@@ -139,7 +138,7 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await store.settle(attempts.map(attempt => succeeded(attempt)));
     await commitUnmerged(orm, systemClock, keys.map(change));
     await store.recoverLapsed(10);
-    await sweepMerges(completeStore(store));
+    await sweepMerges(store);
   },
 
   async 'a concurrency per queue'({ jobs }) {

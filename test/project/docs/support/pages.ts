@@ -27,6 +27,7 @@ export const entries: Readonly<Record<string, string>> = Object.fromEntries(
     ['', 'src'],
     ['/memory', 'src/memory'],
     ['/testing', 'src/testing'],
+    ['/store', 'src/store'],
     ['/conformance', 'src/conformance'],
     ['/dashboard', 'src/dashboard'],
     ['/opentelemetry', 'src/opentelemetry'],
