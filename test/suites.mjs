@@ -202,7 +202,7 @@ export const isolated = filesAt(
   'adapter/transaction-boundary',
   'admin/watch-timers',
   'core/waiting',
-  'dashboard/handle-request',
+  'dashboard/page-semaphore',
   'executor/(idle|lease-survival|stalled-run|stop-retries)',
   'mysql/bullmq-port',
   'features/steps/(attempts|failures)',

@@ -141,7 +141,7 @@ function textOf(why: unknown): string {
   return isAssertionError(why) ? textOfAssertion(why) : inspect(why);
 }
 
-/** Adds the expected and actual values, which older Node versions omit when an assertion has a custom message. */
+/** Puts the expected and actual values on one line, also if the assertion has a custom message. */
 function textOfAssertion({ message, generatedMessage, operator, actual, expected }: AssertionError): string {
   const isComparison = operator === 'strictEqual' || operator === 'deepStrictEqual';
   const isPlain = !isObject(actual) && !isObject(expected);

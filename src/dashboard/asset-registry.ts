@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { icon, script, styles } from './assets.ts';
 
 interface Asset {
@@ -25,5 +25,5 @@ export function assetNamed(name: string): Asset | undefined {
 }
 
 function asset(type: string, text: string): Asset {
-  return { type, text, version: createHash('sha256').update(text).digest('base64url').slice(0, 12) };
+  return { type, text, version: hash('sha256', text, 'base64url').slice(0, 12) };
 }

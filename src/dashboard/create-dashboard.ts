@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { InvalidOptionError } from '../index.ts';
 import { checkedAccess, type Access, type DashboardAccess } from './access/access.ts';
-import { handleRequest, PageSemaphore } from './http/handle-request.ts';
+import { handleRequest } from './http/handle-request.ts';
+import { PageSemaphore } from './http/page-semaphore.ts';
 import { minimalPage } from './components/layout.ts';
 import { requestOf, send, type NodeRequest, type NodeResponse } from './http/node-adapter.ts';
 import { checkedOptions, type DashboardOptions } from './options.ts';

@@ -119,8 +119,7 @@ export class MessageBatchRun<Em extends EntityManager> {
 
     for (const member of members) {
       const { message, consumer, trace, baggage } = member;
-      let resume!: (finish: Finish) => void;
-      const resumed = new Promise<Finish>(resolve => (resume = resolve));
+      const { promise: resumed, resolve: resume } = Promise.withResolvers<Finish>();
       const result = telemetry.receive({ message, consumer, trace, baggage }, async () => {
         const consumed = await (await resumed)();
         // A broker consumer passes this member to `consume()` next, which reports the outcome of its delivery.

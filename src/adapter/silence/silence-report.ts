@@ -75,9 +75,7 @@ export class SilenceReport implements DatabaseWatch {
 
   /** Resolves when a watch next finds that a shutdown waits for an unreachable server. */
   whenGivenUp(): Promise<void> {
-    let resolve = () => {};
-    this.#givenUp ??= { promise: new Promise(done => (resolve = done)), resolve };
-
+    this.#givenUp ??= Promise.withResolvers<void>();
     return this.#givenUp.promise;
   }
 

@@ -72,8 +72,7 @@ function join<T>(
   use: TransactionUse,
 ): Promise<T> {
   let result: T;
-  let settle!: (outcome: Promise<T>) => void;
-  const outcome = new Promise<T>(resolve => (settle = resolve));
+  const { promise: outcome, resolve: settle } = Promise.withResolvers<T>();
   // The transaction may be that of a flush which this call waits for, so its commit can't wait for the whole call.
   // An explicit transaction flushes before it commits, and that flush is queued behind the call's inserts.
   const transaction = watchedTransaction(callers, em);

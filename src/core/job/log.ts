@@ -153,5 +153,5 @@ function classNameOf(value: object): string {
 }
 
 function isError(value: unknown): value is Error {
-  return types.isNativeError(value) || value instanceof Error;
+  return Error.isError(value) || value instanceof Error;
 }

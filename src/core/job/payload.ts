@@ -309,7 +309,7 @@ function hasNoJson(value: unknown): boolean {
     types.isWeakMap(value) ||
     types.isWeakSet(value) ||
     types.isPromise(value) ||
-    types.isNativeError(value) ||
+    Error.isError(value) ||
     types.isRegExp(value) ||
     types.isArrayBufferView(value) ||
     types.isAnyArrayBuffer(value) ||

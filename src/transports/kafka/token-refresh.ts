@@ -30,7 +30,7 @@ export function guardedRefresh(refresh: RefreshToken): RefreshToken {
     const succeed = (token: unknown) =>
       isToken(token) ? pass(null, token) : fail('the token must be `{ tokenValue, lifetime, principal }`');
 
-    void new Promise(resolve => resolve(refresh(config, (error, token) => (error ? fail(error) : succeed(token)))))
+    void Promise.try(() => refresh(config, (error, token) => (error ? fail(error) : succeed(token))))
       // A function that takes the callback may return anything.
       .then(result => (isToken(result) || (result !== undefined && refresh.length < 2)) && succeed(result), fail);
   };

@@ -1,5 +1,5 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { PageSemaphore } from '../../src/dashboard/http/handle-request.ts';
+import { PageSemaphore } from '../../src/dashboard/http/page-semaphore.ts';
 
 afterEach(() => void jest.useRealTimers());
 
