@@ -14,7 +14,7 @@ import { RabbitmqServer } from '../test/brokers/support/rabbitmq-server.ts';
 import { recipePages } from '../test/project/docs/support/pages.ts';
 import { KafkaPeer } from '../test/kafka/support/kafka-peer.ts';
 import { KafkaCluster } from '../test/kafka/support/kafka-server.ts';
-import { releases } from '../test/released/releases.ts';
+import { releasesWithPrograms } from '../test/released/releases.ts';
 import { startMoto, withoutAws } from '../test/servers/moto-server.ts';
 import { startPostgres } from '../test/support/postgres.ts';
 import { recordResults } from '../test/support/results.mjs';
@@ -144,20 +144,13 @@ const scenarios = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     runs: ['npm test'],
   },
-  ...releases.map(release => ({
+  ...releasesWithPrograms.map(release => ({
     name: `tarball with programs for ${release}`,
     application: `released-${release}`,
     install: addTarballStrictly,
-    servers: { NATS_URL: startNats },
     // TypeScript 7 is seven times as fast as 6, which other scenarios cover.
     runs: [`node "${root}/node_modules/typescript-7/bin/tsc" -p .`, 'npm test'],
   })),
-  {
-    name: 'tarball with the Nest example of 0.2.0',
-    application: 'released-0.2.0-nest',
-    install: addTarballStrictly,
-    runs: ['npm test'],
-  },
   {
     name: 'tarball with web servers',
     application: 'servers',

@@ -16,7 +16,27 @@ import { brokerAt } from './support/topic-clients.ts';
 const week = 7 * 86_400_000;
 const payments = Array.from({ length: 10 }, (_, index) => `paid-${index}`);
 const setUp = sampleWith('docs/brokers.md', 'assertExchange');
-const releasedSetUp = sampleWith('test/released/1.4.0/samples/brokers.md', 'assertExchange');
+/** A broker that was set up with the manual of 1.4.0 has no archive, and its dead letters never expire. */
+const releasedSetUp = `
+import * as amqp from 'amqplib';
+
+const client = await amqp.connect('amqp://user:password@host');
+const channel = await client.createChannel();
+
+await channel.assertExchange('billing.dead', 'fanout');
+await channel.assertQueue('billing.dead', {
+  arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 1_000_000 },
+});
+await channel.bindQueue('billing.dead', 'billing.dead', '');
+
+await channel.assertExchange('events', 'topic');
+await channel.assertQueue('billing', {
+  arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 20, 'x-single-active-consumer': true },
+  deadLetterExchange: 'billing.dead',
+});
+await channel.bindQueue('billing', 'events', 'order.placed');
+await client.close();
+`;
 const programs = RabbitmqServer.find();
 
 describeWith('rabbitmq-server', programs !== null)("the manual's dead letter queue", () => {

@@ -2,14 +2,14 @@ import { describe, expect, test } from '@jest/globals';
 import fs from 'node:fs';
 import path from 'node:path';
 import { compile } from '../project/docs/support/compile.ts';
-import { textOf } from '../project/docs/support/pages.ts';
+import { root, textOf } from '../project/docs/support/pages.ts';
 import { spawnNode } from '../support/child.ts';
-import { releases, root } from './releases.ts';
+import { releasesWithPrograms } from './releases.ts';
 
 const folderOf = (release: string) => `test/released/${release}/samples`;
 
 test('the samples of every release compile', () => {
-  const pages = releases.flatMap(release =>
+  const pages = releasesWithPrograms.flatMap(release =>
     fs
       .readdirSync(path.join(root, folderOf(release)))
       .filter(file => file.endsWith('.md'))
@@ -19,7 +19,7 @@ test('the samples of every release compile', () => {
   expect(compile(pages, {}, 'test/released/samples/shop.ts').problems).toEqual([]);
 });
 
-describe.each(releases)('the samples of %s', release => {
+describe.each(releasesWithPrograms)('the samples of %s', release => {
   test('return and store what they did in that release', async () => {
     const recorded = resultsIn(textOf(`${folderOf(release)}/results.jsonl`));
 

@@ -12,6 +12,21 @@ test('all samples compile', () => {
   expect(problems).toEqual([`wrong.md:1: Type 'number' is not assignable to type 'string'.`]);
 });
 
+test('every export has TSDoc', () => {
+  const checker = program.getTypeChecker();
+  const exported = Object.values(entries).flatMap(file =>
+    checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!),
+  );
+  const undocumented = exported.filter(symbol => {
+    const declared = symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
+    // Without a checker, the comment of a base type doesn't count.
+    return declared.getDocumentationComment(undefined).length === 0;
+  });
+
+  expect(exported.length).toBeGreaterThan(100);
+  expect(undocumented.map(({ name }) => name)).toEqual([]);
+});
+
 // They are fenced as `typescript`, which isn't compiled here, because they import each other.
 test('the samples of docs/nextjs.md are files of the sample application', () => {
   const samples = samplesOf('docs/nextjs.md', 'typescript').map(({ code }) => `${code}\n`);

@@ -1,6 +1,0 @@
-import { defineJob } from 'mikro-orm-jobs';
-
-export const chargeCard = defineJob<{ orderId: string }>()({ name: 'card.charge' });
-/** Sent again after a crash: better two receipts than none. */
-export const sendReceipt = defineJob<{ orderId: string }>()({ name: 'receipt.send', onInterrupt: 'requeue' });
-export const reportSales = defineJob()({ name: 'sales.report', onInterrupt: 'requeue' });

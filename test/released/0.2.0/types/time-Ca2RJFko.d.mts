@@ -1,6 +1,0 @@
-interface JobKey {
-    readonly scope: string;
-    readonly id: string;
-}
-type Micros = number;
-export { JobKey, Micros };

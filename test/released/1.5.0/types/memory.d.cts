@@ -1,2 +1,0 @@
-import { MemoryDatabase, MemoryExecutorOptions, MemoryIdempotencyStore, MemoryJobStore, MemoryJobs, MemoryJobsOptions, MemoryQueueStore, MemoryRecurringStore, MemoryStoreParts, MemoryStores, memoryStores } from "./types-DZqkyUjl.cjs";
-export { MemoryDatabase, type MemoryExecutorOptions, MemoryIdempotencyStore, MemoryJobStore, MemoryJobs, type MemoryJobsOptions, MemoryQueueStore, MemoryRecurringStore, type MemoryStoreParts, type MemoryStores, memoryStores };

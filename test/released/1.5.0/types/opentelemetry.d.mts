@@ -1,8 +1,0 @@
-import { Telemetry } from "./types-DZqkyUjl.cjs";
-import "./index-DXn74RT4.mjs";
-interface OpenTelemetryOptions {
-    readonly continueTrace?: boolean;
-    readonly baggage?: boolean;
-}
-declare function openTelemetry(options?: OpenTelemetryOptions): Telemetry;
-export { type OpenTelemetryOptions, openTelemetry };

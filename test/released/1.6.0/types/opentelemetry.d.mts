@@ -1,8 +1,0 @@
-import { Telemetry } from "./types-e93dab67.cjs";
-import "./index-f193bd8b.mjs";
-interface OpenTelemetryOptions {
-    readonly continueTrace?: boolean;
-    readonly baggage?: boolean;
-}
-export declare function openTelemetry(options?: OpenTelemetryOptions): Telemetry;
-export type { OpenTelemetryOptions };
