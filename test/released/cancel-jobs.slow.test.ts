@@ -6,13 +6,13 @@ import { hostWithList } from '../migrations/host.ts';
 import type { Child } from '../support/child.ts';
 import { testIf } from '../support/describe-with.ts';
 import { drivers, dropOrm, type TestOrm } from '../support/orm.ts';
+import { lastRelease } from './releases.ts';
 import { spawnApp } from './remote-app.ts';
 import { appOf, type App } from './trip-app.ts';
 
-const release = 'cd7b86ac';
-const test = testIf(hasCommit(release));
+const test = testIf(hasCommit(lastRelease.commit));
 
-describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
+describe.each(drivers)('cancel jobs beside the last release on %s', driver => {
   let orm: TestOrm;
   let child: Child;
   let old: App;
@@ -23,7 +23,7 @@ describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
   beforeAll(async () => {
     orm = await hostWithList(driver, { file: true });
     await orm.migrator.up();
-    [old, child] = spawnApp<App>('trip-app.ts', release, driver, orm);
+    [old, child] = spawnApp<App>('trip-app.ts', lastRelease.commit, driver, orm);
   });
   beforeEach(async () => {
     for (const table of ['durable_job_step', 'durable_job_attempt', 'durable_job']) {
@@ -57,7 +57,7 @@ describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
     expect([await stateOf('trip'), await stateOf('room')]).toEqual(['cancelled', 'queued']);
   }
 
-  test('a workflow that 1.4 began finishes, and repeats no step', async () => {
+  test('a workflow that it began finishes, and repeats no step', async () => {
     await old.submit();
     expect(await old.run(['trip'])).toEqual(['charge']);
 
@@ -68,23 +68,26 @@ describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
     expect([await stateOf('trip'), log.troubles]).toEqual(['succeeded', []]);
   });
 
-  test.each(['1.4', 'this release'])('the other one runs the cancel job after a `cancelWorkflow()` of %s', async by => {
-    const [canceller, other] = by === '1.4' ? [old, current] : [current, old];
-    await other.submit();
-    await other.run(['trip']);
+  test.each(['the last release', 'this version'])(
+    'the other one runs the cancel job after a `cancelWorkflow()` of %s',
+    async by => {
+      const [canceller, other] = by === 'the last release' ? [old, current] : [current, old];
+      await other.submit();
+      await other.run(['trip']);
 
-    await canceller.cancelWorkflow();
+      await canceller.cancelWorkflow();
 
-    expect(await other.run(['room', 'undo'])).toEqual(['undo "ch-1"']);
-  });
+      expect(await other.run(['room', 'undo'])).toEqual(['undo "ch-1"']);
+    },
+  );
 
-  test('a cancel job on 1.4 reads the value of an interrupted step', async () => {
+  test('its cancel job reads the value of an interrupted step', async () => {
     await interruptCharge();
 
     expect(await old.run(['undo'])).toEqual(['undo "ch-1"']);
   });
 
-  test('1.4 runs an interrupted step again, and counts its own attempts', async () => {
+  test('it runs an interrupted step again, and retries it', async () => {
     const options = { maxAttempts: 3 };
     await interruptCharge(options);
     await current.run(['undo']);
@@ -108,7 +111,7 @@ describe.each(drivers)('cancel jobs beside 1.4.0 on %s', driver => {
     expect([await stateOf('room'), log.troubles]).toEqual(['cancelled', []]);
   });
 
-  test('1.4 runs a cancel job that has waited for members', async () => {
+  test('it runs a cancel job that has waited for members', async () => {
     await crashInCancelWorkflow();
     await current.run(['undo']);
     await old.cancelWorkflow();

@@ -8,7 +8,7 @@ import { dbNameOf, type Driver, type TestOrm } from '../support/orm.ts';
  * @param commit the release that it uses; null for the working tree
  */
 export function spawnApp<App>(file: string, commit: string | null, driver: Driver, orm: TestOrm): [App, Child] {
-  const child = spawnNode('test/released/workflows-on-release.ts', [file, libraryAt(commit), driver, dbNameOf(orm)]);
+  const child = spawnNode('test/released/app-process.ts', [file, libraryAt(commit), driver, dbNameOf(orm)]);
   // Each `line()` adds a listener.
   child.process.stdout!.setMaxListeners(0);
   let calls = 0;

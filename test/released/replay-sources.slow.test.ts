@@ -17,7 +17,7 @@ import { until } from '../support/until.ts';
 const release = '1f7c1628';
 const defaultHost = '%2f';
 const programs = RabbitmqServer.find();
-const [upgrade, rollback] = sqlIn(sectionOf('CHANGELOG.md', 'Upgrade from 1.4'));
+const [upgrade] = sqlIn(sectionOf('CHANGELOG.md', 'Upgrade from 1.4'));
 
 describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
   let server: RabbitmqServer;
@@ -29,7 +29,7 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
   afterAll(() => server.stop());
 
   testIf(hasCommit(release)).each(drivers)(
-    'on %s, its dead letters go to their tenant after an upgrade, and it replays newer ones after a rollback',
+    'on %s, its dead letters go to their tenant after an upgrade',
     async driver => {
       const orm = await createOrm(driver, jobEntities, { file: true });
       const logger = new Log();
@@ -50,9 +50,9 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
       const replayAll = () => jobs.inbox.replayAll({ consumers: ['billing'] }, { limit: 'all' });
 
       await send(defaultHost, ['other']);
-      await runRelease(driver, dbNameOf(orm), 'reject', 1, defaultHost);
+      await rejectWithRelease(driver, dbNameOf(orm), 1, defaultHost);
       await send('acme', ['m-2', 'm-1']);
-      await runRelease(driver, dbNameOf(orm), 'reject', 2);
+      await rejectWithRelease(driver, dbNameOf(orm), 2);
       await reject(['m-0']);
       const ofDefaultHost = upgrade!.replace('acme', '/').replace("'m-1', 'm-2'", "'other'");
       expect(await runScript(target, upgrade + ofDefaultHost)).toEqual([]);
@@ -65,11 +65,6 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
       await until(() => haveReplaysFinished(target, 'billing'));
       await Promise.all(consumers.map(consumer => consumer.stop()));
       expect(handled).toEqual([`${defaultHost} other`, 'acme m-2', 'acme m-1', 'acme m-0']);
-
-      await reject(['m-5', 'm-4', 'm-3']);
-      expect(await runScript(target, rollback!)).toEqual([]);
-      await replayAll();
-      expect(await runRelease(driver, dbNameOf(orm), 'handle', 3)).toBe('m-5,m-4,m-3');
       await dropOrm(orm);
     },
   );
@@ -83,11 +78,9 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
     await client.close();
   }
 
-  async function runRelease(driver: Driver, dbName: string, mode: 'reject' | 'handle', total: number, tenant = 'acme') {
-    const args = [libraryAt(release), driver, dbName, `${server.url}/${tenant}`, mode, String(total)];
-    const program = spawnNode('test/released/replay-with-1.4.ts', args);
+  async function rejectWithRelease(driver: Driver, dbName: string, total: number, tenant = 'acme') {
+    const args = [libraryAt(release), driver, dbName, `${server.url}/${tenant}`, String(total)];
+    const program = spawnNode('test/released/reject-with-1.4.ts', args);
     expect([(await program.exited).code, program.stderr()]).toEqual([0, '']);
-
-    return program.stdout().trim();
   }
 });

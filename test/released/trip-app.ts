@@ -6,7 +6,7 @@ export type App = ReturnType<typeof appOf>;
 /** What the call to the bank does. */
 type Charge = 'returns' | 'throws' | 'is cancelled';
 
-/** A workflow with `onCancel` and a batch, for 1.4.0 and later. Arguments and results are JSON. */
+/** A workflow with `onCancel` and a batch. Arguments and results are JSON. */
 export function appOf({ defineJob, defineWorkflow }: typeof Library, jobs: Library.Jobs) {
   const calls: string[] = [];
   const undo = defineJob<null>()({ name: 'undo', maxAttempts: 1 });

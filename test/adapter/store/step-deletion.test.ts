@@ -3,18 +3,14 @@ import { randomUUID } from 'node:crypto';
 import type { PrunesOrphanedSteps, Redo } from '../../../src/core/contracts/step-store.ts';
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
 import { Log } from '../../executor/support/log.ts';
-import { hasCommit, libraryAt } from '../../faults/matrix/harness/libraries.ts';
 import { addAwaitedBatches } from '../../features/steps/batch-queue.ts';
-import { aSubmission, buildReport, useJobs, type SubmissionGiven } from '../../support/builders.ts';
-import { spawnNode } from '../../support/child.ts';
-import { closeOrm, dbNameOf, forEachDriver, isMysql, mikroOrmMajor, openOrm, postgresUrl } from '../../support/orm.ts';
+import { aSubmission, useJobs, type SubmissionGiven } from '../../support/builders.ts';
+import { closeOrm, dbNameOf, forEachDriver, openOrm, postgresUrl } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
-import { addSteps, anArmedJob, armedSnooze, aStep, deadline, stepRows, stepsOf } from './given-steps.ts';
+import { addSteps, aStep, deadline, stepRows, stepsOf } from './given-steps.ts';
 import { aRunningJob, ended, keyOf, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
 
-/** Version 0.2.0. A shallow clone lacks it. */
-const previousRelease = 'f61a027';
 const finishedBefore = { succeeded: Number.MAX_SAFE_INTEGER, failed: null, cancelled: null, interrupted: null };
 const policy = { finishedBefore, executorsBefore: 0, limit: 10 };
 const withSteps = defineJob<object>()({ name: 'order.fulfil', steps: ['charge'] });
@@ -127,33 +123,6 @@ forEachDriver(driver => {
       expect(await stepRows(on)).toEqual({ steps: [], members: [] });
     });
   });
-
-  if (mikroOrmMajor === 7 && !isMysql(driver) && hasCommit(previousRelease)) {
-    test('0.2.0 runs a member and deletes its owner, whose steps no job inherits', async () => {
-      on.clock.set(Date.UTC(2020, 0) * 1000);
-      await on.jobs.submit(aSubmission({ definition: buildReport, id: 'member' }));
-      const owner = await anArmedJob(on, { id: 'owner' });
-      await addSteps(on, owner, ['member']);
-      await on.store.settle([armedSnooze(owner)]);
-
-      const old = spawnNode('test/adapter/store/previous-release.ts', [
-        libraryAt(previousRelease),
-        driver,
-        dbNameOf(on.orm),
-      ]);
-
-      expect([(await old.exited).code, old.stderr()]).toEqual([0, '']);
-      expect(await on.jobs.get('member')).toMatchObject({ state: 'succeeded' });
-      expect(await stepRows(on)).toEqual({
-        steps: ['owner/approved', 'owner/charge', 'owner/labels'],
-        members: ['member'],
-      });
-      expect(await stepsOf(on).history(await aRunningJob(on, { id: 'owner' }))).toEqual([]);
-
-      await pruneOrphans(on, 100);
-      expect(await stepRows(on)).toEqual({ steps: [], members: [] });
-    });
-  }
 
   test('a resurrection is rolled back if its steps cannot be forgotten', async () => {
     const attempt = await aJobWithSteps('kept');

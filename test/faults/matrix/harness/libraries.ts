@@ -39,11 +39,10 @@ function bundle(commit: string | null): string {
   process.on('exit', () => fs.rmSync(folder, { recursive: true, force: true }));
   fs.symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'));
   if (commit !== null) {
-    const archive = execFileSync('git', ['archive', commit, 'src'], { cwd: root, maxBuffer: 2 ** 28 });
+    const archive = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    const source = fs.readFileSync(path.join(root, entryFile), 'utf8');
     fs.mkdirSync(path.dirname(path.join(folder, entryFile)), { recursive: true });
-    fs.writeFileSync(path.join(folder, entryFile), source.replace(/^export \{ kafka \}.*$/m, ''));
+    fs.copyFileSync(path.join(root, entryFile), path.join(folder, entryFile));
   }
 
   const file = path.join(folder, 'library.mjs');

@@ -1,5 +1,4 @@
-// What roles use of the library. It is bundled for each release, so it names only files that every release has.
-// The bundle of a release leaves out Kafka.
+// What roles use of the library. It is also bundled from releases, so it names only files that they have too.
 export * from '../../../../src/index.ts';
 export { bullmq } from '../../../../src/transports/bullmq/index.ts';
 export { kafka } from '../../../../src/transports/kafka/index.ts';
