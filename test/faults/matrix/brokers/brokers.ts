@@ -54,7 +54,6 @@ export const kafka: QueueBroker = {
   },
   exemptions: {
     'broker applies flow control': "Kafka's flow control is a quota, which delays replies as the slow network does",
-    '0.2.0 beside this version': 'that release has no Kafka transport',
   },
   isInstalled: async () => (await import('../../../brokers/support/server-process.ts')).folderOf('java') !== null,
   create: async () => (await import('./kafka-topic.ts')).KafkaTopic.create(),

@@ -1,3 +1,4 @@
+import { lastRelease } from '../../../released/releases.ts';
 import { spawnNode } from '../../../support/child.ts';
 import type { Fault } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
@@ -13,7 +14,6 @@ import {
 import { hasCommit } from '../harness/libraries.ts';
 import { addWorkload } from '../harness/workload.ts';
 
-const commitOf020 = 'f61a027';
 const hour = 3_600_000;
 
 export const faults: Fault[] = [
@@ -111,12 +111,12 @@ export const faults: Fault[] = [
     },
   },
   {
-    name: '0.2.0 beside this version',
+    name: 'last release beside this version',
     mayInterrupt: true,
-    exemption: () => (hasCommit(commitOf020) ? null : `this clone lacks the commit ${commitOf020}`),
+    exemption: () => (hasCommit(lastRelease.commit) ? null : `this clone lacks the commit ${lastRelease.commit}`),
     run: async cell => {
       await addWorkload(cell);
-      const old = await cell.spawn({ commit: commitOf020 });
+      const old = await cell.spawn({ commit: lastRelease.commit });
       await cell.spawn();
       await expectProgress(cell, await cell.addBacklog());
 

@@ -47,7 +47,6 @@ export class Cell {
   now = Date.UTC(2030, 0, 7, 12, 0, 10);
   /** Whether a worker that kills itself is replaced, as a supervisor would do. */
   isSupervised = false;
-  hasRunOldRelease = false;
   /** Whether the fault is a documented exception to the order in which a key's messages are consumed. */
   mayReorder = false;
   /** Ends the refusal that `refuse()` began. */
@@ -137,7 +136,6 @@ export class Cell {
     const setup = { ...modules, address: this.instance.workerAddress, receiver, now: this.now, seed, resumeFile };
     const worker = new Worker({ ...setup, hasExtraStep }, this.instance, this.receiver);
     this.workers.push(worker);
-    this.hasRunOldRelease ||= commit !== undefined;
 
     await worker.ready();
     if (blockAfterWrite) worker.send({ type: 'block after write' });

@@ -9,7 +9,6 @@ export function mysqlDatabase(flavor: MysqlFlavor, exemptions: Database['exempti
     name: flavor,
     hasSingleWriter: false,
     exemptions: {
-      '0.2.0 beside this version': 'version 0.2.0 has no MySQL dialect',
       'many step values cannot be stored': 'the tables use utf8mb4, which has every character',
       ...exemptions,
     },

@@ -38,9 +38,6 @@ function withBatches(broker: QueueBroker, options: BatchingOptions<Message>): Ro
     },
 
     create: async app => {
-      // Version 0.2.0 handles the same messages one at a time.
-      if (!app.library.messageBatchHandler) return single.create(app);
-
       return together([
         await executor.create(app),
         consumerOn(app, await broker.connect(app), handlerOf(app, options)),
@@ -57,7 +54,6 @@ function withTenants(broker: QueueBroker): Role {
   return {
     ...role,
     unitOfWork: { requestContext: ({ message }, next) => currentTenant.run(tenantOf(message!.id), next) },
-    exemptions: { ...role.exemptions, '0.2.0 beside this version': 'that release has no `requestContext`' },
     audit: async cell => {
       const effects = await cell.sql<{ item: string; tenant: number }>('select item, tenant from effect');
       const misplaced = effects.filter(({ item, tenant }) => tenant !== tenantOf(item));

@@ -108,7 +108,6 @@ function keeping(broker: QueueBroker, handle: Handle): Role {
     slowKeyDelay: 2 * slowSeconds,
     // It also waits up to three seconds to return its claims.
     stopLimit: consumer.stopLimit! + 3,
-    exemptions: { ...consumer.exemptions, '0.2.0 beside this version': 'that release has no `keepDeadLetters`' },
     exemptionOn: (database, fault) => {
       if (database.name !== 'sqlite' || fault.name === 'SIGSTOP' || !dependsOnDatabase(fault)) {
         return consumer.exemptionOn!(database, fault);

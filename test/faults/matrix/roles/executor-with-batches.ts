@@ -17,9 +17,6 @@ export const role: Role = {
       : null,
 
   create: app => {
-    // Version 0.2.0 runs the same jobs one at a time.
-    if (!app.library.transactionalBatch) return executor.create(app);
-
     const { work, timed, withResult } = definitionsOf(app.library);
     const run = app.library.transactionalBatch<Payload, unknown, never>(
       {},

@@ -76,14 +76,11 @@ export const role: Role = {
   },
 };
 
-export function definitionsOf({ defineJob, NoResultError }: App['library']) {
+export function definitionsOf({ defineJob }: App['library']) {
   return {
     work: defineJob<Payload>()({ name: 'work', onInterrupt: 'hold' }),
     timed: defineJob<Payload>()({ name: 'work.timed', timeout: '10s', onInterrupt: 'hold' }),
-    // Version 0.2.0 has no results, so its workers leave these jobs to the others.
-    ...(NoResultError && {
-      withResult: defineJob<Payload, number>()({ name: 'work.result', result: true, onInterrupt: 'hold' }),
-    }),
+    withResult: defineJob<Payload, number>()({ name: 'work.result', result: true, onInterrupt: 'hold' }),
   };
 }
 
@@ -102,7 +99,7 @@ export function payloadOf(flaw: Flaw | null, index: number): Payload {
 export async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
   const { flaw, seconds, padding = '' } = job.payload;
   app.recordStart(job.id, job.attempt);
-  // Only some jobs log, so that both kinds of settlement meet each fault. Version 0.2.0 has no logs.
+  // Only some jobs log, so that both kinds of settlement meet each fault.
   const log = seconds === 4 ? job.log : undefined;
   log?.('begun');
 

@@ -24,14 +24,14 @@ const limitedJobs: Role = {
   exemptionOn: (_, { name }) => (sameAsExecutor.includes(name) ? "the executor's cell covers it" : null),
 
   create: app => {
-    const definitions = Object.values(definitionsOf(app.library, 'limits' in app.jobs));
+    const definitions = Object.values(definitionsOf(app.library));
     return app.jobs.executor({ handlers: definitions.map(each => app.jobs.handler(each, job => handle(app, job))) });
   },
 
   add: async (cell, ids, flaw) => {
     if (cell.items.size === ids.length) await createJournal(sql => cell.sql(sql), cell.database.name as Driver);
 
-    const definitions = definitionsOf(cell.library, true);
+    const definitions = definitionsOf(cell.library);
     const submissions = ids.map((id, index) => {
       const key = keyOf(id);
       // An interrupted job would hold its ordered key until an operator acts.
@@ -46,8 +46,7 @@ const limitedJobs: Role = {
   },
 
   audit: async cell => {
-    // Version 0.2.0 ignores limits.
-    const journal = cell.hasRunOldRelease ? [] : await readJournal(sql => cell.sql(sql));
+    const journal = await readJournal(sql => cell.sql(sql));
     return [...(await executor.audit(cell)), ...violationsIn(journal, rulesOf)];
   },
 };
@@ -62,10 +61,9 @@ const limitedClaims: Role = {
 
 export const roles = [limitedJobs, limitedClaims];
 
-/** Version 0.2.0 would refuse the option `limit`. */
-function definitionsOf({ defineJob }: App['library'], hasLimits: boolean) {
+function definitionsOf({ defineJob }: App['library']) {
   const define = (name: string, limit: object) =>
-    defineJob<Keyed>()({ name, ...(hasLimits && { limit: { key: ({ key }: Keyed) => key, ...limit } }) });
+    defineJob<Keyed>()({ name, limit: { key: ({ key }: Keyed) => key, ...limit } });
 
   return {
     ledger: define('work.ledger', { ordered: true }),

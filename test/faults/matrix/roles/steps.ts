@@ -41,8 +41,7 @@ export const role: Role = {
       await job.transactional(em => record(em, job.payload.owner, `member ${job.payload.page}`, job.attempt));
     });
 
-    // Version 0.2.0 has no steps. It runs members, and wakes no owner.
-    return app.jobs.executor({ handlers: 'signal' in app.jobs ? [finish, ...stepHandlersOf(app)] : [finish] });
+    return app.jobs.executor({ handlers: [finish, ...stepHandlersOf(app)] });
   },
 
   add: (cell, ids, flaw) => addItems(cell, workOf(cell.library), ids, flaw),

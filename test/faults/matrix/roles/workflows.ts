@@ -24,7 +24,6 @@ export const role: Role = {
   name: 'isolated workflows',
   isSampled: false,
   entities: [trailSchema],
-  exemptions: { ...steps.exemptions, '0.2.0 beside this version': 'it has no `defineWorkflow()`' },
 
   create: app => {
     const handler = app.jobs.handler(workOf(app.library, app.hasExtraStep), job => run(app, job));
