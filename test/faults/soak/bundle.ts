@@ -52,8 +52,6 @@ function checkOut(commit: string, folder: string): string {
 
 function resolve(id: string, library: string) {
   const [, file] = /^(?:\.\.\/)+((?:src\/.*|migrations\/index)\.ts)$/.exec(id) ?? [];
-  if (file === undefined) return null;
 
-  // A release without the Kafka transport never loads the part of the application that imports it.
-  return { id: path.join(library, file), external: !fs.existsSync(path.join(library, file)) };
+  return file === undefined ? null : path.join(library, file);
 }

@@ -6,6 +6,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { jobEntities } from '../../../src/index.ts';
+import { lastRelease } from '../../released/releases.ts';
 import { createOrm, dbNameOf, dropOrm } from '../../support/orm.ts';
 import { createJournal } from '../../support/start-journal.ts';
 import { createTrailTable } from '../../support/trail.entity.ts';
@@ -56,12 +57,10 @@ try {
   fs.rmSync(folder, { recursive: true, force: true });
 }
 
-/** Follows docs/upgrading.md: migrate, deploy, and use the new features when no old process is left. */
+/** Follows docs/upgrading.md: migrate first, and then deploy. */
 async function deploy(): Promise<void> {
   const current = await bundle(path.join(folder, 'current'));
-  const { previous } = options;
-  const first = previous === null ? current : await bundle(path.join(folder, 'previous'), previous.commit);
-  const hasNewFeatures = previous?.hasNewFeatures ?? true;
+  const first = options.upgrade ? await bundle(path.join(folder, 'previous'), lastRelease.commit) : current;
 
   await migrate(first);
   await createLedger(em, driver);
@@ -69,21 +68,15 @@ async function deploy(): Promise<void> {
   await createBalances(em);
   await em.execute(createTrailTable);
   await createJournal(sql => em.execute(sql), driver);
-  // If the release lacks the Kafka transport, the application gets its broker with the upgrade.
-  const lacksBroker = options.broker === 'kafka' && previous?.hasKafka === false;
-  await fleet.open({ ...releaseOf(first, hasNewFeatures), ...(lacksBroker && { brokerUrl: null }) }, options.processes);
+  await fleet.open(releaseOf(first), options.processes);
 
   if (first !== current) {
-    log(`running ${options.from}`);
+    log(`running ${lastRelease.version}`);
     await delay(15_000);
     await migrate(current);
     await delay(10_000);
     log('deploying the current library');
-    await fleet.deploy(releaseOf(current, hasNewFeatures), 5000);
-  }
-  if (!hasNewFeatures) {
-    log('deploying the new features');
-    await fleet.deploy(releaseOf(current, true), 1000);
+    await fleet.deploy(releaseOf(current), 5000);
   }
 }
 
@@ -94,9 +87,9 @@ async function migrate(build: Bundle): Promise<void> {
   log(stdout.trim());
 }
 
-function releaseOf({ worker }: Bundle, hasNewFeatures: boolean): Release {
+function releaseOf({ worker }: Bundle): Release {
   const liveFolder = path.join(folder, 'live');
-  return { program: worker, driver, dbName: dbNameOf(orm), liveFolder, brokerUrl: broker?.url ?? null, hasNewFeatures };
+  return { program: worker, driver, dbName: dbNameOf(orm), liveFolder, brokerUrl: broker?.url ?? null };
 }
 
 /** @returns its duration in minutes */

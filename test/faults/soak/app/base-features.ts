@@ -16,7 +16,6 @@ export const ship = defineJob<{ order: string }>()({ name: 'ship', ...requeue })
 const tasks = Array.from({ length: 180 }, (_, n) => defineJob<object>()({ name: `task.${n}`, queue: `q${n % 5}` }));
 const scopes = ['acme', 'globex'];
 
-/** The part of the application that also runs on version 0.2. */
 export function baseFeatures(shop: Shop): Features {
   const { jobs, fork, prunesReceipts } = shop;
 

@@ -4,9 +4,6 @@ import { count, record, type Em, type Entry, type EntryType } from './ledger.ts'
 import { effectOf, memberOf, type Member } from './shared-transactions.ts';
 import { chance, destination, type Shop } from './shop.ts';
 
-/** The application is also bundled with earlier releases, which refuse `keepDeadLetters` and lack its table. */
-export const hasDeadLetters = 'InboxContent' in library;
-
 const name = 'replayed';
 const liveName = 'live';
 const keysPerBurst = 2;

@@ -43,7 +43,6 @@ const payoutFailed = defineJob<object>()({ name: 'payout.failed', ...requeue });
 const payout = defineJob<object>()({ name: 'payout', onFailure: payoutFailed });
 const pulse = defineJob<object>()({ name: 'pulse', ...requeue });
 
-/** The part of the application that is deployed when no process of version 0.2 is left. */
 export function newFeatures(shop: Shop): Features {
   const { jobs, fork } = shop;
 

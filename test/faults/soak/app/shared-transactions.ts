@@ -3,9 +3,6 @@ import * as library from '../../../../src/index.ts';
 import { record, unbooked, type Effect, type Em } from './ledger.ts';
 import { chance, destination, requeue, type Shop } from './shop.ts';
 
-/** The application is also bundled with earlier releases, where a named import of these functions would fail. */
-export const hasSharedTransactions = 'transactionalBatch' in library;
-
 /** A job or a message. Its subject in the ledger is `<key>/<position>`. */
 export interface Member {
   readonly key: string;

@@ -2,9 +2,6 @@ import * as library from '../../../../src/index.ts';
 import { book, record, type Effect } from './ledger.ts';
 import { chance, oneOf, randomAmount, requeue, type Shop } from './shop.ts';
 
-/** The application is also bundled with earlier releases, which refuse `repeatedSignals` and `onCancel`. */
-export const hasSubscriptions = acceptsOptions();
-
 const rounds = 6;
 
 /**
@@ -61,7 +58,6 @@ export function subscriptions({ jobs, work }: Shop) {
     jobs.handler(close, job => job.transactional(em => book(em, job.name, job.failure!.id))),
   ];
 
-  /** Only for bursts, which begin after the upgrade: a cancel by an earlier release enqueues no cancel job. */
   const burst = async (request: string) => {
     const [metered, ...cancelled] = [0, 1, 2].map(index => `subscription:${request}:${index}`) as [string, ...string[]];
 
@@ -76,13 +72,4 @@ export function subscriptions({ jobs, work }: Shop) {
   };
 
   return { handlers, burst };
-}
-
-function acceptsOptions(): boolean {
-  try {
-    library.defineJob<object>()({ name: 'probe', signals: { usage: true }, repeatedSignals: ['usage'] });
-    return true;
-  } catch {
-    return false;
-  }
 }

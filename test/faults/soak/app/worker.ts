@@ -13,20 +13,20 @@ import { brokerAt } from '../../../brokers/programs/broker-at.ts';
 import { closeOrm, openOrm, type Driver } from '../../../support/orm.ts';
 import { trailSchema } from '../../../support/trail.entity.ts';
 import { baseFeatures, ship } from './base-features.ts';
-import { deadLetters, hasDeadLetters, isPlannedDeadLetter } from './dead-letters.ts';
+import { deadLetters, isPlannedDeadLetter } from './dead-letters.ts';
 import { book, type Em } from './ledger.ts';
 import { LiveJobs } from './live-jobs.ts';
-import { hasSharedTransactions, sharedTransactions } from './shared-transactions.ts';
+import { newFeatures } from './new-features.ts';
+import { sharedTransactions } from './shared-transactions.ts';
 import { chance, type Features, type Shop } from './shop.ts';
-import { hasSubscriptions, subscriptions } from './subscriptions.ts';
-import { hasWorkflows, workflows } from './workflows.ts';
+import { subscriptions } from './subscriptions.ts';
+import { workflows } from './workflows.ts';
 
 export interface WorkerSettings {
   readonly driver: Driver;
   readonly dbName: string;
   readonly liveFolder: string;
   readonly brokerUrl: string | null;
-  readonly hasNewFeatures: boolean;
 }
 
 export type Command = 'serve' | 'burst' | 'poll' | 'operate' | 'live' | 'unschedule' | 'measure';
@@ -56,8 +56,7 @@ async function main(): Promise<void> {
   const broker =
     brokerUrl === null
       ? null
-      : (onKafka?.kafkaAt(brokerUrl, logger) ??
-        brokerAt(brokerUrl, { logger, ...(hasDeadLetters && { keepDeadLetters: true }) }));
+      : (onKafka?.kafkaAt(brokerUrl, logger) ?? brokerAt(brokerUrl, { logger, keepDeadLetters: true }));
   const orm = await retry(() => openOrm(settings.driver, [...jobEntities, trailSchema], { dbName: settings.dbName }));
   const jobs = new Jobs<Em>({ orm, logger });
   jobs.events.subscribe(reportAttempt);
@@ -69,20 +68,17 @@ async function main(): Promise<void> {
     prunesReceipts: onKafka === null,
     work,
   };
-  const features = [baseFeatures(shop)];
-  if (settings.hasNewFeatures) features.push((await import('./new-features.ts')).newFeatures(shop));
-  if (settings.hasNewFeatures && hasWorkflows) features.push(workflows(shop));
-  const shared = settings.hasNewFeatures && hasSharedTransactions ? sharedTransactions(shop) : null;
-  const subscribed = settings.hasNewFeatures && hasSubscriptions ? subscriptions(shop) : null;
-  const dead =
-    broker !== null && hasDeadLetters ? deadLetters(shop, subject => report({ type: 'replay', subject })) : null;
+  const features = [baseFeatures(shop), newFeatures(shop), workflows(shop)];
+  const shared = sharedTransactions(shop);
+  const subscribed = subscriptions(shop);
+  const dead = broker && deadLetters(shop, subject => report({ type: 'replay', subject }));
   const sequences = onKafka?.sequences(shop, phase => report({ type: `callback ${phase}` })) ?? null;
   const routes = [shared, sequences].flatMap(part => (part === null ? [] : [part.messageHandler]));
   routes.push(...(dead?.messageHandlers ?? []));
-  const handle = routes.length === 0 ? handleOrder : library.routeMessages(routes, { otherwise: handleOrder });
+  const handle = library.routeMessages(routes, { otherwise: handleOrder });
 
   const executor = jobs.executor({
-    handlers: [...features, shared, subscribed].flatMap(part => part?.handlers ?? []),
+    handlers: [...features, shared, subscribed].flatMap(part => part.handlers),
     retention: { succeeded: retention, cancelled: retention, audit: retention },
   });
   const relay = broker && jobs.relay({ transport: broker.transport, retention });
@@ -110,8 +106,8 @@ async function handleOrder(unit: Unit<EntityManager>, { content: order }: Messag
 function acceptCommands(
   { jobs }: Shop,
   features: readonly Features[],
-  shared: ReturnType<typeof sharedTransactions> | null,
-  subscribed: ReturnType<typeof subscriptions> | null,
+  shared: ReturnType<typeof sharedTransactions>,
+  subscribed: ReturnType<typeof subscriptions>,
   dead: ReturnType<typeof deadLetters> | null,
   sequences: Pick<Features, 'serve'> | null,
 ): () => Promise<unknown> {
@@ -122,11 +118,11 @@ function acceptCommands(
       await sequences?.serve(randomUUID());
     },
     burst: async () => {
-      await shared?.burst(randomUUID());
-      await subscribed?.burst(randomUUID());
+      await shared.burst(randomUUID());
+      await subscribed.burst(randomUUID());
       await dead?.burst(randomUUID());
     },
-    poll: async () => shared?.poll(),
+    poll: async () => shared.poll(),
     operate: async () => {
       for (const { operate } of features) await operate();
       await dead?.replay();

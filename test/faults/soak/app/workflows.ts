@@ -3,13 +3,9 @@ import { append } from '../../../support/trail.entity.ts';
 import { book, record } from './ledger.ts';
 import { chance, type Features, type Shop } from './shop.ts';
 
-/** The application is also bundled with earlier releases, where a named import of `defineWorkflow` would fail. */
-export const hasWorkflows = 'defineWorkflow' in library;
-
 /** A restart of the database can use up attempts of a healthy step, so it gets as many as a job has by default. */
 const healthy = { maxAttempts: 10 };
 
-/** The part of the application that is deployed with the first release that has isolated workflows. */
 export function workflows({ jobs, fork, work }: Shop): Features {
   const { defineWorkflow, StepFailedError } = library;
   const checkout = defineWorkflow<{ isSoldOut: boolean }>()({
