@@ -134,7 +134,7 @@ describeWith('rabbitmq-server', programs !== null)("the manual's dead letter que
     await until(async () => (await billing.copiesIn('dead')) === 11);
     const since = await nextSecond();
     await expect(billing.run(setUp)).rejects.toThrow('PRECONDITION_FAILED');
-    const section = billing.localized(sectionOf('docs/upgrading.md', "RabbitMQ's dead letter queue"));
+    const section = billing.localized(sectionOf('CHANGELOG.md', "RabbitMQ's dead letter queue"));
     const command = /rabbitmqctl ([^`]+)```/.exec(section)![1]!.replace(String(week), '200');
 
     await server.control(...command.match(/'[^']*'|\S+/g)!.map(word => word.replaceAll("'", '')));
